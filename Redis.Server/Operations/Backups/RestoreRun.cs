@@ -15,6 +15,7 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
     private const string AllSlots = "0-16383";
 
     private readonly List<RestoreTarget> _targets = [];
+    private IReadOnlyList<(RestoreTarget Target, IReadOnlyList<string> Slots)> _shares = [];
     private bool _isDone;
 
     /// <exception cref="IOException">Nothing was restored; the message says why.</exception>
@@ -33,6 +34,9 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
         }));
         _targets.ForEach(target => target.Check());
         stop.ThrowIfCancellationRequested();
+
+        // Not before: groups that keep their keys, because the backup is damaged, have to keep their slots.
+        Assign(_shares);
 
         // All at once: groups tell each other their users, among which this program's own need not be.
         Task<string>[] ending = [.. _targets.Select(target => Task.Run(target.End))];
@@ -63,7 +67,7 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
 
     private void Describe(BackupContents contents) => Describe(contents, output);
 
-    /// <summary>Finds a place for each group of the backup, and gives it its slots.</summary>
+    /// <summary>Finds a place for each group of the backup.</summary>
     private void Prepare(BackupContents contents, Dictionary<string, RestoreTarget> places)
     {
         if (wanted.Groups.Count > contents.Groups.Count)
@@ -93,12 +97,14 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
             places.Add(saved.Id, target);
         }
 
-        foreach (RestoreTarget target in _targets)
-            Begin(target);
-
         bool isAlone = contents.Groups is [var only] && only.Slots is [AllSlots] && _targets[0].Group.Slots is [AllSlots];
         if (!isAlone)
-            Assign([.. contents.Groups.Select(saved => (places[saved.Id], saved.Slots))]);
+        {
+            _targets.ForEach(target => target.EnsureSharding());
+            _shares = [.. contents.Groups.Select(saved => (places[saved.Id], saved.Slots))];
+        }
+
+        _targets.ForEach(Begin);
     }
 
     private void Begin(RestoreTarget target)

@@ -21,6 +21,9 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
     public void Begin(bool replaces) =>
         _number = Order(["RAFT.RESTORE", "BEGIN", .. replaces ? (string[])["REPLACE"] : []]);
 
+    /// <exception cref="IOException">The group cannot share slots with others.</exception>
+    public void EnsureSharding() => Order(["RAFT.SHARDGROUP", "STATE"]);
+
     /// <summary>Tells the group who has which slots.</summary>
     public void Assign(IReadOnlyList<string> groups) => Order(["RAFT.SHARDGROUP", "REPLACE", .. groups]);
 
