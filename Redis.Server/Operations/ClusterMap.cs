@@ -48,7 +48,9 @@ internal static class ClusterMap
     private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Asks for all groups, in the order of their ids.</summary>
+    /// <summary>
+    /// Asks for all groups, in the order of their ids. One to which no other gives a slot need not answer.
+    /// </summary>
     /// <param name="access">How to log in.</param>
     /// <param name="known">Some nodes of a group, and perhaps of others that it does not know yet.</param>
     /// <exception cref="IOException">A group has no leader, or its nodes do not answer; the message says why.</exception>
@@ -56,14 +58,26 @@ internal static class ClusterMap
         params IReadOnlyList<IReadOnlyList<string>> known)
     {
         Dictionary<string, MappedGroup> found = new(StringComparer.Ordinal);
+        HashSet<string> stopped = [];
         Queue<MappedGroup> left = new(
             known.Select(nodes => new MappedGroup("", [.. nodes.Select(address => ("", address))], [])));
         while (left.TryDequeue(out MappedGroup? group))
         {
-            if (found.ContainsKey(group.Id))
+            bool isEmpty = group is { Id.Length: > 0, Slots: [] };
+            if (found.ContainsKey(group.Id) || (isEmpty && stopped.Contains(group.Id)))
                 continue;
 
-            IReadOnlyList<MappedGroup> all = AskLeader(access, group);
+            IReadOnlyList<MappedGroup> all;
+            try
+            {
+                all = AskLeader(access, group, isEmpty ? AnswerLimit : Patience);
+            }
+            catch (IOException) when (isEmpty)
+            {
+                stopped.Add(group.Id);
+                continue;
+            }
+
             found[all[0].Id] = all[0];
             foreach (MappedGroup other in all.Skip(1))
                 left.Enqueue(other);
@@ -73,12 +87,12 @@ internal static class ClusterMap
     }
 
     /// <summary>What the leader of a group says, its own group first.</summary>
-    private static IReadOnlyList<MappedGroup> AskLeader(NodeAccess access, MappedGroup known)
+    private static IReadOnlyList<MappedGroup> AskLeader(NodeAccess access, MappedGroup known, TimeSpan patience)
     {
         long start = Stopwatch.GetTimestamp();
         IReadOnlyList<string> candidates = known.Addresses;
         string trouble = "";
-        while (Stopwatch.GetElapsedTime(start) < Patience)
+        while (Stopwatch.GetElapsedTime(start) < patience)
         {
             foreach (string address in candidates)
             {
@@ -96,10 +110,7 @@ internal static class ClusterMap
 
                     trouble = $"{address} knows no leader of its group";
                     if (all.Count > 0) // a node that has just joined knows nobody
-                    {
-                        candidates = all[0].Addresses;
-                        break;
-                    }
+                        candidates = all[0].Addresses; // the rest is asked first: this one may be cut off
                 }
                 catch (IOException exception)
                 {

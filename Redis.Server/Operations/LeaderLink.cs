@@ -52,6 +52,10 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
                     if (Stopwatch.GetElapsedTime(start) < Patience / 2)
                         continue;
                 }
+                else
+                {
+                    Leave(Addresses[_next++ % Addresses.Count]); // it may be cut off from others that have a leader
+                }
             }
             catch (IOException exception)
             {
