@@ -1,6 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Operations;
 using Redis.Server.Tests.Cluster;
+using Redis.Server.Tests.Operations.Backups;
 
 namespace Redis.Server.Tests.Shards;
 
@@ -13,6 +14,8 @@ internal sealed class LostGroupTests
     private TestNode One => _groups[0];
 
     private TestNode Other => _groups[1];
+
+    private string Backups => Directory.CreateDirectory(Path.Combine(One.Directory, "backups")).FullName;
 
     [SetUp]
     public async Task FormAsync()
@@ -72,6 +75,36 @@ internal sealed class LostGroupTests
     }
 
     [Test]
+    public async Task A_restore_that_fails_leaves_the_slots_with_their_keys()
+    {
+        Assert.That(await Other.AskAsync("SET", "key", "a value to be found"), Is.EqualTo("+OK"));
+        await Errand.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups);
+        await RunAsync("reshard", One.Address, "--slots", "12539-12539", "--to", One.Address);
+        string file = Directory.GetFiles(Backups).Single();
+        byte[] archive = await File.ReadAllBytesAsync(file);
+        archive[archive.AsSpan().IndexOf("a value to be found"u8)] ^= 1;
+        await File.WriteAllBytesAsync(file, archive);
+
+        await Errand.RunAsync(ExitCode.CommandFailed, "restore", One.Address, "--from", Backups, "--replace");
+        Assert.That(await One.AskAsync("GET", "key"), Is.EqualTo("$a value to be found"));
+    }
+
+    [Test]
+    public async Task A_user_whom_a_restore_has_removed_does_not_come_back_with_an_older_snapshot()
+    {
+        await Errand.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups);
+        Assert.That(await One.AskAsync("ACL", "SETUSER", "bob", "on"), Is.EqualTo("+OK"));
+        byte[] snapshot = await BackUpAsync(Other);
+        await Errand.RunAsync(ExitCode.Success, "restore", One.Address, "--from", Backups, "--replace");
+        Assert.That(await Other.TerminateAsync(), Is.Zero);
+
+        TestNode restored = await RestoreAsync(1, snapshot, Other.Port);
+        await Eventually.TrueAsync("him to be gone", async () => await restored.AskAsync("GET", "key") == "(nil)"
+            && await restored.AskAsync("ACL", "GETUSER", "bob") == "(nil)");
+        Assert.That(await One.AskAsync("ACL", "GETUSER", "bob"), Is.EqualTo("(nil)"));
+    }
+
+    [Test]
     public async Task A_group_is_found_at_its_new_address()
     {
         Assert.That(await Other.TerminateAsync(), Is.Zero);
@@ -86,6 +119,8 @@ internal sealed class LostGroupTests
         await RunAsync("rebalance", One.Address, "--weight", $"{TestGroups.IdOf(1)[..8]}=0");
         Assert.That(await Other.TerminateAsync(), Is.Zero);
         Assert.That(await One.AskAsync("ACL", "SETUSER", "ann", "on"), Is.EqualTo("+OK"));
+        Assert.That(await Errand.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups),
+            Does.Contain("slots 0-16383"));
         Assert.That(await RunAsync("rebalance", One.Address), Does.Contain("does not answer and has no slots"));
         Assert.That(await One.AskAsync("CLUSTER", "INFO"), Does.Contain("cluster_known_nodes:1"));
     }

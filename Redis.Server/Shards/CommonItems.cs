@@ -33,12 +33,17 @@ internal sealed class CommonItems(CommandContext context, ShardState state) : IC
 
     private Scripts Scripts => context.Scripts;
 
-    /// <summary>There are other groups from now on: all that is here is news to them.</summary>
+    /// <summary>
+    /// There are other groups from now on, or a backup was restored: all that is here is news, and so is what is gone.
+    /// </summary>
     /// <param name="isFirst">Whether this group was there first; what one that joins had before yields.</param>
     public void Begin(bool isFirst)
     {
-        foreach ((CommonKind kind, string name) in All().ToArray())
+        foreach ((CommonKind kind, string name) in All().Union(_changes.Keys.Select(key => (KindOf(key), key[1..])))
+            .ToArray())
+        {
             Note(kind, name, isFirst ? context.Now : 0);
+        }
     }
 
     /// <summary>A client of this group has changed something.</summary>
