@@ -41,6 +41,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly PendingProposals<TWaiter> _pending = new();
     private readonly ForwardedIntake<TWaiter> _intake;
     private readonly MemberProgress _progress;
+    private readonly SpareVoters _spare;
     private MemberFiles? _files;
     private bool _hasWon;
     private volatile bool _owesReplication;
@@ -55,6 +56,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _intake = new ForwardedIntake<TWaiter>(_packer, _links, _names, rules);
         _progress = new MemberProgress(_links, time);
         Steps = new RaftSteps(this, time);
+        Action<RaftServer> askSpare = _ => AskSpareVoters();
+        _spare = new SpareVoters(time, () => Steps.Step(askSpare));
         Reads = new ConfirmedReads<TWaiter>(host);
         Forwarding = new ProposalForwarding<TWaiter>(_links, _names, rules, host, time);
     }
@@ -100,6 +103,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         lock (Steps.Lock)
         {
             Steps.Stop();
+            _spare.Forget();
             Reads.GiveUp();
             while (_pending.TryAbandon(out TWaiter waiter))
                 _host.Lose(waiter, ProposalFate.Unknown);
@@ -273,8 +277,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         Counters.Appends += message.Entries.IsEmpty ? 0 : 1;
         Counters.AppendedEntries += message.Entries.Length;
-        if (QueueTo(to, PeerFrame.AppendRequest) is { } queue)
-            PeerCodec.Write(queue, _links.LinkTo(to)!.Appends.Sort(message, SaveTurn), SaveTurn);
+        if (!_spare.Holds(to, message))
+            Write(to, message);
     }
 
     void IRaftCallbacks.Apply(in LogEntry entry)
@@ -302,6 +306,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     void IRaftCallbacks.ReadReady(long readId)
     {
         Counters.ReadRounds++;
+        _spare.Confirmed();
         Reads.Confirm(readId);
     }
 
@@ -381,6 +386,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 _signs.Note(from, reader.LongIfAny(), server.Configuration);
                 _signs.Note(from, (PeerSigns)reader.LongIfAny());
                 _links.LinkTo(from)?.Appends.Answered(answer);
+                _spare.Answered(from, answer.Round);
                 server.Receive(from, answer);
                 break;
             case PeerFrame.VoteReply:
@@ -450,12 +456,25 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         return queue;
     }
 
+    private void Write(int to, in AppendRequest message)
+    {
+        if (QueueTo(to, PeerFrame.AppendRequest) is { } queue)
+            PeerCodec.Write(queue, _links.LinkTo(to)!.Appends.Sort(message, SaveTurn), SaveTurn);
+    }
+
+    private void AskSpareVoters()
+    {
+        while (_spare.TryRelease(out int to, out AppendRequest message))
+            Write(to, message);
+    }
+
     /// <summary>
     /// This member's term as the leader is over, or about to be. What it has appended may be committed yet: it becomes a
     /// matter of the next leader.
     /// </summary>
     private void EndTerm()
     {
+        _spare.Forget();
         while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
         {
             if (_host.OutlivesLeader(waiter) && _files!.Log!.Last.Index >= id.Index
