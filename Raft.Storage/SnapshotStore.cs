@@ -262,13 +262,11 @@ public sealed class SnapshotStore : IDisposable
             _directory.Disk.Rename(temporary, Path);
             _directory.Disk.SyncDirectory(_directory.Path);
             IDiskFile replaced = _directory.Disk.Open(Path, DiskOpen.Read);
+            IDiskFile? former;
             lock (_gate)
-            {
-                _latest?.Dispose();
-                _latest = replaced;
-                _id = id;
-            }
+                (former, _latest, _id) = (_latest, replaced, id);
 
+            former?.Dispose(); // not under the lock, which consensus takes: the system frees the whole file now
             return true;
         }
     }
