@@ -9,6 +9,19 @@ internal sealed class Crc64Tests
     public void The_check_value_of_the_Jones_polynomial()
         => Assert.That(Crc64.Update(0, "123456789"u8), Is.EqualTo(0xe9c6d914c4b8d9caUL));
 
+    [Test]
+    public void Data_of_any_length_gives_what_its_single_bytes_give()
+    {
+        byte[] data = new byte[600];
+        new Random(1).NextBytes(data);
+        ulong expected = 7;
+        for (int length = 1; length <= data.Length; length++)
+        {
+            expected = Crc64.Update(expected, [data[length - 1]]);
+            Assert.That(Crc64.Update(7, data.AsSpan(0, length)), Is.EqualTo(expected), $"{length} bytes");
+        }
+    }
+
     [FsCheck.NUnit.Property]
     public bool Parts_give_what_the_whole_gives(byte[] first, byte[] second)
         => Crc64.Update(Crc64.Update(0, first), second) == Crc64.Update(0, (byte[])[.. first, .. second]);

@@ -8,6 +8,9 @@ internal static class KeySlot
 
     private const int Polynomial = 0x1021;
 
+    // Bytes at a time, each by a table of its own, so that no lookup waits for the one before.
+    private const int Step = 4;
+
     private static readonly ushort[] Table = BuildTable();
 
     public static int Of(ReadOnlySpan<byte> key)
@@ -21,6 +24,12 @@ internal static class KeySlot
         }
 
         ushort crc = 0;
+        for (; key.Length >= Step; key = key[Step..])
+        {
+            crc = (ushort)(Table[(3 * 256) + (key[0] ^ (crc >> 8))] ^ Table[(2 * 256) + (key[1] ^ (byte)crc)]
+                ^ Table[256 + key[2]] ^ Table[key[3]]);
+        }
+
         foreach (byte b in key)
             crc = (ushort)((crc << 8) ^ Table[((crc >> 8) ^ b) & 0xFF]);
 
@@ -29,8 +38,8 @@ internal static class KeySlot
 
     private static ushort[] BuildTable()
     {
-        ushort[] table = new ushort[256];
-        for (int i = 0; i < table.Length; i++)
+        ushort[] table = new ushort[Step * 256];
+        for (int i = 0; i < 256; i++)
         {
             int crc = i << 8;
             for (int bit = 0; bit < 8; bit++)
@@ -38,6 +47,9 @@ internal static class KeySlot
 
             table[i] = (ushort)crc;
         }
+
+        for (int i = 256; i < table.Length; i++)
+            table[i] = (ushort)((table[i - 256] << 8) ^ table[table[i - 256] >> 8]);
 
         return table;
     }

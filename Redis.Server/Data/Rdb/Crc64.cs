@@ -1,20 +1,45 @@
 using System.Buffers.Binary;
+using System.Runtime.Intrinsics;
+using System.Runtime.Intrinsics.X86;
 
 namespace Redis.Server.Data;
 
 /// <summary>
 /// CRC-64 as RDB files and DUMP payloads carry it: Jones polynomial, reflected, initial value 0, no final exclusive or.
-/// Eight bytes a step by eight tables (slicing-by-8).
+/// Eight bytes a step by eight tables (slicing-by-8), or sixteen where the processor multiplies without carry.
 /// </summary>
 internal static class Crc64
 {
     /// <summary>0xad93d23594c935a9 with its bits reversed.</summary>
     private const ulong Polynomial = 0x95ac9329ac4bc9b5;
 
+    private const int Lane = 16;
+
     private static readonly ulong[] Tables = BuildTables();
+
+    // What moves each half of a lane on by 128 bits. A product of reflected numbers has one x more.
+    private static readonly Vector128<ulong> Factors = Vector128.Create(PowerOfX(64 + 127), PowerOfX(127));
 
     /// <summary>The checksum of what <paramref name="crc"/> covers followed by <paramref name="data"/>.</summary>
     public static ulong Update(ulong crc, ReadOnlySpan<byte> data)
+    {
+        if (!Pclmulqdq.IsSupported || data.Length < 4 * Lane)
+            return ByTables(crc, data);
+
+        // Folds the data into one lane that leaves the same remainder.
+        Vector128<ulong> folded = Vector128.Create(data).AsUInt64() ^ Vector128.CreateScalar(crc);
+        for (data = data[Lane..]; data.Length >= Lane; data = data[Lane..])
+        {
+            folded = Pclmulqdq.CarrylessMultiply(folded, Factors, 0x00) ^ Vector128.Create(data).AsUInt64()
+                ^ Pclmulqdq.CarrylessMultiply(folded, Factors, 0x11);
+        }
+
+        Span<byte> lane = stackalloc byte[Lane];
+        folded.AsByte().CopyTo(lane);
+        return ByTables(ByTables(0, lane), data);
+    }
+
+    private static ulong ByTables(ulong crc, ReadOnlySpan<byte> data)
     {
         ReadOnlySpan<ulong> tables = Tables;
         while (data.Length >= 8)
@@ -37,17 +62,22 @@ internal static class Crc64
         return crc;
     }
 
+    private static ulong PowerOfX(int exponent) => Shift(1UL << 63, exponent);
+
+    /// <summary>Multiplies by x so many times, modulo the polynomial.</summary>
+    private static ulong Shift(ulong value, int bits)
+    {
+        for (; bits > 0; bits--)
+            value = (value & 1) != 0 ? (value >> 1) ^ Polynomial : value >> 1;
+
+        return value;
+    }
+
     private static ulong[] BuildTables()
     {
         ulong[] tables = new ulong[8 * 256];
         for (int i = 0; i < 256; i++)
-        {
-            ulong crc = (ulong)i;
-            for (int bit = 0; bit < 8; bit++)
-                crc = (crc & 1) != 0 ? (crc >> 1) ^ Polynomial : crc >> 1;
-
-            tables[i] = crc;
-        }
+            tables[i] = Shift((ulong)i, 8);
 
         for (int i = 256; i < tables.Length; i++)
         {
