@@ -51,12 +51,12 @@ public class Dictionary
         const int batch = 16;
         long sum = 0;
         Span<uint> hashes = stackalloc uint[batch];
+        Span<int> links = stackalloc int[batch];
         for (int first = 0; first + batch <= Lookups; first += batch)
         {
             for (int i = 0; i < batch; i++)
-                hashes[i] = _dict.PrefetchBucket(_asked[first + i]);
-            for (int i = 0; i < batch; i++)
-                _dict.PrefetchEntry(hashes[i]);
+                hashes[i] = KeyTable.HashOf(_asked[first + i]);
+            _dict.FindTogether(hashes, links);
             for (int i = 0; i < batch; i++)
                 sum += _dict.Find(_asked[first + i]);
         }

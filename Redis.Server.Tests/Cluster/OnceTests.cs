@@ -36,6 +36,26 @@ internal sealed class OnceTests()
         await Cluster.AssertAlikeAsync();
     }
 
+    /// <summary>As on an Arm processor. So many tokens need a larger filter.</summary>
+    [Test]
+    public async Task ANodeWithoutTheInstructionsOfX86_KeepsThousandsOfAnswers()
+    {
+        using TestCluster alone = new();
+        TestNode node = alone.Place("plain", LoopbackPorts.Next());
+        Directory.CreateDirectory(node.Directory);
+        node.Start(new Dictionary<string, string> { ["DOTNET_EnableHWIntrinsic"] = "0" });
+        await node.ReadyAsync();
+        await alone.FormAsync();
+        using TestClient client = await node.ConnectAsync();
+        int[] numbers = [.. Enumerable.Range(1, 3000)];
+        Request[] requests = [.. numbers.Select(number => new Request("RAFT.ONCE", $"{number}", "INCR", "n"))];
+        for (int time = 0; time < 2; time++)
+        {
+            Assert.That((await client.PipelineAsync(requests)).Select(ReplyText.Of),
+                Is.EqualTo(numbers.Select(number => $":{number}")));
+        }
+    }
+
     [Test]
     public async Task ANewNode_KnowsWhatHasAToken_AndWhoWaits()
     {

@@ -19,6 +19,9 @@ internal static class DatabasePayload
 
     private static int LengthAt => Begin.Length + sizeof(int) + Middle.Length;
 
+    /// <summary>Whether a payload names its database.</summary>
+    public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Begin);
+
     /// <summary>The length of a payload with its database.</summary>
     public static int LengthOf(int payload)
     {
@@ -53,7 +56,7 @@ internal static class DatabasePayload
     public static int Take(ref ReadOnlyMemory<byte> payload)
     {
         ReadOnlySpan<byte> span = payload.Span;
-        if (!span.StartsWith(Begin))
+        if (!Is(span))
             return 0;
 
         payload = payload[ProperOf(span)];
@@ -63,7 +66,7 @@ internal static class DatabasePayload
     /// <summary>Removes the database from the payload and returns its number.</summary>
     public static int Take(ref ReadOnlySpan<byte> payload)
     {
-        if (!payload.StartsWith(Begin))
+        if (!Is(payload))
             return 0;
 
         int database = DatabaseOf(payload);

@@ -326,7 +326,7 @@ internal sealed class Application : IScriptHost, IDisposable
             while (_position < batch.Length)
             {
                 if (_position >= _prefetched)
-                    _prefetched = _position + _runner.Prefetch(batch[_position..]);
+                    _prefetched = _position + _runner.Lookahead.Cover(batch[_position..]);
 
                 _begun = _position + 1;
                 if (budget-- == 0 || !Do(batch[_position], onLoan))

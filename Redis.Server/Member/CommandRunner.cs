@@ -20,21 +20,12 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
     // Keys that fall due together are removed over several entries, so that none of them takes long.
     private const int ExpiriesAnEntry = 64;
 
-    // About as many keys as the caches can hold. For few keys a second look at their frames does not pay.
-    private const int PrefetchedWorks = 16;
-    private const int FewestPrefetched = 4;
-
     // Copying this much is slow, whatever the command does.
     private const int LongPayload = 1024 * 1024;
 
-    private readonly ReadOnlyMemory<byte>[] _reads = new ReadOnlyMemory<byte>[PrefetchedWorks];
     private readonly Channels _channels = context.Channels;
     private TrackingSession? _scriptReader;
     private Action<Command, CommandArgs>? _scriptReads;
-
-    // The token's hash of entries that were prefetched.
-    private readonly (EntryId Entry, ulong Hash)[] _tokenHashes = new (EntryId, ulong)[PrefetchedWorks];
-
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private ReadOnlyMemory<byte> _payload;
     private readonly Command? _exec = context.Table.Find("exec"u8);
@@ -49,112 +40,35 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
 
     public CommandMeter Meter => meter;
 
-    /// <summary>
-    /// Brings what the keys of the next commands lead to into the processor's cache; answers how many works that
-    /// covers.
-    /// </summary>
-    public int Prefetch(ReadOnlySpan<Work> next)
-    {
-        int covered = Math.Min(next.Length, PrefetchedWorks);
-        if (covered < FewestPrefetched || !Data.Prefetch.IsSupported)
-            return covered;
-
-        Span<uint> hashes = stackalloc uint[PrefetchedWorks];
-        int count = 0;
-        Keyspace? keyspace = null; // that of the first: mostly all are about the same
-        foreach (ref readonly Work work in next[..covered])
-        {
-            if (work.Kind == WorkKind.Apply && work.Entry.Type == EntryType.Application)
-                PrefetchBucket(work.Entry.Payload.Span, work.Entry.Id, ref keyspace, hashes, ref count);
-            else if (work.Kind == WorkKind.ReleaseReads && work.Stream!.PeekReads(_reads.AsSpan(0, 1)) > 0)
-                PrefetchBucket(_reads[0].Span, default, ref keyspace, hashes, ref count);
-        }
-
-        keyspace?.PrefetchKeys(hashes[..count]);
-        return covered;
-    }
-
-    /// <summary>The same for reads that a client has pipelined; answers how many of its requests that covers.</summary>
-    public int Prefetch(RequestStream stream)
-    {
-        if (stream.InFlight < FewestPrefetched || !Data.Prefetch.IsSupported)
-            return stream.InFlight;
-
-        int covered = stream.PeekReads(_reads);
-        if (covered < FewestPrefetched)
-            return covered;
-
-        Span<uint> hashes = stackalloc uint[PrefetchedWorks];
-        int count = 0;
-        Keyspace? keyspace = null;
-        foreach (ReadOnlyMemory<byte> read in _reads.AsSpan(0, covered))
-            PrefetchBucket(read.Span, default, ref keyspace, hashes, ref count);
-
-        keyspace?.PrefetchKeys(hashes[..count]);
-        return covered;
-    }
-
-    private void PrefetchBucket(
-        ReadOnlySpan<byte> payload, EntryId entry, ref Keyspace? keyspace, Span<uint> hashes, ref int count)
-    {
-        int database = DatabasePayload.Take(ref payload);
-        keyspace ??= context.Databases[database];
-        if (keyspace.Number == database
-            && EntryPayload.LikelyKey(payload, out ReadOnlySpan<byte> token) is { IsEmpty: false } key)
-        {
-            hashes[count++] = keyspace.PrefetchBucket(key);
-            if (!token.IsEmpty)
-                PrefetchToken(entry, token);
-        }
-    }
-
-    private void PrefetchToken(EntryId entry, ReadOnlySpan<byte> token)
-    {
-        ulong hash = SipHash.Hash(token);
-        _tokenHashes[entry.Index % PrefetchedWorks] = (entry, hash);
-        context.Databases.Answers.Prefetch(hash);
-    }
+    public Lookahead Lookahead { get; } = new(context);
 
     /// <summary>Makes a payload the next to be run. True when running it is quick.</summary>
     public bool Prepare(ReadOnlyMemory<byte> payload)
     {
-        context.Waiting.ResumedDeadline = ResumedPayload.Take(ref payload);
-        int database = DatabasePayload.Take(ref payload);
-        if (database > 0 && (context.Version < GroupVersion.Databases || context.Slots is not null))
-        {
-            // As an unknown command (see Resolve), which it is to a member of an earlier release. Several groups have
-            // one database.
-            context.Reply.Error(context.Slots is null ? Errors.OnlyFirstDatabase : Errors.NoSelectInCluster);
-            database = 0;
-            payload = EntryPayload.TickBytes;
-        }
-
-        context.Select(database);
         context.ScriptLimits = ScriptLimits.Default;
         context.Caller = null;
         context.IsAsking = false;
         context.IsInTransaction = false; // a defect may have ended the last entry in the middle
         context.RepliesToScript = false;
-        if (payload.Span[0] != EntryPayload.Command)
-            payload = Unwrap(payload);
-
-        _answerVersion = OncePayload.VersionOf(payload.Span);
-        if (_answerVersion > 0 && context.Version < GroupVersion.Once)
+        context.Waiting.ResumedDeadline = 0;
+        _answerVersion = 0;
+        int database = 0;
+        ReadOnlySpan<byte> bytes = payload.Span;
+        if (bytes[0] != EntryPayload.Command || DatabasePayload.Is(bytes) || OncePayload.VersionOf(bytes) > 0)
         {
-            context.Reply.Error(Errors.NotKnownToAll(OnceCommand.Row.Name)); // as above
-            (_answerVersion, payload) = (0, EntryPayload.TickBytes);
+            payload = Unwrap(payload, out database);
+            bytes = payload.Span;
         }
 
-        _token = OncePayload.TokenOf(payload);
-        payload = OncePayload.Proper(payload);
+        context.Select(database);
         _payload = payload;
         _command = null;
         _hasToken = _answerVersion > 0;
-        switch (payload.Span[0])
+        switch (bytes[0])
         {
             case EntryPayload.Command:
-                Parse(payload.Span);
-                CommandArgs args = _parser.Args(payload.Span);
+                Parse(bytes);
+                CommandArgs args = _parser.Args(bytes);
                 _command = Resolve(args);
                 _hasToken = OnceCommand.Carries(_command, args);
                 if (_hasToken)
@@ -167,15 +81,26 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
             case EntryPayload.Transaction:
                 return false;
             case EntryPayload.Source:
-                return context.Following.IsQuick(payload.Span);
+                return context.Following.IsQuick(bytes);
             default:
                 return true;
         }
     }
 
     /// <summary>What a payload says of the one inside of it, in the order in which they were put around it.</summary>
-    private ReadOnlyMemory<byte> Unwrap(ReadOnlyMemory<byte> payload)
+    private ReadOnlyMemory<byte> Unwrap(ReadOnlyMemory<byte> payload, out int database)
     {
+        context.Waiting.ResumedDeadline = ResumedPayload.Take(ref payload);
+        database = DatabasePayload.Take(ref payload);
+        if (database > 0 && (context.Version < GroupVersion.Databases || context.Slots is not null))
+        {
+            // As an unknown command (see Resolve), which it is to a member of an earlier release. Several groups have
+            // one database.
+            context.Reply.Error(context.Slots is null ? Errors.OnlyFirstDatabase : Errors.NoSelectInCluster);
+            database = 0;
+            payload = EntryPayload.TickBytes;
+        }
+
         if (payload.Span[0] == EntryPayload.Asking)
         {
             context.IsAsking = true;
@@ -194,7 +119,15 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
             payload = OnBehalfPayload.Proper(payload);
         }
 
-        return payload;
+        _answerVersion = OncePayload.VersionOf(payload.Span);
+        if (_answerVersion > 0 && context.Version < GroupVersion.Once)
+        {
+            context.Reply.Error(Errors.NotKnownToAll(OnceCommand.Row.Name)); // as above
+            (_answerVersion, payload) = (0, EntryPayload.TickBytes);
+        }
+
+        _token = OncePayload.TokenOf(payload);
+        return OncePayload.Proper(payload);
     }
 
     /// <summary>
@@ -411,8 +344,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
                 : _commands.FirstSlot(_command, inside) ?? -1;
             ulong sum = OnceCommand.SumOf(_command, inside, database);
             ReadOnlySpan<byte> token = _parser.Args(payload)[1];
-            (EntryId entry, ulong hash) = _tokenHashes[context.Entry.Index % PrefetchedWorks];
-            return new OnceRequest(token, entry == context.Entry ? hash : SipHash.Hash(token), sum, slot, version);
+            return new OnceRequest(token, Lookahead.HashOf(token, context.Entry), sum, slot, version);
         }
 
         ReadOnlySpan<byte> frames = payload[TransactionPayload.Read(payload).FramesAt..];

@@ -23,6 +23,9 @@ internal sealed class RequestAnswers
     private readonly RepeatedReads _repeated;
     private readonly UnreadReplies _unread;
 
+    // One reading of the clock for several reads of a pipeline, all of which had come by then.
+    private long _now;
+
     /// <param name="application">Whose state the reads see.</param>
     /// <param name="runner">Runs them.</param>
     /// <param name="clock">The leader's time, by which keys are due.</param>
@@ -52,7 +55,10 @@ internal sealed class RequestAnswers
         while (stream.TryPeek(out InFlightRequest request) && !_unread.HoldBack(stream, request.Kind))
         {
             if (prefetched <= 0 && request.Kind == RequestKind.Read)
-                prefetched = _runner.Prefetch(stream);
+            {
+                prefetched = _runner.Lookahead.Cover(stream);
+                _now = _clock();
+            }
 
             if (!TryAnswer(stream, request, onLoan))
                 return;
@@ -187,7 +193,7 @@ internal sealed class RequestAnswers
 
         _application.BeginReply(stream);
         _reply.LongestNow = onLoan ? LongestOnLoan : int.MaxValue;
-        long now = _clock();
+        long now = _now;
         bool isAborted = IsAborted(stream, request, now);
         if (isAborted || _runner.Read(
             _application.LastApplied, _application.ClusterTime, now, request.IsByClusterTime, stream))

@@ -51,6 +51,7 @@ internal sealed class OnceAnswers
     public void Prefetch(ulong hash)
     {
         _filter?.Prefetch(hash);
+        _next?.Prefetch(hash);
         _latest?.Prefetch(hash);
     }
 

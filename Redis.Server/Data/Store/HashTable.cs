@@ -71,21 +71,38 @@ internal abstract class HashTable<TItem>
     /// </summary>
     public bool IsShared => _isShared != null;
 
-    /// <summary>The hash that lookups of <paramref name="key"/> use; asks for the bucket it leads to.</summary>
-    public uint PrefetchBucket(ReadOnlySpan<byte> key)
+    /// <summary>
+    /// Follows the chains of several hashes side by side, a link of each in turn, so that memory is waited for once for
+    /// all of them.
+    /// </summary>
+    /// <param name="hashes">At most 32.</param>
+    /// <param name="links">Of each one more than the number of the first entry with that hash; 0: there is none.</param>
+    public void FindTogether(ReadOnlySpan<uint> hashes, Span<int> links)
     {
-        uint hash = HashOf(key);
-        Prefetch.Struct(ref Bucket(hash));
-        return hash;
-    }
+        for (int i = 0; i < hashes.Length; i++)
+            links[i] = Bucket(hashes[i]);
+        uint open = 0;
+        for (int i = 0; i < hashes.Length; i++)
+            open |= Approach(links[i]) << i;
+        while (open != 0)
+        {
+            uint left = open;
+            for (open = 0; left != 0; left &= left - 1)
+            {
+                int i = System.Numerics.BitOperations.TrailingZeroCount(left);
+                ref Entry entry = ref At(links[i] - 1);
+                if (entry.Hash != hashes[i])
+                    open |= Approach(links[i] = entry.Next) << i;
+            }
+        }
 
-    /// <summary>Asks for the first entry of a hash's bucket and answers its number, or -1.</summary>
-    public int PrefetchEntry(uint hash)
-    {
-        int index = Bucket(hash) - 1;
-        if (index >= 0)
-            Prefetch.Struct(ref At(index));
-        return index;
+        uint Approach(int link)
+        {
+            if (link == 0)
+                return 0;
+            Prefetch.Struct(ref At(link - 1));
+            return 1;
+        }
     }
 
     /// <summary>Removes entry <paramref name="index"/>; the last entry takes its number.</summary>
@@ -201,7 +218,7 @@ internal abstract class HashTable<TItem>
         return cursor;
     }
 
-    protected static uint HashOf(ReadOnlySpan<byte> key) => (uint)SipHash.Hash(key);
+    public static uint HashOf(ReadOnlySpan<byte> key) => (uint)SipHash.Hash(key);
 
     /// <summary>The entry of a number.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

@@ -15,6 +15,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private readonly RecordArena _records;
     private readonly ApartValues _apart = new();
     private readonly List<int> _changing = [];
+    private readonly int[] _prefetched = new int[Prefetch.MostKeys];
     private long _apartBytes;
 
     public KeyTable()
@@ -230,7 +231,19 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             (entry.IsApart ? _apart[entry.Apart].Bytes : _records.HeaderAt(entry.Record).Units * RecordArena.Unit);
     }
 
-    /// <summary>Asks for the name and the value, or the way to them.</summary>
+    /// <summary>Asks for the names and values that some hashes lead to, or the way to them.</summary>
+    public void PrefetchValues(ReadOnlySpan<uint> hashes)
+    {
+        Span<int> links = _prefetched.AsSpan(0, hashes.Length);
+        FindTogether(hashes, links);
+        foreach (int link in links)
+        {
+            if (link != 0)
+                PrefetchValue(link - 1);
+        }
+    }
+
+    /// <summary>The same of key number <paramref name="index"/>.</summary>
     public void PrefetchValue(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);

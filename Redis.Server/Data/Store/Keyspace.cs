@@ -75,14 +75,11 @@ internal sealed class Keyspace
     /// <summary>Lookups by reads that did not (INFO keyspace_misses).</summary>
     public long Misses { get; private set; }
 
-    /// <summary>Asks for where a key's entry is to be found; the answer is for <see cref="PrefetchKeys"/>.</summary>
-    public uint PrefetchBucket(ReadOnlySpan<byte> key) => _keys.PrefetchBucket(key);
-
     /// <summary>
     /// Prepares lookups of several keys. Each follows a chain through memory (bucket, entry, record) that is rarely
     /// in the cache; for keys that are known ahead all the chains are waited for together.
     /// </summary>
-    public void PrefetchKeys(ReadOnlySpan<uint> hashes) => Prefetch.Entries(_keys, hashes);
+    public void PrefetchKeys(ReadOnlySpan<uint> hashes) => _keys.PrefetchValues(hashes);
 
     /// <summary>The key's value for reading; none when it is absent or due.</summary>
     public RedisValue Find(ReadOnlySpan<byte> key)

@@ -9,6 +9,9 @@ namespace Redis.Server.Data;
 /// </summary>
 internal static unsafe class Prefetch
 {
+    /// <summary>For how many keys at a time: about as many as the nearest cache holds on to.</summary>
+    public const int MostKeys = 32;
+
     private const int CacheLine = 64;
 
     public static bool IsSupported => Sse.IsSupported;
@@ -17,32 +20,22 @@ internal static unsafe class Prefetch
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static void Struct<T>(ref T place)
     {
+        if (!IsSupported)
+            return;
         byte* start = (byte*)Unsafe.AsPointer(ref place);
         Sse.Prefetch0(start);
         Sse.Prefetch0(start + Unsafe.SizeOf<T>() - 1);
     }
 
-    /// <summary>The first bytes of something.</summary>
+    /// <summary>The first hundred bytes of something.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static void Bytes(ref byte place)
     {
+        if (!IsSupported)
+            return;
         byte* start = (byte*)Unsafe.AsPointer(ref place);
         Sse.Prefetch0(start);
         Sse.Prefetch0(start + CacheLine);
-    }
-
-    /// <summary>
-    /// The entries that hashes lead to, with their names and values: all that a lookup and a change touch.
-    /// </summary>
-    public static void Entries(KeyTable keys, ReadOnlySpan<uint> hashes)
-    {
-        Span<int> entries = stackalloc int[hashes.Length];
-        for (int i = 0; i < hashes.Length; i++)
-            entries[i] = keys.PrefetchEntry(hashes[i]);
-        foreach (int entry in entries)
-        {
-            if (entry >= 0)
-                keys.PrefetchValue(entry);
-        }
+        Sse.Prefetch0(start + 99);
     }
 }
