@@ -64,9 +64,14 @@ Task("Benchmark")
     .Does(() => Benchmarks($"--filter {Argument("filter", "*")} --artifacts {artifacts}/benchmarks"));
 
 Task("ClusterBenchmark")
-    .Description("Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --open-loop, --baseline=SERVER, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.")
+    .Description("Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --open-loop, --baseline=SERVER, --etcd=PROGRAM, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.")
     .IsDependentOn("Build")
-    .Does(() => Benchmarks($"cluster {PassedOn("rounds", "quick", "wide", "tls", "open-loop", "baseline", "recorded", "only", "output", "draw")}"));
+    .Does(() => Benchmarks($"cluster {PassedOn("rounds", "quick", "wide", "tls", "open-loop", "baseline", "etcd", "recorded", "only", "output", "draw")}"));
+
+Task("TokenBenchmark")
+    .Description("Measures how much longer writes take with a token (RAFT.ONCE); --rounds=N, --quick, --only=NAME.")
+    .IsDependentOn("Build")
+    .Does(() => Benchmarks($"tokens {PassedOn("rounds", "quick", "only")}"));
 
 Task("Budget")
     .Description("Measures what one SET and one GET cost each process: processor time, system calls, allocations, bytes; --only=NAME.")
@@ -137,7 +142,7 @@ Task("Failovers")
     }));
 
 Task("Chaos")
-    .Description("Lets everything go wrong on real processes for --minutes=N (60), and checks what clients saw; --groups=2 also moves slots between groups; --seed=N, --options=\"--raft...\".")
+    .Description("Lets everything go wrong on real processes for --minutes=N (60), and checks what clients saw; --groups=3 also moves slots between groups, empties and restores them; --seed=N, --options=\"--raft...\".")
     .IsDependentOn("Build")
     .Does(() => DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
     {

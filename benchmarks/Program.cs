@@ -11,8 +11,9 @@ using Benchmarks.StreamBenchmark;
 
 // "cluster ..." measures a cluster beside redis-server, "budget ..." what a request costs, "growth ..." how cost grows,
 // "embedded ..." RaftNode in programs, "storage ..." snapshots and restarts, "memory ..." small values, "streams ..."
-// streams, "endurance ..." memory over an hour. "bare-loop ..." is a node of what the first compares with, and
-// "embedded-node ..." one of those programs. Anything else goes to BenchmarkDotNet (--filter '*Name*', --list flat).
+// streams, "tokens ..." RAFT.ONCE, "endurance ..." memory over an hour. "bare-loop ..." is a node of what the first
+// compares with, and "embedded-node ..." one of those programs.
+// Anything else goes to BenchmarkDotNet (--filter '*Name*', --list flat).
 try
 {
     if (args is ["cluster", .. string[] rest])
@@ -35,6 +36,8 @@ try
         return StorageBenchmark.Run(others);
     if (args is ["streams", .. string[] entries])
         return StreamBenchmark.Run(entries);
+    if (args is ["tokens", .. string[] writes])
+        return TokenBenchmark.Run(writes);
 }
 catch (ArgumentException badOption)
 {

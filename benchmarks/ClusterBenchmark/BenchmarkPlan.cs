@@ -39,6 +39,9 @@ internal sealed record BenchmarkPlan
     /// <summary>The server program of another build that is measured in turn, or null.</summary>
     public string? Baseline { get; private init; }
 
+    /// <summary>The program etcd, if that is measured in turn, too.</summary>
+    public string? Etcd { get; private init; }
+
     /// <summary>The JSON of an earlier run whose ratios must not collapse, or null.</summary>
     public string? Recorded { get; private init; }
 
@@ -83,6 +86,7 @@ internal sealed record BenchmarkPlan
         "--draw" => plan with { Drawn = value() },
         "--server" => plan with { Server = Path.GetFullPath(value()) },
         "--baseline" => plan with { Baseline = Path.GetFullPath(value()) },
+        "--etcd" => plan with { Etcd = value() },
         "--recorded" => plan with { Recorded = value() },
         "--only" => plan with { Only = value() },
         "--address" when value().Split(':') is [string host, string port] =>

@@ -90,7 +90,7 @@ internal static class ClusterBenchmark
         foreach (Measurement m in measurements.Where(
             m => m.Load is { Command: "SET" or "GET", Clients: 50, Pipeline: 1, ValueBytes: 64 }))
         {
-            foreach (int target in targets.Started)
+            foreach (int target in targets.Started.Where(target => target != Targets.Etcd))
             {
                 (string host, int port) = targets.AddressOf(target);
                 using OpenLoop load = new(host, port);
@@ -108,6 +108,7 @@ internal static class ClusterBenchmark
     private static Figures RunOn(Targets targets, int target, Load load, int requests)
     {
         (string host, int port) = targets.AddressOf(target);
-        return LoadGenerator.Run(load, host, port, requests, targets.ToolOptions);
+        return target == Targets.Etcd ? EtcdLoad.Run(load, host, port)
+            : LoadGenerator.Run(load, host, port, requests, targets.ToolOptions);
     }
 }

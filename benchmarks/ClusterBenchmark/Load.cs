@@ -12,11 +12,14 @@ internal sealed record Load(string Command, int Clients, int Pipeline, int Reque
     /// <summary>How many different keys are drawn at random.</summary>
     public int Keys { get; init; } = 100_000;
 
+    /// <summary>The request, where it is not redis-benchmark's own test of the command.</summary>
+    public IReadOnlyList<string> Words { get; init; } = [];
+
     /// <summary>The loads that have a goal.</summary>
     public static IReadOnlyList<Load> Goals { get; } =
     [
-        new("SET", 50, 1, 200_000, 0.9),
-        new("GET", 50, 1, 200_000, 0.9),
+        new("SET", 50, 1, 200_000, 0.92),
+        new("GET", 50, 1, 200_000, 0.95),
         new("SET", 50, 16, 1_000_000, 0.9),
         new("GET", 50, 16, 2_000_000, 0.9),
         new("SET", 1, 1, 30_000, 0.95),

@@ -25,7 +25,7 @@ internal static class LoadGenerator
             "-h", host, "-p", Text(port), "-t", load.Command.ToLowerInvariant(), "-n", Text(requests), "-c",
             Text(load.Clients),
             "-P", Text(load.Pipeline), "-d", Text(load.ValueBytes), "-r", Text(load.Keys), "--csv",
-            .. options,
+            .. options, .. load.Words,
         ])
         {
             RedirectStandardOutput = true,
@@ -35,8 +35,9 @@ internal static class LoadGenerator
         Task<string> errors = process.StandardError.ReadToEndAsync();
         string output = process.StandardOutput.ReadToEnd();
         process.WaitForExit();
+        string test = load.Words is [var name, ..] ? name : load.Command;
         string? line = output.Split('\n')
-            .LastOrDefault(l => l.StartsWith($"\"{load.Command}", StringComparison.Ordinal));
+            .LastOrDefault(l => l.StartsWith($"\"{test}", StringComparison.Ordinal));
         if (process.ExitCode != 0 || line is null)
             throw new IOException($"redis-benchmark ended with {process.ExitCode} at {load.Name}: {output} {errors.Result}");
         double[] columns =

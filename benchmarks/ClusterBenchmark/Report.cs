@@ -18,10 +18,11 @@ internal static class Report
             string verdict = m.ReachesGoal switch { true => "pass", false => "short", null => "" };
             string baseline = m.BaselineRatio is { } ratio
                 ? string.Create(CultureInfo.InvariantCulture, $"   baseline {ratio:F2}") : "";
+            string etcd = m.Rounds(Targets.Etcd).Count > 0 ? $"   etcd {m.PerSecond(Targets.Etcd):N0}/s" : "";
             output.WriteLine(string.Create(CultureInfo.InvariantCulture,
                 $"{m.Load.Name,-20} {m.PerSecond(Targets.Yardstick),12:N0} {m.PerSecond(Targets.Cluster),12:N0} {m.Ratio,7:F2} {LimitOf(m),12:N0} {m.ShareOfLimit,7:F2} {m.Load.Goal,6:F2}  {verdict,-5} ")
                 + string.Create(
-                    CultureInfo.InvariantCulture, $"{m.P99(Targets.Yardstick),8:F2} {m.P99(Targets.Cluster),8:F2}{baseline}"));
+                    CultureInfo.InvariantCulture, $"{m.P99(Targets.Yardstick),8:F2} {m.P99(Targets.Cluster),8:F2}{baseline}{etcd}"));
         }
     }
 
@@ -56,6 +57,7 @@ internal static class Report
                 cluster = m.Rounds(Targets.Cluster),
                 bareLoop = m.ShareOfLimit is null ? null : m.Rounds(Targets.BareLoop),
                 baseline = m.BaselineRatio is null ? null : m.Rounds(Targets.Baseline),
+                etcd = m.Rounds(Targets.Etcd),
                 ratio = Math.Round(m.Ratio, 3),
                 shareOfLimit = m.ShareOfLimit is { } share ? Math.Round(share, 3) : (double?)null,
                 goal = m.Load.Goal,

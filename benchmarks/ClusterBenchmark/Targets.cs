@@ -7,14 +7,15 @@ using Redis.Server.Tests.Security;
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
-/// All that is measured in turn: one redis-server, the cluster, the bare loop, and another build where one is compared.
+/// All that is measured in turn: one redis-server, the cluster, the bare loop, and etcd or another build if wanted.
 /// </summary>
 internal sealed class Targets : IDisposable
 {
     public const int Yardstick = 0;
     public const int Cluster = 1;
     public const int BareLoop = 2;
-    public const int Baseline = 3;
+    public const int Etcd = 3;
+    public const int Baseline = 4;
 
     private readonly Stack<IDisposable> _started = new();
     private readonly SortedDictionary<int, Func<(string Host, int Port)>> _addresses = [];
@@ -25,8 +26,14 @@ internal sealed class Targets : IDisposable
     /// <summary>The numbers of what was started.</summary>
     public IEnumerable<int> Started => _addresses.Keys;
 
-    public static string NameOf(int target) =>
-        target switch { Yardstick => "yardstick", Cluster => "cluster", BareLoop => "bareLoop", _ => "baseline" };
+    public static string NameOf(int target) => target switch
+    {
+        Yardstick => "yardstick",
+        Cluster => "cluster",
+        BareLoop => "bareLoop",
+        Etcd => "etcd",
+        _ => "baseline",
+    };
 
     /// <summary>Starts what the plan names under a directory.</summary>
     /// <exception cref="IOException">Something did not start.</exception>
@@ -53,6 +60,13 @@ internal sealed class Targets : IDisposable
 
             if (plan.Baseline is { } baseline)
                 targets.AddCluster(Baseline, plan, baseline, Path.Combine(directory, "baseline"));
+            if (plan.Etcd is { } program)
+            {
+                EtcdCluster etcd = targets.Keep(
+                    new EtcdCluster(program, Path.Combine(directory, "etcd"), FreePorts.Next(EtcdCluster.Ports)));
+                targets._addresses.Add(Etcd, () => (LocalClusterPlan.Host, etcd.FindLeader()));
+            }
+
             return targets;
         }
         catch
@@ -62,9 +76,9 @@ internal sealed class Targets : IDisposable
         }
     }
 
-    /// <summary>What takes such a load: the bare loop knows SET and GET only.</summary>
+    /// <summary>What takes such a load: the bare loop and etcd know SET and GET only.</summary>
     public IEnumerable<int> For(Load load) =>
-        Started.Where(target => target != BareLoop || load.Command is "SET" or "GET");
+        Started.Where(target => target is not (BareLoop or Etcd) || load.Command is "SET" or "GET");
 
     /// <summary>Where a target takes commands now; a cluster may have a new leader.</summary>
     public (string Host, int Port) AddressOf(int target) => _addresses[target]();

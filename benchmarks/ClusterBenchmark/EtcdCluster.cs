@@ -1,0 +1,68 @@
+using System.Diagnostics;
+
+namespace Benchmarks.ClusterBenchmark;
+
+/// <summary>Three members of etcd with its defaults: writes are synced by a majority, reads are linearizable.</summary>
+internal sealed class EtcdCluster : IDisposable
+{
+    /// <summary>How many it takes: one for the clients of each member, and one for its peers.</summary>
+    public const int Ports = 2 * Members;
+
+    private const int Members = 3;
+
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+
+    private readonly Process[] _processes;
+    private readonly int _firstPort;
+
+    public EtcdCluster(string program, string directory, int firstPort)
+    {
+        _firstPort = firstPort;
+        Directory.CreateDirectory(directory);
+        string all = string.Join(',', Enumerable.Range(0, Members).Select(i => $"m{i}={UrlOf(Members + i)}"));
+        _processes = [.. Enumerable.Range(0, Members).Select(i => Process.Start(program,
+        [
+            "--name", $"m{i}", "--data-dir", Path.Combine(directory, $"m{i}"), "--initial-cluster", all,
+            "--listen-client-urls", UrlOf(i), "--advertise-client-urls", UrlOf(i),
+            "--listen-peer-urls", UrlOf(Members + i), "--initial-advertise-peer-urls", UrlOf(Members + i),
+            "--logger", "zap", "--log-level", "error", "--log-outputs", Path.Combine(directory, $"m{i}.log"),
+        ]))];
+    }
+
+    /// <summary>Where the leader takes clients.</summary>
+    /// <exception cref="IOException">There is none.</exception>
+    public int FindLeader()
+    {
+        using HttpClient client = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = Patience };
+        long start = Stopwatch.GetTimestamp();
+        for (int i = 0; Stopwatch.GetElapsedTime(start) < Patience; i = (i + 1) % Members)
+        {
+            try
+            {
+                if (client.GetStringAsync($"{UrlOf(i)}/metrics").GetAwaiter().GetResult()
+                    .Contains("\netcd_server_is_leader 1", StringComparison.Ordinal))
+                {
+                    return _firstPort + i;
+                }
+            }
+            catch (HttpRequestException)
+            {
+                Thread.Sleep(50); // not listening yet
+            }
+        }
+
+        throw new IOException("etcd has no leader");
+    }
+
+    public void Dispose()
+    {
+        foreach (Process process in _processes)
+        {
+            process.Kill();
+            process.WaitForExit();
+            process.Dispose();
+        }
+    }
+
+    private string UrlOf(int offset) => $"http://127.0.0.1:{_firstPort + offset}";
+}

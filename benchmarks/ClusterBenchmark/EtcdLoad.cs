@@ -1,0 +1,73 @@
+using System.Buffers.Binary;
+using System.Diagnostics;
+using System.Net;
+using System.Text;
+
+namespace Benchmarks.ClusterBenchmark;
+
+/// <summary>
+/// SET and GET as etcd's Put and Range, by gRPC. As many calls are under way as the clients of a load have requests, all
+/// on one connection: that costs etcd least.
+/// </summary>
+internal static class EtcdLoad
+{
+    // By time, not by number: the requests of a pipelined load would take minutes.
+    private static readonly TimeSpan Duration = TimeSpan.FromSeconds(2);
+
+    /// <exception cref="IOException">A call failed.</exception>
+    public static Figures Run(Load load, string host, int port)
+    {
+        using HttpClient client = new(new SocketsHttpHandler { UseProxy = false })
+        {
+            DefaultRequestVersion = HttpVersion.Version20,
+            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
+        };
+        byte[]? value = load.Command == "SET" ? new byte[load.ValueBytes] : null;
+        Uri method = new($"http://{host}:{port}/etcdserverpb.KV/{(value is null ? "Range" : "Put")}");
+        long start = Stopwatch.GetTimestamp();
+        TimeSpan used = Environment.CpuUsage.TotalTime;
+        List<double>[] callers = Task.WhenAll(Enumerable.Range(0, load.Clients * load.Pipeline).Select(async _ =>
+        {
+            List<double> waits = [];
+            while (Stopwatch.GetElapsedTime(start) < Duration)
+                waits.Add(await CallAsync(client, method, Message($"key:{Random.Shared.Next(load.Keys):D12}", value)));
+            return waits;
+        })).GetAwaiter().GetResult();
+        TimeSpan time = Stopwatch.GetElapsedTime(start);
+        Console.Write($" (etcd's client takes {(Environment.CpuUsage.TotalTime - used) / time:0.00} cores)");
+        double[] all = [.. callers.SelectMany(waits => waits).Order()];
+        return new Figures(Math.Round(all.Length / time.TotalSeconds), all[all.Length / 2], all[all.Length * 99L / 100]);
+    }
+
+    /// <summary>Answers how many milliseconds it took.</summary>
+    private static async Task<double> CallAsync(HttpClient client, Uri method, byte[] message)
+    {
+        long start = Stopwatch.GetTimestamp();
+        using ByteArrayContent content = new(message);
+        content.Headers.TryAddWithoutValidation("content-type", "application/grpc");
+        using HttpResponseMessage reply = await client.PostAsync(method, content);
+        return reply.TrailingHeaders.TryGetValues("grpc-status", out IEnumerable<string>? status) && status.First() == "0"
+            ? Stopwatch.GetElapsedTime(start).TotalMilliseconds : throw new IOException($"etcd answers: {reply}");
+    }
+
+    /// <summary>Behind gRPC's head the key as field 1 of a protocol buffer, and the value as field 2.</summary>
+    private static byte[] Message(string key, byte[]? value)
+    {
+        const int head = 5;
+        using MemoryStream stream = new() { Position = head };
+        using BinaryWriter writer = new(stream);
+        Field(1, Encoding.ASCII.GetBytes(key));
+        if (value is not null)
+            Field(2, value);
+        byte[] message = stream.ToArray();
+        BinaryPrimitives.WriteInt32BigEndian(message.AsSpan(1), message.Length - head);
+        return message;
+
+        void Field(int number, byte[] bytes)
+        {
+            writer.Write((byte)((number << 3) | 2));
+            writer.Write7BitEncodedInt(bytes.Length);
+            writer.Write(bytes);
+        }
+    }
+}
