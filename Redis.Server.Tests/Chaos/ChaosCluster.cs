@@ -57,13 +57,7 @@ internal sealed class ChaosCluster : IDisposable
         ChaosCluster cluster = new(hasDisks, options, firstNumber);
         try
         {
-            ChaosNode[] members = [.. Enumerable.Range(0, nodes).Select(_ => cluster.NewNode())];
-            await Task.WhenAll(members.Select(node => node.StartAsync()));
-            Expect(await members[0].Server.AskAsync("RAFT.CLUSTER", "INIT"), "+OK ");
-            members[0].IsMember = true;
-            foreach (ChaosNode node in members.Skip(1))
-                await cluster.JoinAsync(node);
-            await cluster.SettledAsync();
+            await cluster.FormAsync(nodes, snapshot: null);
             return cluster;
         }
         catch
@@ -72,6 +66,17 @@ internal sealed class ChaosCluster : IDisposable
             cluster.Dispose();
             throw;
         }
+    }
+
+    /// <summary>All machines are lost. As many new ones begin with a snapshot, at other addresses.</summary>
+    public Task BeginAgainAsync(byte[] snapshot)
+    {
+        int nodes = Members.Count;
+        foreach (ChaosNode node in Nodes)
+            Forget(node);
+        foreach (string directory in Directory.GetDirectories(_root))
+            Directory.Delete(directory, recursive: true);
+        return FormAsync(nodes, snapshot);
     }
 
     /// <summary>A node that runs nowhere yet.</summary>
@@ -217,6 +222,23 @@ internal sealed class ChaosCluster : IDisposable
         foreach (ChaosNode node in Nodes)
             node.Dispose();
         Directory.Delete(_root, recursive: true);
+    }
+
+    private async Task FormAsync(int nodes, byte[]? snapshot)
+    {
+        ChaosNode[] members = [.. Enumerable.Range(0, nodes).Select(_ => NewNode())];
+        if (snapshot is not null)
+        {
+            string directory = Directory.CreateDirectory(members[0].Server.Directory).FullName;
+            await File.WriteAllBytesAsync(Path.Combine(directory, "dump.rdb"), snapshot);
+        }
+
+        await Task.WhenAll(members.Select(node => node.StartAsync()));
+        Expect(await members[0].Server.AskAsync("RAFT.CLUSTER", "INIT"), "+OK ");
+        members[0].IsMember = true;
+        foreach (ChaosNode node in members.Skip(1))
+            await JoinAsync(node);
+        await SettledAsync();
     }
 
     private void Forget(ChaosNode node)

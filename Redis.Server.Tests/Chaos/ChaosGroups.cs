@@ -36,21 +36,46 @@ internal sealed class ChaosGroups(params IReadOnlyList<ChaosCluster> groups) : I
 
     /// <summary>The group that serves a key, once everything is quiet.</summary>
     public async Task<ChaosCluster> OwnerAsync(string key) => groups.Count == 1 ? groups[0]
-        : await Eventually.GetAsync($"a group to serve {key}", async () =>
-    {
-        foreach (ChaosCluster group in groups)
-        {
-            ChaosNode leader = await group.LeaderAsync();
-            // Otherwise it asks the other group, and answers for it.
-            if (await leader.TryAskAsync(Patience, "CONFIG", "SET", "raft.follower-proxy", "no") == "+OK"
-                && await leader.TryAskAsync(Patience, "EXISTS", key) is [':', ..])
-            {
-                return group;
-            }
-        }
+        : groups[(await OwnersAsync())[KeySlot.Of(System.Text.Encoding.ASCII.GetBytes(key))]];
 
-        return null;
-    });
+    /// <summary>The group of each slot, once all groups say the same, and each slot has one.</summary>
+    public async Task<int[]> OwnersAsync()
+    {
+        string agreed = await AgreedAsync(async leader =>
+            await leader.TryAskAsync(Patience, "CLUSTER", "NODES") is ['$', .. string nodes]
+            && MappedGroup.Parse(nodes, out _) is var map && map.Count == groups.Count && !map.Any(one => one.IsMoving)
+                ? string.Join('|', groups.Select(group => string.Join(' ', map
+                    .Where(one => one.Addresses.Contains(group.Members[0].Proxy.Address)).SelectMany(one => one.Slots))))
+                : null);
+        (int Slot, int Group)[] owners = [..
+            from share in agreed.Split('|').Index()
+            from range in share.Item.Split(' ', StringSplitOptions.RemoveEmptyEntries)
+            let ends = Array.ConvertAll(range.Split('-'), int.Parse)
+            from slot in Enumerable.Range(ends[0], ends[^1] - ends[0] + 1)
+            orderby slot
+            select (slot, share.Index)];
+        return owners.Select(owner => owner.Slot).SequenceEqual(Enumerable.Range(0, KeySlot.Count))
+            ? [.. owners.Select(owner => owner.Group)]
+            : throw new InvalidOperationException($"Not every slot has one group: {agreed}");
+    }
+
+    /// <summary>Asks the leaders of all groups until they say the same; null is no answer.</summary>
+    public async Task<string> AgreedAsync(Func<ChaosNode, Task<string?>> ask)
+    {
+        string?[] said = [];
+        try
+        {
+            return await Eventually.GetAsync("the groups to agree", async () =>
+            {
+                said = await Task.WhenAll(groups.Select(async group => await ask(await group.LeaderAsync())));
+                return said.Distinct().Count() == 1 ? said[0] : null;
+            });
+        }
+        catch (TimeoutException exception)
+        {
+            throw new TimeoutException($"The groups say:\n{string.Join('\n', said)}", exception);
+        }
+    }
 
     public void ReportIfFailed()
     {

@@ -31,6 +31,12 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
 
     public Journal Journal => _journal;
 
+    /// <summary>Whether clients empty groups, so that only a workload which expects that can run.</summary>
+    public bool Flushes { get; init; }
+
+    /// <summary>What takes groups back to the beginning of the round once it is checked; null: nothing does.</summary>
+    public Disasters? Disasters { get; init; }
+
     /// <summary>Where the history of a round that failed was written.</summary>
     public string? SavedAs { get; private set; }
 
@@ -42,7 +48,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
     {
         // Each workload has a slot of its own: what it does together belongs together.
         string[] prefixes = [.. Enumerable.Range(0, 7).Select(number => $"{{{name}.{number}}}:")];
-        Workload[] workloads =
+        Workload[] workloads = Flushes ? [.. prefixes[..3].Select(one => new FlushWorkload(one, _journal, tally))] :
         [
             new RegisterWorkload(prefixes[0], _journal, tally), new CounterWorkload(prefixes[1], _journal, tally),
             new ListAppendWorkload(prefixes[2], _journal, tally), new PipelineWorkload(prefixes[3], _journal, tally),
@@ -56,16 +62,24 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
         List<Anomaly> found = [];
         try
         {
+            if (Disasters is not null)
+                await Disasters.SaveAsync();
             await WorkAsync(workloads, mover, goWrong);
             foreach (ChaosCluster group in groups.Groups)
                 await HealAsync(group);
             if (groups.Groups.Count > 1)
+            {
                 await mover.FinishAsync();
+                await Administrator.AgreedAsync(groups);
+            }
+
             Moves = mover.Moves;
             foreach (Workload workload in workloads)
                 await workload.FinishAsync(await groups.OwnerAsync(workload.Prefix));
             foreach (ChaosCluster group in groups.Groups)
                 found.AddRange(await CompareNodesAsync(group));
+            if (Disasters is not null)
+                found.AddRange(await Disasters.RestoreAsync());
         }
         catch (Exception exception) when (exception is TimeoutException or InvalidOperationException)
         {
@@ -86,7 +100,9 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
         foreach (ChaosCluster group in groups.Groups)
             group.Network.ClientDropped = number => NoteDropped(group, number);
 
-        Task[] running = [WatchAsync(stop.Token), groups.Groups.Count > 1 ? mover.RunAsync(stop.Token) : Task.CompletedTask,
+        Task[] operators = groups.Groups.Count == 1 ? []
+            : [mover.RunAsync(stop.Token), new Administrator(groups, new Random(seed), _journal).RunAsync(stop.Token)];
+        Task[] running = [WatchAsync(stop.Token), .. operators,
             .. Enumerable.Range(0, Clients)
                 .Select(number => Task.Run(() => ClientAsync(workloads, number, stop.Token)))];
         try

@@ -6,8 +6,8 @@ using Redis.Server.Tests.Chaos.Workloads;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// Everything goes wrong while clients work, on one group, and on two between which slots move all the time. Short by
-/// default; the target Chaos of build.cake goes on for hours.
+/// Everything goes wrong while clients work, on one group, and on several between which slots move all the time, and
+/// which are emptied and restored. Short by default; the target Chaos of build.cake goes on for hours.
 /// </summary>
 [Category("Long")]
 [TestFixture]
@@ -42,6 +42,7 @@ internal sealed class ChaosTests
         Tally tally = new();
         Nemesis[] nemeses =
             [.. _groups.Groups.Select((group, number) => new Nemesis(group, new Random(Seed + (number * 100)), tally))];
+        using Disasters? disasters = groups > 1 ? new Disasters(_groups, new Random(Seed)) : null;
         long start = Stopwatch.GetTimestamp();
         List<Anomaly> found = [];
         int rounds = 0;
@@ -49,7 +50,11 @@ internal sealed class ChaosTests
         for (TimeSpan left = TimeSpan.FromMinutes(Minutes); left > TimeSpan.Zero
             && found.Count == 0; left = TimeSpan.FromMinutes(Minutes) - Stopwatch.GetElapsedTime(start))
         {
-            ChaosRound round = new(_groups, Seed + rounds, $"chaos-{Seed}-{++rounds}", tally, clocksAgree: false);
+            ChaosRound round = new(_groups, Seed + rounds, $"chaos-{Seed}-{++rounds}", tally, clocksAgree: false)
+            {
+                Flushes = groups > 1 && rounds % 3 == 0,
+                Disasters = disasters,
+            };
             TimeSpan time = left < LongestRound ? left : LongestRound;
             found.AddRange(await round.RunAsync(() =>
                 Task.WhenAll(nemeses.Select(nemesis => nemesis.RunAsync(round.Journal, time)))));
@@ -57,7 +62,7 @@ internal sealed class ChaosTests
             if (round.SavedAs is { } path)
                 TestContext.Out.WriteLine($"The history is in {path}");
             int faults = nemeses.Sum(nemesis => nemesis.Counts.Values.Sum());
-            await TestContext.Progress.WriteLineAsync($"{Stopwatch.GetElapsedTime(start):hh\\:mm\\:ss} round {rounds}: {tally.Operations} operations, {faults} faults, {moves} moves, {found.Count} anomalies");
+            await TestContext.Progress.WriteLineAsync($"{Stopwatch.GetElapsedTime(start):hh\\:mm\\:ss} round {rounds}: {tally.Operations} operations, {faults} faults, {moves} moves, {disasters?.Count ?? 0} restores, {found.Count} anomalies");
         }
 
         string summary = ChaosSummary.Text(Seed, Stopwatch.GetElapsedTime(start), rounds, moves, tally, nemeses, _groups,

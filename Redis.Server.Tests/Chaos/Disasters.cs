@@ -1,0 +1,113 @@
+using System.Text;
+using Redis.Server.Data;
+using Redis.Server.Operations;
+using Redis.Server.Tests.Cluster;
+
+namespace Redis.Server.Tests.Chaos;
+
+/// <summary>
+/// Takes groups back to what they were before a round, in which slots, members, users and libraries have changed: all
+/// of them from a backup, or one that has lost all its machines from its last snapshot.
+/// </summary>
+internal sealed class Disasters(ChaosGroups groups, Random random) : IDisposable
+{
+    private static readonly string[] Keys = [.. Enumerable.Range(0, 60).Select(number => $"kept{number}")];
+
+    private readonly string _backups = Directory.CreateTempSubdirectory("redis-raft-chaos-backups").FullName;
+    private State? _saved;
+    private int _doomed;
+    private byte[] _snapshot = [];
+
+    /// <summary>How often groups were restored.</summary>
+    public int Count { get; private set; }
+
+    private string Address => groups.Groups[(_doomed + 1) % groups.Groups.Count].Members[0].Proxy.Address;
+
+    /// <summary>Saves what there is. All is well.</summary>
+    public async Task SaveAsync()
+    {
+        _saved = await WriteAsync($"saved{Count}");
+        await RunAsync(BackupErrand.Run, "backup", Address, "--to", _backups, "--keep", "1");
+        _doomed = random.Next(groups.Groups.Count);
+        ChaosNode leader = await groups.Groups[_doomed].LeaderAsync();
+        await Eventually.TrueAsync("a snapshot",
+            async () => await leader.TryAskAsync(Eventually.Limit, "RAFT.DEBUG", "COMPACT") == "+OK");
+        _snapshot = await File.ReadAllBytesAsync(Path.Combine(leader.Server.Directory, "dump.rdb"));
+    }
+
+    /// <summary>Goes back to that, in both ways in turn, and answers what is wrong then. All is well.</summary>
+    public async Task<IReadOnlyList<Anomaly>> RestoreAsync()
+    {
+        State later = await WriteAsync("later");
+        State expected = Count++ % 2 == 0 ? await LoseOneAsync(_saved!, later) : await RestoreAllAsync(_saved!);
+        State found = await ReadAsync();
+        List<Anomaly> wrong = [];
+        if (!found.Owners.SequenceEqual(expected.Owners))
+            wrong.Add(new Anomaly("slots elsewhere after a restore", $"restore {Count}"));
+        if (found.Common != expected.Common)
+            wrong.Add(new Anomaly("other users or libraries after a restore", $"{found.Common}\n{expected.Common}"));
+        wrong.AddRange(Keys.Zip(found.Values, expected.Values).Where(key => key.Second != key.Third).Select(key =>
+            new Anomaly("other value after a restore", $"{key.First} is {key.Second}, not {key.Third}")));
+        return wrong;
+    }
+
+    public void Dispose() => Directory.Delete(_backups, recursive: true);
+
+    private async Task<State> RestoreAllAsync(State saved)
+    {
+        await RunAsync(BackupErrand.Run, "restore", Address, "--from", _backups, "--replace");
+        return saved;
+    }
+
+    /// <summary>It has the slots of today, with the keys that it had then. Nothing else has changed.</summary>
+    private async Task<State> LoseOneAsync(State saved, State later)
+    {
+        ChaosCluster lost = groups.Groups[_doomed];
+        await lost.BeginAgainAsync(_snapshot);
+        await RunAsync(Reshard.Run, "reshard", Address, lost.Members[0].Proxy.Address, "--back");
+        return later with
+        {
+            Values = [.. Keys.Select((key, i) => later.Owners[SlotOf(key)] != _doomed ? later.Values[i]
+                : saved.Owners[SlotOf(key)] == _doomed ? saved.Values[i] : "(nil)")],
+        };
+    }
+
+    private async Task<State> WriteAsync(string value)
+    {
+        await AskOfKeysAsync(await groups.OwnersAsync(), key => ["SET", key, value]);
+        return await ReadAsync();
+    }
+
+    private async Task<State> ReadAsync()
+    {
+        int[] owners = await groups.OwnersAsync();
+        return new State(owners, await Administrator.AgreedAsync(groups),
+            await AskOfKeysAsync(owners, key => ["GET", key]));
+    }
+
+    private async Task<List<string>> AskOfKeysAsync(int[] owners, Func<string, string[]> request)
+    {
+        List<string> replies = [];
+        foreach (string key in Keys)
+        {
+            replies.Add(await Eventually.GetAsync($"an answer to {string.Join(' ', request(key))}", async () =>
+                await groups.Groups[owners[SlotOf(key)]].FindLeaderAsync() is { } leader
+                && await leader.TryAskAsync(Eventually.Limit, request(key)) is [not '-', ..] reply ? reply : null));
+        }
+
+        return replies;
+    }
+
+    private static int SlotOf(string key) => KeySlot.Of(Encoding.ASCII.GetBytes(key));
+
+    private static async Task RunAsync(Func<string, IReadOnlyList<string>, TextWriter, int> program, string command,
+        params string[] arguments)
+    {
+        using StringWriter output = new();
+        if (await Task.Run(() => program(command, arguments, output)) != ExitCode.Success)
+            throw new InvalidOperationException($"{command} {string.Join(' ', arguments)}\n{output}");
+    }
+
+    /// <summary>The group of each slot, the users and libraries, and the values of the keys.</summary>
+    private sealed record State(int[] Owners, string Common, List<string> Values);
+}
