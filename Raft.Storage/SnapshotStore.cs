@@ -170,7 +170,8 @@ public sealed class SnapshotStore : IDisposable
     /// Begins a snapshot of the node's own state as of an entry. Write it, then <see cref="SnapshotStream.Commit"/>;
     /// one at a time.
     /// </summary>
-    public SnapshotStream Create(EntryId last) => new(this, last, Path + TakenSuffix, _directory, Reserve);
+    public SnapshotStream Create(EntryId last) =>
+        new(this, last, Path + TakenSuffix, _directory, Reserve) { WaitsForDisk = true };
 
     /// <summary>
     /// Stores a received chunk. Chunks come in order and without gaps; offset 0, or another snapshot, begins anew.

@@ -10,6 +10,10 @@ public sealed class SnapshotStream : Stream
 {
     private const int BufferSize = 256 * 1024;
 
+    // A sync of the log waits for all that the disk was given before it, and a snapshot is made faster than many disks
+    // write.
+    private const int MostUnsynced = 2 * 1024 * 1024;
+
     private readonly SnapshotStore _store;
     private readonly EntryId _last;
     private readonly string _temporary;
@@ -19,6 +23,7 @@ public sealed class SnapshotStream : Stream
     private IDiskFile? _file;
     private int _buffered;
     private long _written;
+    private long _synced;
 
     internal SnapshotStream(SnapshotStore store, EntryId last, string temporary, DataDirectory directory,
         long reserve)
@@ -30,6 +35,9 @@ public sealed class SnapshotStream : Stream
         _reserve = reserve;
         _file = directory.Disk.Open(temporary, DiskOpen.Create);
     }
+
+    /// <summary>Whether writing keeps to the disk's pace. Not where consensus writes.</summary>
+    internal bool WaitsForDisk { get; init; }
 
     /// <summary>The temporary file.</summary>
     internal string Path => _temporary;
@@ -78,11 +86,15 @@ public sealed class SnapshotStream : Stream
             LeaveRoom();
 
         _file.Write(_buffer.AsSpan(0, _buffered), _written);
-        // In pieces, so that the log's fdatasync never queues behind a whole snapshot. A real sync would commit the
-        // journal each time.
         _file.BeginSync(_written, _buffered);
         _written += _buffered;
         _buffered = 0;
+        if (WaitsForDisk && _written - _synced >= MostUnsynced)
+        {
+            _file.Sync();
+            _synced = _written;
+        }
+
         if (_reserve > 0)
             _store.Unfinished = _written;
     }
