@@ -36,6 +36,21 @@ internal sealed class OnceTests()
         await Cluster.AssertAlikeAsync();
     }
 
+    /// <summary>The follower has not heard yet that it is over.</summary>
+    [Test]
+    public async Task WhatARestoreHasRefused_RunsAsSoonAsThatIsOver()
+    {
+        TestNode leader = await Cluster.LeaderAsync(), follower = await Cluster.FollowerAsync();
+        using TestClient client = await follower.ConnectAsync();
+        Request[] transaction = [new("MULTI"), new("RAFT.ONCE", "refused"), new("INCR", "refused"), new("EXEC")];
+        Assert.That(await leader.AskAsync("RAFT.RESTORE", "BEGIN", "REPLACE"), Does.StartWith(":"));
+        Assert.That(await client.AskAsync("INCR", "refused"), Does.StartWith("-READONLY "));
+        Assert.That(ReplyText.Of((await client.PipelineAsync(transaction))[^1]), Does.StartWith("-READONLY "));
+        Assert.That(await leader.AskAsync("RAFT.RESTORE", "ABORT"), Is.EqualTo("+OK"));
+        Assert.That(await client.AskAsync("INCR", "refused"), Is.EqualTo(":1"));
+        Assert.That(ReplyText.Of((await client.PipelineAsync(transaction))[^1]), Is.EqualTo("[+OK, :2]"));
+    }
+
     /// <summary>As on an Arm processor. So many tokens need a larger filter.</summary>
     [Test]
     public async Task ANodeWithoutTheInstructionsOfX86_KeepsThousandsOfAnswers()

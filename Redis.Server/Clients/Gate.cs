@@ -107,7 +107,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
         : command is LocalCommand local && local.Refusal(client) is { } refusal
             ? Encoding.ASCII.GetBytes($"-{refusal}\r\n")
         : TakesMemory(command) && services.IsOutOfMemory && !client.IsElsewhere && !HasToken ? OutOfMemory
-        : services.Following.IsReadOnly && ChangesKeys(command) && !HasToken ? ReadOnly
+        : services.Following.IsReadOnly && ChangesKeys(command) && !HasToken && KnowsReadOnly ? ReadOnly
         : client.IsInSubscribedMode && command is not LocalCommand { IsAllowedToSubscribers: true }
             ? Encoding.ASCII.GetBytes(
             $"-ERR Can't execute '{command.FullName}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context\r\n")
@@ -117,6 +117,13 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
 
     /// <summary>What may have run before is refused for the state of the cluster only when it is applied.</summary>
     private bool HasToken => _hasToken || client.Transaction.HasToken;
+
+    /// <summary>
+    /// A node that is behind may be in the middle of a restore that is long over, so it leaves a write to the log. That
+    /// cannot refuse a transaction as a whole: for those it is enough to have caught up since the start.
+    /// </summary>
+    private bool KnowsReadOnly =>
+        client.Transaction.IsOpen ? !services.Host.Proxy.IsBehind : services.Host.Consensus.IsCurrent;
 
     private void StageData(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {

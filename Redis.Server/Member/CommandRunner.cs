@@ -308,7 +308,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
         }
 
         // Only here, because what has run is answered whatever has become of the memory and of the cluster since.
-        if (context.Following.Source is not null && _commands.Any(payload, context.Following.Forbids))
+        if (context.Following.IsReadOnly && _commands.Any(payload, context.Following.Forbids))
         {
             context.Reply.Error(Errors.ReadOnly);
         }
@@ -395,7 +395,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
     {
         if (context.Following.Forbids(command))
         {
-            context.Reply.Error(Errors.ReadOnly); // the cluster became a replica after it was proposed
+            context.Reply.Error(Errors.ReadOnly); // the node that took it could not know
             return;
         }
 

@@ -63,6 +63,9 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     /// <summary>How long until this server campaigns, unless it hears a leader.</summary>
     public TimeSpan UntilCampaign => Read(static (server, _) => server.UntilCampaign, TimeSpan.MaxValue);
 
+    /// <summary>Whether this node leads, and has applied all that earlier leaders have committed.</summary>
+    public bool IsCurrent => Read((server, _) => server.Role == RaftRole.Leader && _reads.IsUpToItself(server), false);
+
     /// <summary>Whether more requests may be taken from clients.</summary>
     public IntakeBound Intake { get; } = new();
 

@@ -51,7 +51,7 @@ internal sealed class ReadRequests(RaftDriver<Proposer> driver, Application appl
     /// follower what its log held at its start. Before that, even a read that may be stale would miss keys that were
     /// written long ago.
     /// </summary>
-    private bool IsUpToItself(RaftServer server)
+    public bool IsUpToItself(RaftServer server)
     {
         long applied = application.AppliedIndex;
         RaftLog log = driver.Steps.Log!;

@@ -84,6 +84,9 @@ internal sealed class FollowerProxy(ProxyDialer dialer, Func<PeerIdentity> self,
     /// <summary>Any thread.</summary>
     public void Flush() => _link?.Flush();
 
+    /// <summary>Whether this node is between <see cref="FallBehind"/> and <see cref="CaughtUp"/>. Any thread.</summary>
+    public bool IsBehind => Volatile.Read(ref _behind) > 0;
+
     /// <summary>
     /// This node has to catch up: it has just started, and does not know what its group understands before it has applied
     /// what that has committed; or it gets a snapshot. Until <see cref="CaughtUp"/> clients wait as in an election.
