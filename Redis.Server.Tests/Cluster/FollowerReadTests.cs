@@ -47,6 +47,31 @@ internal sealed class FollowerReadTests
         Assert.That(await follower.AskAsync("GET", "n"), Does.StartWith("-MOVED 3432 "));
     }
 
+    /// <summary>The leader asks only one of them at once while reads are frequent. Heartbeats would come too late.</summary>
+    [Test]
+    public async Task Frequent_reads_go_on_whichever_follower_stands_still()
+    {
+        _cluster = await TestCluster.FormAsync(3, _patient);
+        TestNode leader = await _cluster.LeaderAsync();
+        using TestClient client = await leader.ConnectAsync();
+        Assert.That(await client.AskAsync("CONFIG", "SET", "raft.request-timeout", "6000"), Is.EqualTo("+OK"));
+        TestNode[] followers = [.. _cluster.Nodes.Where(node => node != leader)];
+        for (int turn = 0; turn < 10; turn++)
+        {
+            await ReadAsync();
+            Task reading = ReadAsync();
+            followers[turn % 2].Process.Stop();
+            await reading;
+            followers[turn % 2].Process.Continue();
+        }
+
+        async Task ReadAsync()
+        {
+            for (int i = 0; i < 300; i++)
+                Assert.That(await client.AskAsync("GET", "k").WaitAsync(TimeSpan.FromSeconds(3)), Is.EqualTo("(nil)"));
+        }
+    }
+
     [Test]
     public async Task Without_a_majority_only_stale_reads_are_answered()
     {
