@@ -3,36 +3,50 @@ using Redis.Server.Operations;
 
 namespace Benchmarks.ClusterBenchmark;
 
-/// <summary>How much longer writes take with a token (RAFT.ONCE) than without, in turns on the same nodes.</summary>
+/// <summary>How much longer writes take with a token (RAFT.ONCE) than without, in turns.</summary>
 internal static class TokenBenchmark
 {
-    // As long as a UUID, and never the same: redis-benchmark draws each part among the number of keys.
+    // About as long as a UUID, and never the same: redis-benchmark draws each part among the number of keys, and two
+    // of its runs may draw alike.
     private const string Token = "__rand_int____rand_int____rand_int__";
 
     /// <summary>Answers the exit code: 0 when everything was measured, whatever it came to.</summary>
     public static int Run(IReadOnlyList<string> arguments) => Scratch.Use("token-benchmark", directory =>
     {
         BenchmarkPlan plan = BenchmarkPlan.Parse(arguments);
-        using MeasuredCluster cluster = MeasuredCluster.Start(plan.Server, plan.Nodes, directory, plan.NodeOptions);
         foreach (Load load in plan.Loads.Where(load => load.Command == "SET"))
-        {
-            Compare(load, ["SET", "key:__rand_int__", new string('x', load.ValueBytes)]);
-            Compare(load with { Command = "INCR" }, ["INCR", "counter:__rand_int__"]);
-        }
+            Measure(plan, load, Path.Combine(directory, $"{load.Clients}-{load.Pipeline}"));
 
         return 0;
+    });
 
-        void Compare(Load load, string[] words)
+    /// <summary>Tokens go to nodes of their own: their answers make snapshots longer, which is part of the cost.</summary>
+    private static void Measure(BenchmarkPlan plan, Load load, string directory)
+    {
+        using MeasuredCluster without = Start("without"), with = Start("with");
+        string value = new('x', load.ValueBytes);
+        List<double> withToken = [], asLong = [];
+        for (int round = -1; round < plan.Rounds; round++)
         {
-            double Round() => PerSecond(load with { Words = words })
-                / PerSecond(load with { Words = ["RAFT.ONCE", Token, .. words] });
-
-            _ = Round(); // warms up
-            double[] costs = [.. Enumerable.Range(0, plan.Rounds).Select(_ => Round())];
-            Console.WriteLine($"{load.Name,-20} {Medians.Of(costs):F2} times ({costs.Min():F2} to {costs.Max():F2})");
+            double plain = PerSecond(without, "SET", "key:__rand_int__", value);
+            double longer = PerSecond(without, "SET", "big:__rand_int__", $"{value}$9..RAFT.ONCE..$37..{round}{Token}..");
+            double once = PerSecond(with, "RAFT.ONCE", $"{round}{Token}", "SET", "key:__rand_int__", value);
+            if (round >= 0) // the first warms up
+            {
+                withToken.Add(plain / once);
+                asLong.Add(plain / longer);
+            }
         }
 
-        double PerSecond(Load load) =>
-            LoadGenerator.Run(load, LocalClusterPlan.Host, cluster.Leader.Port, plan.RequestsOf(load)).PerSecond;
-    });
+        Console.WriteLine($"{load.Name}: with a token {Text(withToken)}; without one but as long {Text(asLong)}");
+
+        MeasuredCluster Start(string name) =>
+            MeasuredCluster.Start(plan.Server, plan.Nodes, Path.Combine(directory, name), plan.NodeOptions);
+
+        double PerSecond(MeasuredCluster cluster, params string[] words) => LoadGenerator.Run(
+            load with { Words = words }, LocalClusterPlan.Host, cluster.Leader.Port, plan.RequestsOf(load)).PerSecond;
+    }
+
+    private static string Text(List<double> costs) =>
+        $"{Medians.Of(costs):F2} times ({costs.Min():F2} to {costs.Max():F2})";
 }

@@ -27,11 +27,12 @@ internal static class Crc64
             return ByTables(crc, data);
 
         // Folds the data into one lane that leaves the same remainder.
+        Vector128<ulong> factors = Factors;
         Vector128<ulong> folded = Vector128.Create(data).AsUInt64() ^ Vector128.CreateScalar(crc);
         for (data = data[Lane..]; data.Length >= Lane; data = data[Lane..])
         {
-            folded = Pclmulqdq.CarrylessMultiply(folded, Factors, 0x00) ^ Vector128.Create(data).AsUInt64()
-                ^ Pclmulqdq.CarrylessMultiply(folded, Factors, 0x11);
+            folded = Pclmulqdq.CarrylessMultiply(folded, factors, 0x00) ^ Vector128.Create(data).AsUInt64()
+                ^ Pclmulqdq.CarrylessMultiply(folded, factors, 0x11);
         }
 
         Span<byte> lane = stackalloc byte[Lane];
