@@ -74,9 +74,9 @@ Task("TokenBenchmark")
     .Does(() => Benchmarks($"tokens {PassedOn("rounds", "quick", "only")}"));
 
 Task("Budget")
-    .Description("Measures what one SET and one GET cost each process: processor time, system calls, allocations, bytes; --only=NAME.")
+    .Description("Measures what one SET and one GET cost each process: processor time, system calls, allocations, bytes; --quick, --only=NAME.")
     .IsDependentOn("Build")
-    .Does(() => Benchmarks($"budget {PassedOn("only")}"));
+    .Does(() => Benchmarks($"budget {PassedOn("only", "quick")}"));
 
 Task("Endurance")
     .Description("Watches the memory of three nodes and the pauses of their collections under a mixed load; --minutes=N (60), --rate=N, --output=FILE.")

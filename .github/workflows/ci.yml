@@ -127,6 +127,7 @@ jobs:
           - dotnet cake --target=KillLoop --rounds=100
           - dotnet cake --target=KillLoop --replica --minutes=60
           - dotnet cake --target=Chaos --minutes=60
+          - dotnet cake --target=Chaos --minutes=60 --groups=3
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-dotnet@v5

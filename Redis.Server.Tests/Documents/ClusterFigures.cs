@@ -24,16 +24,18 @@ internal static partial class ClusterFigures
             {Begin}
             Medians of {report.RootElement.GetProperty("rounds").GetInt32()} interleaved rounds, {circumstances.GetProperty("cores").GetInt32()} cores, {circumstances.GetProperty("os").GetString()}, {circumstances.GetProperty("runtime").GetString()}, {circumstances.GetProperty("time").GetString()![..10]}:
 
-            | load | one redis-server, requests/s | three nodes, requests/s | ratio | share of the limit |
-            |---|---|---|---|---|
+            | load | one redis-server, requests/s | three nodes, requests/s | ratio | share of the limit | three of etcd, requests/s |
+            |---|---|---|---|---|---|
 
             """);
         foreach (JsonElement load in report.RootElement.GetProperty("loads").EnumerateArray())
         {
             string share = load.GetProperty("shareOfLimit") is { ValueKind: JsonValueKind.Number } number
                 ? number.GetDouble().ToString("F2", CultureInfo.InvariantCulture) : "";
+            string etcd = load.GetProperty("etcd").GetArrayLength() > 0
+                ? Median(load, "etcd").ToString("N0", CultureInfo.InvariantCulture) : "";
             text.Append(CultureInfo.InvariantCulture,
-                $"| {Words(load.GetProperty("name").GetString()!)} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {load.GetProperty("ratio").GetDouble():F2} | {share} |\n");
+                $"| {Words(load.GetProperty("name").GetString()!)} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {load.GetProperty("ratio").GetDouble():F2} | {share} | {etcd} |\n");
         }
 
         return text.Append(End).ToString();
