@@ -116,7 +116,7 @@ internal sealed class Node : INode
         options.Table.Changed += _ =>
             _host.Application.Post(() => context.Invalidations.KeepWithin(options.TrackingTableMaxKeys));
         NotifyAsConfigured(context, options);
-        _host.Consensus.StateChanged += change => ChangeOffice(services, change);
+        _host.Consensus.StateChanged += change => LeaderChanged(services, change);
         _host.Consensus.StateChanged += change =>
         {
             int leader = change.Leader;
@@ -277,7 +277,7 @@ internal sealed class Node : INode
     /// Who leads has changed. Without a leader this node may miss what others commit, and what clients cache grows stale
     /// unnoticed. Under the consensus lock: before anything that another leader has committed is applied here.
     /// </summary>
-    private void ChangeOffice(ClientServices services, in RaftChange change)
+    private void LeaderChanged(ClientServices services, in RaftChange change)
     {
         bool leads = change.Role == RaftRole.Leader;
         if (leads != _led)

@@ -67,7 +67,7 @@ internal static class Program
             case ["reshard" or "rebalance", .. string[] rest]:
                 return Reshard.Run(args[0], rest, Console.Out);
             case ["backup" or "restore", .. string[] rest]:
-                return BackupErrand.Run(args[0], rest, Console.Out);
+                return BackupTool.Run(args[0], rest, Console.Out);
             case ["recover", .. string[] rest]:
                 return await Recovery.RunAsync(rest,
                     options => Node.CreateIsolated(options, NullLoggerFactory.Instance), Console.In,

@@ -27,7 +27,7 @@ internal sealed class Disasters(ChaosGroups groups, Random random) : IDisposable
     public async Task SaveAsync()
     {
         _saved = await WriteAsync($"saved{Count}");
-        await RunAsync(BackupErrand.Run, "backup", Address, "--to", _backups, "--keep", "1");
+        await RunAsync(BackupTool.Run, "backup", Address, "--to", _backups, "--keep", "1");
         _doomed = random.Next(groups.Groups.Count);
         ChaosNode leader = await groups.Groups[_doomed].LeaderAsync();
         await Eventually.TrueAsync("a snapshot",
@@ -55,7 +55,7 @@ internal sealed class Disasters(ChaosGroups groups, Random random) : IDisposable
 
     private async Task<State> RestoreAllAsync(State saved)
     {
-        await RunAsync(BackupErrand.Run, "restore", Address, "--from", _backups, "--replace");
+        await RunAsync(BackupTool.Run, "restore", Address, "--from", _backups, "--replace");
         return saved;
     }
 

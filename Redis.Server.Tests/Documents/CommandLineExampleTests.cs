@@ -12,9 +12,9 @@ namespace Redis.Server.Tests.Documents;
 /// </summary>
 internal sealed partial class CommandLineExampleTests
 {
-    private static readonly string[] Errands = ["local-cluster", "status", "reshard", "rebalance", "recover", "backup", "restore",
+    private static readonly string[] Tools = ["local-cluster", "status", "reshard", "rebalance", "recover", "backup", "restore",
         "log", "--check-config", "--version", "--help"];
-    private static readonly string[] OptionsOfErrands = ["nodes", "groups", "watch", "json", "password", "yes", "to", "from", "keep",
+    private static readonly string[] OptionsOfTools = ["nodes", "groups", "watch", "json", "password", "yes", "to", "from", "keep",
         "replace"];
     private static readonly string[] CliOptionsWithValue = ["-h", "-p", "-a", "-n", "--cert", "--key", "--cacert",
         "--user", "--pass", "--rdb"];
@@ -155,14 +155,14 @@ internal sealed partial class CommandLineExampleTests
     {
         if (words.Length > 0 && !words[0].StartsWith("--", StringComparison.Ordinal) && !words[0].Contains('/')
             && !words[0].Contains('…') && !words[0].EndsWith(".conf", StringComparison.Ordinal)
-            && !Errands.Contains(words[0]))
+            && !Tools.Contains(words[0]))
         {
             return $"'{words[0]}' is nothing the server can be told";
         }
 
         string? unknown = words.FirstOrDefault(
             word => word.StartsWith("--", StringComparison.Ordinal) && word.Length > 2
-            && !Errands.Contains(word) && !OptionsOfErrands.Contains(word[2..]) && word != "--loadmodule"
+            && !Tools.Contains(word) && !OptionsOfTools.Contains(word[2..]) && word != "--loadmodule"
             && options.Find(word[2..]) is null);
         return unknown is null ? null : $"there is no option {unknown}";
     }

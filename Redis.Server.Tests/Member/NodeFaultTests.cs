@@ -106,7 +106,7 @@ internal sealed class NodeFaultTests
 
         public bool Leads => true;
 
-        public ScriptVerdict AskLeave(long entry, int number) => throw new InvalidOperationException("No answer");
+        public ScriptVerdict AskVerdict(long entry, int number) => throw new InvalidOperationException("No answer");
 
         public byte[]? AskReply(long entry, int number, byte[] own) => throw new InvalidOperationException("No answer");
 

@@ -126,7 +126,7 @@ internal sealed class ScriptDeterminismTests
 
         public bool Leads => true;
 
-        public ScriptVerdict AskLeave(long entry, int number) => decide();
+        public ScriptVerdict AskVerdict(long entry, int number) => decide();
 
         public byte[]? AskReply(long entry, int number, byte[] own) => own;
 

@@ -78,24 +78,24 @@ internal sealed class LostGroupTests
     public async Task A_restore_that_fails_leaves_the_slots_with_their_keys()
     {
         Assert.That(await Other.AskAsync("SET", "key", "a value to be found"), Is.EqualTo("+OK"));
-        await Errand.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups);
+        await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups);
         await RunAsync("reshard", One.Address, "--slots", "12539-12539", "--to", One.Address);
         string file = Directory.GetFiles(Backups).Single();
         byte[] archive = await File.ReadAllBytesAsync(file);
         archive[archive.AsSpan().IndexOf("a value to be found"u8)] ^= 1;
         await File.WriteAllBytesAsync(file, archive);
 
-        await Errand.RunAsync(ExitCode.CommandFailed, "restore", One.Address, "--from", Backups, "--replace");
+        await Tool.RunAsync(ExitCode.CommandFailed, "restore", One.Address, "--from", Backups, "--replace");
         Assert.That(await One.AskAsync("GET", "key"), Is.EqualTo("$a value to be found"));
     }
 
     [Test]
     public async Task A_user_whom_a_restore_has_removed_does_not_come_back_with_an_older_snapshot()
     {
-        await Errand.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups);
+        await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups);
         Assert.That(await One.AskAsync("ACL", "SETUSER", "bob", "on"), Is.EqualTo("+OK"));
         byte[] snapshot = await BackUpAsync(Other);
-        await Errand.RunAsync(ExitCode.Success, "restore", One.Address, "--from", Backups, "--replace");
+        await Tool.RunAsync(ExitCode.Success, "restore", One.Address, "--from", Backups, "--replace");
         Assert.That(await Other.TerminateAsync(), Is.Zero);
 
         TestNode restored = await RestoreAsync(1, snapshot, Other.Port);
@@ -119,7 +119,7 @@ internal sealed class LostGroupTests
         await RunAsync("rebalance", One.Address, "--weight", $"{TestGroups.IdOf(1)[..8]}=0");
         Assert.That(await Other.TerminateAsync(), Is.Zero);
         Assert.That(await One.AskAsync("ACL", "SETUSER", "ann", "on"), Is.EqualTo("+OK"));
-        Assert.That(await Errand.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups),
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups),
             Does.Contain("slots 0-16383"));
         Assert.That(await RunAsync("rebalance", One.Address), Does.Contain("does not answer and has no slots"));
         Assert.That(await One.AskAsync("CLUSTER", "INFO"), Does.Contain("cluster_known_nodes:1"));

@@ -13,7 +13,7 @@ internal sealed class ClientPlaces
     /// Descriptors that are not for clients, beyond those open at the start: other nodes, segments of the log,
     /// snapshots, who asks for metrics, connections that are turned away.
     /// </summary>
-    public const int Reserve = 96 + Latecomers.Most + Latecomers.OnUnixSocket;
+    public const int Reserve = 96 + OverflowConnections.Most + OverflowConnections.OnUnixSocket;
 
     private const string Name = "maxclients";
 

@@ -26,7 +26,7 @@ internal sealed class Listener : IDisposable
 
     private readonly ClientServices _services;
     private readonly List<BoundAddress> _bound = [];
-    private readonly Latecomers _latecomers = new();
+    private readonly OverflowConnections _overflow = new();
     private volatile bool _stopped;
     private int _shakingHands;
 
@@ -226,7 +226,7 @@ internal sealed class Listener : IDisposable
         {
             address = $"{socket.RemoteEndPoint}";
             if (_services.Clients.Count + Interlocked.Increment(ref _shakingHands) > _services.Options.MaxClients +
-                Latecomers.Most)
+                OverflowConnections.Most)
             {
                 _services.Clients.CountRejected();
                 socket.Dispose();
@@ -262,7 +262,7 @@ internal sealed class Listener : IDisposable
 
     private void Welcome(Transport transport, bool isTcp)
     {
-        long places = _services.Options.MaxClients + (isTcp ? 0 : Latecomers.OnUnixSocket);
+        long places = _services.Options.MaxClients + (isTcp ? 0 : OverflowConnections.OnUnixSocket);
         bool isRefused = _services.ProtectedMode.Refuses(transport.Remote);
         if (_services.Clients.Count >= places)
             _ = isRefused ? TurnAwayAsync(transport, TooManyClients) : HearAsync(transport, isTcp);
@@ -274,10 +274,10 @@ internal sealed class Listener : IDisposable
 
     private async Task HearAsync(Transport transport, bool isTcp)
     {
-        ReadOnlyMemory<byte> first = await _latecomers.HearAsync(transport).ConfigureAwait(false);
+        ReadOnlyMemory<byte> first = await _overflow.HearAsync(transport).ConfigureAwait(false);
         if (first.IsEmpty)
             await TurnAwayAsync(transport, TooManyClients).ConfigureAwait(false);
-        else if (Latecomers.IsProbe(first.Span))
+        else if (OverflowConnections.IsProbe(first.Span))
             await DismissAsync(transport, _services.Health.Reply).ConfigureAwait(false);
         else
             LetIn(transport, isTcp, first);

@@ -70,7 +70,7 @@ internal sealed class SourceOrders(ClientServices services)
         using CancellationTokenSource limit = new(services.Options.Raft.ProxyResponseTimeout);
         try
         {
-            await services.Host.Errands.AskAsync(leader, ["RAFT.TRANSFER_LEADER", $"{self}"], limit.Token)
+            await services.Host.NodeClient.AskAsync(leader, ["RAFT.TRANSFER_LEADER", $"{self}"], limit.Token)
                 .ConfigureAwait(false);
         }
         catch (IOException)

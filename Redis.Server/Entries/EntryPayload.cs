@@ -27,8 +27,8 @@ internal static class EntryPayload
     /// <summary>Another payload, and what its scripts may use (<see cref="LimitsPayload"/>).</summary>
     public const byte Limits = 18;
 
-    /// <summary>Whether a script that has run for a while goes on (<see cref="ScriptLeavePayload"/>).</summary>
-    public const byte ScriptLeave = 19;
+    /// <summary>Whether a script that has run for a while goes on (<see cref="ScriptAnswerPayload"/>).</summary>
+    public const byte ScriptAnswer = 19;
 
     /// <summary>
     /// What all members understand from here on (<see cref="Data.GroupVersion"/>), one byte. Release 0.1.0 stops at it,

@@ -23,7 +23,7 @@ internal sealed record RespReply(string Text, IReadOnlyList<RespReply> Items, bo
 }
 
 /// <summary>
-/// A client of another node, for a node's own errands and for operators' tools: one request at a time.
+/// A client of another node, for a node's own questions and for operators' tools: one request at a time.
 /// </summary>
 internal sealed class RespClient(Transport transport) : IDisposable
 {

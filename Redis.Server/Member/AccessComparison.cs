@@ -96,7 +96,7 @@ internal sealed class AccessComparison(RaftHost host, UserDirectory users, Serve
         limit.CancelAfter(options.Raft.ResponseTimeout);
         try
         {
-            RespReply reply = await host.Errands.AskAsync(member.Address, ["RAFT.ACCESS"], limit.Token)
+            RespReply reply = await host.NodeClient.AskAsync(member.Address, ["RAFT.ACCESS"], limit.Token)
                 .ConfigureAwait(false);
             return AccessDemand.Parse([.. reply.Items.Select(item => item.Text)]);
         }

@@ -63,7 +63,7 @@ internal sealed class Application : IScriptHost, IDisposable
         _waiterRights = new WaiterRights(runner.Context, users, _late, host);
         _answers = new RequestAnswers(this, runner, clock, host);
         _busy = new BusyReplies(_queue, runner, new RespWriter { ErrorWritten = _reply.ErrorWritten });
-        ScriptLeaves = new ScriptLeaves(runner.Context.Scripts.Watch, host);
+        ScriptAnswers = new ScriptAnswers(runner.Context.Scripts.Watch, host);
         runner.Context.Scripts.Watch.Host = this;
         _executor = new SerialExecutor("application", Drain);
     }
@@ -73,7 +73,7 @@ internal sealed class Application : IScriptHost, IDisposable
     bool IScriptHost.Leads => _host.Leads;
 
     /// <summary>The answers in the log to scripts that run for long.</summary>
-    public ScriptLeaves ScriptLeaves { get; }
+    public ScriptAnswers ScriptAnswers { get; }
 
     /// <summary>Index of the last applied entry. Any thread.</summary>
     public long AppliedIndex => Volatile.Read(ref _appliedIndex);
@@ -113,7 +113,7 @@ internal sealed class Application : IScriptHost, IDisposable
         if (work.Kind == WorkKind.Apply)
         {
             PayloadBlock.Retain(work.Entry.Payload); // the log may release it before it is applied
-            ScriptLeaves.Committed(work.Entry);
+            ScriptAnswers.Committed(work.Entry);
         }
 
         _queue.Add(work);
@@ -227,7 +227,7 @@ internal sealed class Application : IScriptHost, IDisposable
     public void StartFrom(RaftSnapshot snapshot)
     {
         _runner.Context.Channels.DismissAll(); // they may have missed messages from before the snapshot
-        ScriptLeaves.Resume(isWhole: true);
+        ScriptAnswers.Resume(isWhole: true);
         _runner.Context.Observe(snapshot.Configuration);
         LastApplied = snapshot.Id.Last;
         ClusterTime = snapshot.Time;
@@ -235,17 +235,17 @@ internal sealed class Application : IScriptHost, IDisposable
     }
 
     /// <summary>The snapshot that was to replace the state does not come. Application's turn.</summary>
-    public void StateStays() => ScriptLeaves.Resume(isWhole: !ScriptLeaves.IsStale);
+    public void StateStays() => ScriptAnswers.Resume(isWhole: !ScriptAnswers.IsStale);
 
     public void Dispose()
     {
-        ScriptLeaves.Abandon();
+        ScriptAnswers.Abandon();
         _executor.Dispose();
     }
 
-    ScriptVerdict IScriptHost.AskLeave(long entry, int number) => ScriptLeaves.Await(entry, number);
+    ScriptVerdict IScriptHost.AskVerdict(long entry, int number) => ScriptAnswers.Await(entry, number);
 
-    byte[]? IScriptHost.AskReply(long entry, int number, byte[] own) => ScriptLeaves.AwaitReply(entry, number, own);
+    byte[]? IScriptHost.AskReply(long entry, int number, byte[] own) => ScriptAnswers.AwaitReply(entry, number, own);
 
     /// <summary>What was answered before the script does not wait for its end, and what need not is answered.</summary>
     void IScriptHost.ServeOthers(bool isFirst)
@@ -347,7 +347,7 @@ internal sealed class Application : IScriptHost, IDisposable
     {
         switch (work.Kind)
         {
-            case WorkKind.Apply when ScriptLeaves.IsStale:
+            case WorkKind.Apply when ScriptAnswers.IsStale:
                 PayloadBlock.Release(work.Entry.Payload);
                 return true;
             case WorkKind.Apply:
@@ -410,7 +410,7 @@ internal sealed class Application : IScriptHost, IDisposable
         else
         {
             _runner.Apply(entry, stream);
-            if (!ScriptLeaves.Applied(entry))
+            if (!ScriptAnswers.Applied(entry))
                 return true;
 
             isElsewhere = stream is not null && _answers.IsAskedElsewhere(stream, entry.Payload);

@@ -153,7 +153,7 @@ internal sealed class Bootstrapping : IDisposable
         limit.CancelAfter(_options.Raft.ConnectionTimeout);
         try
         {
-            RespReply reply = await _host.Errands.AskAsync(address, ["RAFT.BOOTSTRAP"], limit.Token)
+            RespReply reply = await _host.NodeClient.AskAsync(address, ["RAFT.BOOTSTRAP"], limit.Token)
                 .ConfigureAwait(false);
             return BootstrapState.Of(reply) is { } state
                 ? new BootstrapAnswer(address, state, "") : new BootstrapAnswer(address, null, LoginRefusal.Explain(reply.ToString()));
@@ -190,7 +190,7 @@ internal sealed class Bootstrapping : IDisposable
         {
             string id = _host.NodeId.ToString(CultureInfo.InvariantCulture);
             string[] request = ["RAFT.NODE", "MOVE", id, _options.AdvertisedAddress];
-            await _host.Errands.AskAsync(address, request, limit.Token).ConfigureAwait(false);
+            await _host.NodeClient.AskAsync(address, request, limit.Token).ConfigureAwait(false);
         }
         catch (IOException)
         {
@@ -225,7 +225,7 @@ internal sealed class Bootstrapping : IDisposable
         try
         {
             string[] request = ["RAFT.NODE", "REMOVE", former.ToString(CultureInfo.InvariantCulture)];
-            RespReply reply = await _host.Errands.AskAsync(leader, request, limit.Token).ConfigureAwait(false);
+            RespReply reply = await _host.NodeClient.AskAsync(leader, request, limit.Token).ConfigureAwait(false);
             _logger.LogInformation(
                 "This node was node {Former} before it lost its data. Removing that node from the cluster: {Reply}",
                 former, reply);

@@ -269,8 +269,8 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
                     (int node, long except) = RunOverPayload.Read(payload);
                     context.Waiting.EndRuns(node, except);
                     break;
-                case EntryPayload.ScriptLeave:
-                    break; // it is the answer to an earlier script (ScriptLeaves)
+                case EntryPayload.ScriptAnswer:
+                    break; // it is the answer to an earlier script (ScriptAnswers)
                 case EntryPayload.Options:
                     context.Options = DataOptionsCodec.Decode(payload[1..]);
                     break;

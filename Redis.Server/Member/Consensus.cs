@@ -287,7 +287,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
 
     void IDriverHost<Proposer>.Install(RaftSnapshot snapshot)
     {
-        _application.ScriptLeaves.Abandon(); // the answer that a script waits for may be covered by the snapshot
+        _application.ScriptAnswers.Abandon(); // the answer that a script waits for may be covered by the snapshot
         _application.Add(Work.Run(() => _host.Install(snapshot.Id)));
     }
 

@@ -148,11 +148,11 @@ internal sealed class Joining(RaftHost host, ServerOptions options, ILogger logg
         try
         {
             string[] request = ["RAFT.NODE", "ADD", id, options.AdvertisedAddress, host.Instance];
-            RespReply reply = await host.Errands.AskAsync(address, request, limit.Token).ConfigureAwait(false);
+            RespReply reply = await host.NodeClient.AskAsync(address, request, limit.Token).ConfigureAwait(false);
             if (reply.IsError && reply.ToString().StartsWith("ERR wrong number of arguments", StringComparison.Ordinal))
             {
                 // A leader of version 0.1.0 does not check the address.
-                reply = await host.Errands.AskAsync(address, request[..^1], limit.Token).ConfigureAwait(false);
+                reply = await host.NodeClient.AskAsync(address, request[..^1], limit.Token).ConfigureAwait(false);
             }
 
             return JoinAnswer.Of(address, reply);

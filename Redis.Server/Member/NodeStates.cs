@@ -168,7 +168,7 @@ internal sealed class NodeStates(
         host.Consensus.Start(
             files, callbacks => new RaftServer(host.NodeId, core.Current, files.Log!, callbacks, _random, restart));
         options.Table.IsMember = true;
-        host.Whereabouts.Announce(host.Consensus.Read((server, _) => server.Configuration, ClusterConfiguration.Empty));
+        host.MemberAddresses.Announce(host.Consensus.Read((server, _) => server.Configuration, ClusterConfiguration.Empty));
     }
 
     private async Task LoadToMoveInAsync()

@@ -82,11 +82,11 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         SharedOptions = new SharedOptions(options, context, Consensus);
         _following = context.Following;
         _upgrade = new GroupUpgrade(context, Consensus, Mesh);
-        Errands = new Errands(options, dial);
-        Whereabouts = new Whereabouts(this, options, _logger);
+        NodeClient = new NodeClient(options, dial);
+        MemberAddresses = new MemberAddresses(this, options, _logger);
         _dead = new DeadMembers(this, options, _logger);
         _orphans = new OrphanedWaits(this, context);
-        Retirement = new Retirement(options, Errands, _logger);
+        Retirement = new Retirement(options, NodeClient, _logger);
         Snapshots = new SnapshotTaking(this, context, options, _logger);
         States = new NodeStates(this, options, context, _coreOptions, _room, _upgrade, _logger);
         _health = new HealthLog(options, Consensus, Clocks, _logger);
@@ -128,8 +128,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     public PeerMesh Mesh { get; }
 
-    public Errands Errands { get; }
-    public Whereabouts Whereabouts { get; }
+    public NodeClient NodeClient { get; }
+    public MemberAddresses MemberAddresses { get; }
     public Retirement Retirement { get; }
 
     /// <summary>Random for each process: tells two nodes apart, and a node before and after a restart.</summary>
@@ -387,7 +387,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         Consensus.TickIfDue();
         Proxy.Tick();
         Application.GiveBackMemory();
-        Whereabouts.Look();
+        MemberAddresses.Look();
         _dead.Look();
         _orphans.Look();
         if (Application.LastApplied.Term == Consensus.State.Term)

@@ -104,7 +104,7 @@ internal sealed class RequestAnswers
                     AnswerError(stream, Errors.NoReplyFromLeader, request.Bytes);
                     break;
                 case RequestKind.Read when stream.IsUnread && request.ReadId <= stream.ReleasedReads
-                    && !_application.ScriptLeaves.IsStale:
+                    && !_application.ScriptAnswers.IsStale:
                     ReadAsOf(_application.ClusterTime, stream, request);
                     break;
                 case RequestKind.Read:
@@ -185,7 +185,7 @@ internal sealed class RequestAnswers
         if (_repeated.Include(stream))
             return false;
 
-        if (_application.ScriptLeaves.IsStale)
+        if (_application.ScriptAnswers.IsStale)
         {
             AnswerError(stream, "LOADING Redis is loading the dataset in memory"u8, request.Bytes);
             return true;

@@ -10,7 +10,7 @@ namespace Redis.Server.Member;
 /// <summary>
 /// Tells nodes that they were removed from the cluster; a removed node stops and moves its files aside.
 /// </summary>
-internal sealed class Retirement(ServerOptions options, Errands errands, ILogger logger)
+internal sealed class Retirement(ServerOptions options, NodeClient nodeClient, ILogger logger)
 {
     /// <summary>Prefix of the folder for the files of a removed node; its id follows.</summary>
     public const string FolderPrefix = "removed-node-";
@@ -41,7 +41,7 @@ internal sealed class Retirement(ServerOptions options, Errands errands, ILogger
             {
                 try
                 {
-                    await errands.MeetAsync(host.Identity, other.Id, other.Address, limit.Token).ConfigureAwait(false);
+                    await nodeClient.MeetAsync(host.Identity, other.Id, other.Address, limit.Token).ConfigureAwait(false);
                 }
                 catch (RemovedException)
                 {
@@ -102,7 +102,7 @@ internal sealed class Retirement(ServerOptions options, Errands errands, ILogger
         try
         {
             using CancellationTokenSource limit = new(options.Raft.ResponseTimeout);
-            await errands.AskAsync(member.Address,
+            await nodeClient.AskAsync(member.Address,
                 ["RAFT.NODESHUTDOWN", member.Id.ToString(CultureInfo.InvariantCulture)],
                 limit.Token).ConfigureAwait(false);
         }

@@ -21,8 +21,8 @@ internal sealed class TwinCheck(RaftHost host, ServerOptions options)
         using CancellationTokenSource limit = new(options.Raft.ConnectionTimeout);
         try
         {
-            await host.Errands.MeetAsync(host.Identity, host.NodeId, known, limit.Token).ConfigureAwait(false);
-            RespReply answer = await host.Errands.AskAsync(known, ["RAFT.NODE", "INSTANCE"], limit.Token)
+            await host.NodeClient.MeetAsync(host.Identity, host.NodeId, known, limit.Token).ConfigureAwait(false);
+            RespReply answer = await host.NodeClient.AskAsync(known, ["RAFT.NODE", "INSTANCE"], limit.Token)
                 .ConfigureAwait(false);
             if (answer.IsError || answer.Text == host.Instance)
                 return; // probably this process itself, under another name

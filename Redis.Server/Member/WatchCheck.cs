@@ -88,7 +88,7 @@ internal sealed class WatchCheck(Application application, CommandTable table)
         payload = OncePayload.Proper(payload);
         switch (payload[0])
         {
-            case EntryPayload.Tick or EntryPayload.Unblock or EntryPayload.ScriptLeave or EntryPayload.RunOver:
+            case EntryPayload.Tick or EntryPayload.Unblock or EntryPayload.ScriptAnswer or EntryPayload.RunOver:
                 return false; // expiry is judged by the time of the transaction's own entry
             case EntryPayload.Command:
                 return MayCommandChange(watches, payload, ref database, out _);

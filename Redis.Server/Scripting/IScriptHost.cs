@@ -12,7 +12,7 @@ internal interface IScriptHost
     /// <summary>Whether the script may go on; answers when that is decided.</summary>
     /// <param name="entry">The entry that it is in.</param>
     /// <param name="number">Counts its questions.</param>
-    ScriptVerdict AskLeave(long entry, int number);
+    ScriptVerdict AskVerdict(long entry, int number);
 
     /// <summary>
     /// What all nodes take for the answer to a question about the node: the leader's. Null: the script does not count.

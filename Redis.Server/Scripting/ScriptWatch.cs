@@ -107,7 +107,7 @@ internal sealed class ScriptWatch(CommandContext context)
     {
         if (_name is null)
             return true;
-        Ended = _isReplicated ? Host!.AskLeave(_entry, ++_leaves) : Wish;
+        Ended = _isReplicated ? Host!.AskVerdict(_entry, ++_leaves) : Wish;
         return Ended == ScriptVerdict.GoOn;
     }
 

@@ -4,7 +4,7 @@ using Redis.Server.Links;
 namespace Redis.Server.Shards;
 
 /// <summary>Finds the node of another group that answers a request: any of its nodes may point to their leader.</summary>
-internal sealed class GroupSearch(Errands errands, RaftSection options)
+internal sealed class GroupSearch(NodeClient nodeClient, RaftSection options)
 {
     private const int MostRedirections = 5;
 
@@ -25,7 +25,7 @@ internal sealed class GroupSearch(Errands errands, RaftSection options)
             RespClient? client = null;
             try
             {
-                client = await errands.ConnectAsync(address, null, limit.Token).ConfigureAwait(false);
+                client = await nodeClient.ConnectAsync(address, null, limit.Token).ConfigureAwait(false);
                 RespReply reply = await client.CallAsync(request, limit.Token).ConfigureAwait(false);
                 if (!reply.IsError)
                     return (client, reply);

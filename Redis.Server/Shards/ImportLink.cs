@@ -17,10 +17,10 @@ internal readonly record struct ImportOutcome(bool HasArrived, bool IsInDoubt, s
 }
 
 /// <summary>The connection to whoever leads the group that keys go to. One import at a time.</summary>
-/// <param name="errands">Connects.</param>
+/// <param name="nodeClient">Connects.</param>
 /// <param name="login">As whom to import; null: as nodes come.</param>
 /// <param name="limit">How long a node may take to be there.</param>
-internal sealed class ImportLink(Errands errands, (string User, string Password)? login, TimeSpan limit) : IDisposable
+internal sealed class ImportLink(NodeClient nodeClient, (string User, string Password)? login, TimeSpan limit) : IDisposable
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
 
@@ -104,7 +104,7 @@ internal sealed class ImportLink(Errands errands, (string User, string Password)
         using CancellationTokenSource cancellation = new(patience);
         try
         {
-            _client = await errands.ConnectAsync(address, login, cancellation.Token).ConfigureAwait(false);
+            _client = await nodeClient.ConnectAsync(address, login, cancellation.Token).ConfigureAwait(false);
             _address = address;
             return null;
         }

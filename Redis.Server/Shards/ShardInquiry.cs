@@ -7,9 +7,9 @@ namespace Redis.Server.Shards;
 /// <summary>
 /// Asks another group what it is, or what it knows: any of its nodes, which may point to their leader.
 /// </summary>
-internal sealed class ShardInquiry(Errands errands, RaftSection options)
+internal sealed class ShardInquiry(NodeClient nodeClient, RaftSection options)
 {
-    private readonly GroupSearch _search = new(errands, options);
+    private readonly GroupSearch _search = new(nodeClient, options);
 
     /// <summary>The group that a node belongs to, its leader first.</summary>
     /// <exception cref="IOException">It has not said it; the message tells what it said.</exception>
@@ -40,7 +40,7 @@ internal sealed class ShardInquiry(Errands errands, RaftSection options)
             using CancellationTokenSource limit = new(options.ConnectionTimeout);
             try
             {
-                RespReply reply = await errands.AskAsync(address, ["CLUSTER", "MYID"], limit.Token)
+                RespReply reply = await nodeClient.AskAsync(address, ["CLUSTER", "MYID"], limit.Token)
                     .ConfigureAwait(false);
                 if (!reply.IsError && reply.Text.StartsWith(group.Id, StringComparison.Ordinal))
                     return address;

@@ -49,14 +49,14 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
         string program = Write("program",
             $"PATH={_directory}:$PATH BACKUP_PLACE={_directory} exec {SourceTree.PathOf("docs", "deploy", sample)} \"$@\"");
         string digest = await One.DigestAsync();
-        await Errand.RunAsync(ExitCode.Success, "backup", One.Address, "--to", program);
+        await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", program);
         string first = Kept.Single();
         File.Move(Path.Combine(_directory, first), Path.Combine(_directory, "redis-raft-20260101T000000Z.tar"));
-        await Errand.RunAsync(ExitCode.Success, "backup", One.Address, "--to", program, "--keep", "1");
+        await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", program, "--keep", "1");
         Assert.That(Kept, Has.Length.EqualTo(1).And.None.Contains("20260101"));
 
         Assert.That(await One.AskAsync("FLUSHALL"), Is.EqualTo("+OK"));
-        await Errand.RunAsync(ExitCode.Success, "restore", One.Address, "--from", program);
+        await Tool.RunAsync(ExitCode.Success, "restore", One.Address, "--from", program);
         Assert.That(await One.DigestAsync(), Is.EqualTo(digest));
     }
 
@@ -72,7 +72,7 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
         string program = Write("program",
             $"file={_directory}/$2\ncase $1 in\nput) {put} ;;\nget) cat $file ;;\ndelete) rm $file ;;\nesac");
         Assert.That(
-            await Errand.RunAsync(ExitCode.CommandFailed, "backup", One.Address, "--to", program, "--patience", patience),
+            await Tool.RunAsync(ExitCode.CommandFailed, "backup", One.Address, "--to", program, "--patience", patience),
             Does.Contain("backup failed: ").And.Contain(reason));
         Assert.That(Kept, Is.Empty);
     }

@@ -32,16 +32,16 @@ internal sealed class BackupTests() : SharedCluster(1)
         await client.CallAsync("HSET", "hash", "field", "1");
         await client.CallAsync("HPEXPIREAT", "hash", "9999999999999", "FIELDS", "1", "field");
         string digest = await One.DigestAsync();
-        await Errand.RunAsync(ExitCode.Success, "backup", One.Address, "--to", _directory);
+        await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", _directory);
         Assert.That(await One.AskAsync("SET", "key", "after"), Is.EqualTo("+OK"));
 
-        Assert.That(await Errand.RunAsync(ExitCode.CommandFailed, "restore", One.Address, "--from", _directory),
+        Assert.That(await Tool.RunAsync(ExitCode.CommandFailed, "restore", One.Address, "--from", _directory),
             Does.Contain("the cluster has 2 keys").And.Contain("--replace"));
         Assert.That(await One.AskAsync("GET", "key"), Is.EqualTo("$after"));
         Assert.That(await One.AskAsync("SET", "key", "still"), Is.EqualTo("+OK"), "clients may write as before");
 
         Assert.That(
-            await Errand.RunAsync(ExitCode.Success, "restore", One.Address, "--from", _directory, "--replace"),
+            await Tool.RunAsync(ExitCode.Success, "restore", One.Address, "--from", _directory, "--replace"),
             Does.Contain(": 2 keys"));
         Assert.That(await One.AskAsync("GET", "key"), Is.EqualTo("$before"));
         Assert.That(await One.DigestAsync(), Is.EqualTo(digest));
@@ -57,7 +57,7 @@ internal sealed class BackupTests() : SharedCluster(1)
             File.WriteAllText(Path.Combine(_directory, $"redis-raft-2026010{i + 1}T000000Z.tar"), "");
         }
 
-        string said = await Errand.RunAsync(ExitCode.Success, "backup", One.Address, "--to", _directory, "--keep", "2");
+        string said = await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", _directory, "--keep", "2");
         string written = said.TrimEnd().Split(' ')[^1];
         Assert.That(Directory.GetFiles(_directory).Select(Path.GetFileName),
             Is.EquivalentTo((string[])["redis-raft-notes.txt", "redis-raft-20260103T000000Z.tar", written]));
@@ -67,21 +67,21 @@ internal sealed class BackupTests() : SharedCluster(1)
     public async Task A_damaged_backup_changes_nothing()
     {
         Assert.That(await One.AskAsync("SET", "key", new string('x', 5000)), Is.EqualTo("+OK"));
-        await Errand.RunAsync(ExitCode.Success, "backup", One.Address, "--to", _directory);
+        await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", _directory);
         string file = Directory.GetFiles(_directory).Single();
         File.Copy(file, Path.Combine(_directory, "redis-raft-20260101T000000Z.tar"));
         byte[] bytes = File.ReadAllBytes(file);
         bytes[bytes.AsSpan().IndexOf("REDIS"u8) + 300] ^= 1;
         File.WriteAllBytes(file, bytes);
 
-        Assert.That(await Errand.RunAsync(ExitCode.CommandFailed, "restore", "--from", _directory, "--dry-run"),
+        Assert.That(await Tool.RunAsync(ExitCode.CommandFailed, "restore", "--from", _directory, "--dry-run"),
             Does.Contain("is damaged"));
         Assert.That(
-            await Errand.RunAsync(ExitCode.CommandFailed, "restore", One.Address, "--from", file, "--replace"),
+            await Tool.RunAsync(ExitCode.CommandFailed, "restore", One.Address, "--from", file, "--replace"),
             Does.Contain("is damaged. The backup before it is redis-raft-20260101T000000Z.tar"));
         Assert.That(await One.AskAsync("STRLEN", "key"), Is.EqualTo(":5000"));
         Assert.That(await One.AskAsync("SET", "key", "new"), Is.EqualTo("+OK"));
-        await Errand.RunAsync(ExitCode.Success, "restore", One.Address, "--from", _directory, "--name",
+        await Tool.RunAsync(ExitCode.Success, "restore", One.Address, "--from", _directory, "--name",
             "redis-raft-20260101T000000Z.tar", "--replace");
         Assert.That(await One.AskAsync("STRLEN", "key"), Is.EqualTo(":5000"));
     }
@@ -93,7 +93,7 @@ internal sealed class BackupTests() : SharedCluster(1)
         byte[] noise = new byte[3 << 20];
         new Random(1).NextBytes(noise);
         Assert.That(await One.AskAsync("SET", "key", Convert.ToBase64String(noise)), Is.EqualTo("+OK"));
-        Assert.That(await Errand.RunAsync(ExitCode.CommandFailed, "backup", One.Address, "--to", disk.Path),
+        Assert.That(await Tool.RunAsync(ExitCode.CommandFailed, "backup", One.Address, "--to", disk.Path),
             Does.Contain("backup failed: ").And.Contain("No space left"));
         Assert.That(Directory.GetFiles(disk.Path), Is.Empty);
     }

@@ -59,7 +59,7 @@ internal sealed class InterruptedBackupTests
         (string cert, string key) = _authority.IssueFiles("operator");
         string[] access =
             ["--password", Password, "--tls", "--cacert", _authority.CaFile, "--cert", cert, "--key", key];
-        Task<string> backup = Errand.RunAsync(ExitCode.Success, "backup", [leader.Address, "--to", program, .. access]);
+        Task<string> backup = Tool.RunAsync(ExitCode.Success, "backup", [leader.Address, "--to", program, .. access]);
         await Eventually.TrueAsync("the program to be called",
             () => Task.FromResult(File.Exists(Path.Combine(_directory, "begun")) || backup.IsCompleted));
 
@@ -85,7 +85,7 @@ internal sealed class InterruptedBackupTests
         maker.Start();
         await maker.ReadyAsync();
         Assert.That(await (await cluster.LeaderAsync()).AskAsync("FLUSHALL"), Is.EqualTo("+OK"));
-        await Errand.RunAsync(ExitCode.Success, "restore", [leader.Address, "--from", program, .. access]);
+        await Tool.RunAsync(ExitCode.Success, "restore", [leader.Address, "--from", program, .. access]);
         Assert.That(await cluster.AssertAlikeAsync(), Is.EqualTo(digest));
     }
 }

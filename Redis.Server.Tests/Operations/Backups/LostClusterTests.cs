@@ -34,14 +34,14 @@ internal sealed class LostClusterTests
                 Is.EqualTo("+OK"));
             Assert.That(await lost[0].AskAsync("FUNCTION", "LOAD", Library), Is.EqualTo("$mine"));
             script = (await lost[0].AskAsync("SCRIPT", "LOAD", "return 5"))[1..];
-            Assert.That(await Errand.RunAsync(ExitCode.Success, "backup", lost[1].Address, "--to", _directory),
+            Assert.That(await Tool.RunAsync(ExitCode.Success, "backup", lost[1].Address, "--to", _directory),
                 Does.Contain("slots 0-99 9000-16383, ").And.Contain("slots 100-8999, "));
         }
 
         using TestCluster nodes = new("--raft.sharding", "yes");
         await nodes.AddAsync(6);
         string[] addresses = [.. nodes.Nodes.Select(node => node.Address)];
-        Assert.That(await Errand.RunAsync(ExitCode.Success, "restore", string.Join(',', addresses[..3]),
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", string.Join(',', addresses[..3]),
             string.Join(',', addresses[3..]), "--from", _directory), Does.Contain("restored in "));
         nodes.ReportIfFailed();
 

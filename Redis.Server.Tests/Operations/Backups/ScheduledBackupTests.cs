@@ -45,7 +45,7 @@ internal sealed class ScheduledBackupTests
             line => line.StartsWith("raft_backup_age_seconds ", StringComparison.Ordinal)).Split(' ')[1];
         Assert.That(double.Parse(age, CultureInfo.InvariantCulture), Is.InRange(-1, Eventually.Limit.TotalSeconds));
         Assert.That(metrics, Does.Contain("raft_backup_interval_seconds 2\n"));
-        Assert.That(await Errand.RunAsync(ExitCode.Success, "restore", "--from", _directory, "--dry-run"),
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", "--from", _directory, "--dry-run"),
             Does.Contain("is whole"));
     }
 

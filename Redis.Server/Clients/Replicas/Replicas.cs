@@ -177,7 +177,7 @@ internal sealed class Replicas : IDisposable
             using CancellationTokenSource limit = new(_options.Raft.ProxyResponseTimeout);
             try
             {
-                await Host.Errands.AskAsync(leader, ["RAFT.NODE", "REPLICAS"], limit.Token).ConfigureAwait(false);
+                await Host.NodeClient.AskAsync(leader, ["RAFT.NODE", "REPLICAS"], limit.Token).ConfigureAwait(false);
             }
             catch (IOException)
             {

@@ -19,7 +19,7 @@ internal sealed class AnswerMigration(RaftHost host, OnceAnswers answers, Server
         TaskCompletionSource<Queue<ReadOnlyMemory<byte>>> blocks =
             new(TaskCreationOptions.RunContinuationsAsynchronously);
         host.Application.Post(() => blocks.SetResult(answers.Blocks()));
-        using ImportLink link = new(host.Errands, login: null, options.Raft.ConnectionTimeout);
+        using ImportLink link = new(host.NodeClient, login: null, options.Raft.ConnectionTimeout);
         using MemoryStream found = new();
         Queue<ReadOnlyMemory<byte>> left = await blocks.Task.ConfigureAwait(false);
         while (left.TryDequeue(out ReadOnlyMemory<byte> block))

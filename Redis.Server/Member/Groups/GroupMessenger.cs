@@ -45,7 +45,7 @@ internal sealed class GroupMessenger : IDisposable
     public GroupMessenger(string group, RaftHost host, ShardState state, RaftSection options, ILogger logger)
     {
         (Group, _host, _state, _options, _logger) = (group, host, state, options, logger);
-        _search = new GroupSearch(host.Errands, options);
+        _search = new GroupSearch(host.NodeClient, options);
         _theirs = Knowledge.None(group);
         _ = RunAsync();
     }
@@ -263,7 +263,7 @@ internal sealed class GroupMessenger : IDisposable
         string failure = $"its nodes belong to shard group {met.Group}";
         if (met.Heirs.GetValueOrDefault(Group) == met.Group && _state.Table?.Find(Group) is { } old)
         {
-            failure = await new ShardInquiry(_host.Errands, _options).FindAsync(old).ConfigureAwait(false) is { } address
+            failure = await new ShardInquiry(_host.NodeClient, _options).FindAsync(old).ConfigureAwait(false) is { } address
                 ? $"{failure}, a copy of it, and to itself at {address}"
                 : await ShardProposal.RunAsync(_host, _state, new ShardWriter(ShardAction.Succeed).Text(Group)
                     .Text(met.Group)).ConfigureAwait(false) ?? failure;

@@ -93,7 +93,7 @@ internal sealed class KeyMigration(RaftHost host, ShardState state, Keyspace key
     /// <param name="login">As whom to import; null: as nodes come.</param>
     public async Task<string?> RunAsync(List<KeyPortion> portions, (string User, string Password)? login)
     {
-        using ImportLink link = new(host.Errands, login, options.Raft.ConnectionTimeout);
+        using ImportLink link = new(host.NodeClient, login, options.Raft.ConnectionTimeout);
         foreach (KeyPortion portion in portions)
         {
             int slot = KeySlot.Of(portion.Keys[0]);

@@ -155,7 +155,7 @@ internal static class MemberCommands
         if (instance is null)
             return Change(client, reply, propose, Done);
 
-        _ = ChangeUnlessAsync(client, host.Whereabouts.FindStrangerAsync(address, instance), propose, Done);
+        _ = ChangeUnlessAsync(client, host.MemberAddresses.FindStrangerAsync(address, instance), propose, Done);
         return false;
     }
 
@@ -191,7 +191,7 @@ internal static class MemberCommands
 
         _ = ChangeUnlessAsync(
             client,
-            host.Whereabouts.FindMemberAsync(id, address),
+            host.MemberAddresses.FindMemberAsync(id, address),
             (RaftServer server, out EntryId entry) => server.MoveMember(id, address, out entry),
             done => done.Ok());
         return false;

@@ -209,7 +209,7 @@ internal static class ShardGroupCommand
     {
         RaftHost host = client.Services.Host;
         ShardState state = client.Services.Shards;
-        ShardInquiry inquiry = new(host.Errands, client.Services.Options.Raft);
+        ShardInquiry inquiry = new(host.NodeClient, client.Services.Options.Raft);
         string? failure;
         try
         {

@@ -99,7 +99,7 @@ internal sealed class Heard(ClientServices services)
         using CancellationTokenSource limit = new(Limit);
         try
         {
-            RespReply reply = await services.Host.Errands.AskAsync(member.Address, Question, limit.Token)
+            RespReply reply = await services.Host.NodeClient.AskAsync(member.Address, Question, limit.Token)
                 .ConfigureAwait(false);
             if (reply.IsError)
                 return (null, $"answers: {reply.Text}");

@@ -9,7 +9,7 @@ namespace Redis.Server.Clients;
 /// they send first: if clients could keep nodes out, the cluster would have no quorum. Probes are answered, or whoever
 /// watches the node would end it, and all its clients' connections.
 /// </summary>
-internal sealed class Latecomers
+internal sealed class OverflowConnections
 {
     /// <summary>How many of them may be examined at a time; others are closed immediately.</summary>
     public const int Most = 16;

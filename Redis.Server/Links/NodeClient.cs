@@ -5,7 +5,7 @@ using Redis.Server.Configuration;
 namespace Redis.Server.Links;
 
 /// <summary>Asks another node a single question: connects, logs in as nodes do, and closes the connection.</summary>
-internal sealed class Errands(ServerOptions options, TransportDialer dial)
+internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
 {
     /// <summary>The reply, which may be an error reply; also the one that refused the login.</summary>
     /// <exception cref="IOException">There was no answer, for whatever reason.</exception>

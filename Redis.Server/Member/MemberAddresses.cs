@@ -11,7 +11,7 @@ namespace Redis.Server.Member;
 /// Keeps the addresses of the members up to date. A member with a new address tells it when it connects; the leader
 /// checks whether the member answers there, and changes the configuration.
 /// </summary>
-internal sealed class Whereabouts(RaftHost host, ServerOptions options, ILogger logger)
+internal sealed class MemberAddresses(RaftHost host, ServerOptions options, ILogger logger)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromSeconds(10);
@@ -54,7 +54,7 @@ internal sealed class Whereabouts(RaftHost host, ServerOptions options, ILogger 
         using CancellationTokenSource limit = new(options.Raft.ConnectionTimeout);
         try
         {
-            RespReply answer = await host.Errands.AskAsync(
+            RespReply answer = await host.NodeClient.AskAsync(
                 address, ["RAFT.NODE", "INSTANCE"], limit.Token).ConfigureAwait(false);
             return answer.Text == instance || IsReserved(answer) ? null
                 : LoginRefusal.Is(answer.Text) ? $"address {address} refuses the leader: {LoginRefusal.Explain(answer.Text)}"
@@ -80,7 +80,7 @@ internal sealed class Whereabouts(RaftHost host, ServerOptions options, ILogger 
         using CancellationTokenSource limit = new(options.Raft.ConnectionTimeout);
         try
         {
-            await host.Errands.MeetAsync(host.Identity, nodeId, address, limit.Token).ConfigureAwait(false);
+            await host.NodeClient.MeetAsync(host.Identity, nodeId, address, limit.Token).ConfigureAwait(false);
             return null;
         }
         catch (IOException exception)
@@ -161,7 +161,7 @@ internal sealed class Whereabouts(RaftHost host, ServerOptions options, ILogger 
         string id = moved.Id.ToString(CultureInfo.InvariantCulture);
         try
         {
-            RespReply reply = await host.Errands.AskAsync(
+            RespReply reply = await host.NodeClient.AskAsync(
                 moved.Address, ["RAFT.NODE", "MOVE", id, moved.Address], limit.Token).ConfigureAwait(false);
             return reply.IsError && !IsPassing(reply) ? reply.Text : null;
         }

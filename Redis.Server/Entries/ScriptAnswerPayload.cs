@@ -8,7 +8,7 @@ namespace Redis.Server.Entries;
 /// bytes, little-endian), number of the question (4), what becomes of the script (1), and the reply that it gets (the
 /// rest). The first answer in the log counts.
 /// </summary>
-internal static class ScriptLeavePayload
+internal static class ScriptAnswerPayload
 {
     private const int HeaderSize = 14;
 
@@ -18,7 +18,7 @@ internal static class ScriptLeavePayload
     public static byte[] Build(long entry, int number, ScriptVerdict verdict, ReadOnlySpan<byte> reply)
     {
         byte[] payload = new byte[HeaderSize + reply.Length];
-        payload[0] = EntryPayload.ScriptLeave;
+        payload[0] = EntryPayload.ScriptAnswer;
         BinaryPrimitives.WriteInt64LittleEndian(payload.AsSpan(1), entry);
         BinaryPrimitives.WriteInt32LittleEndian(payload.AsSpan(9), number);
         payload[13] = (byte)Verdicts.IndexOf(verdict);

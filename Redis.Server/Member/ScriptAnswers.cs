@@ -9,7 +9,7 @@ namespace Redis.Server.Member;
 /// after the script in the log, so it is taken from what is committed, before its turn to be applied. The application
 /// waits for it in the middle of the script's entry.
 /// </summary>
-internal sealed class ScriptLeaves(ScriptWatch watch, IApplicationHost host)
+internal sealed class ScriptAnswers(ScriptWatch watch, IApplicationHost host)
 {
     private const int WaitInterval = 10;
     private const int ProposeInterval = 500;
@@ -30,10 +30,10 @@ internal sealed class ScriptLeaves(ScriptWatch watch, IApplicationHost host)
         if (!IsAnswer(answer))
             return;
 
-        (long entry, int number, ScriptVerdict verdict) = ScriptLeavePayload.Read(answer.Payload.Span);
+        (long entry, int number, ScriptVerdict verdict) = ScriptAnswerPayload.Read(answer.Payload.Span);
         lock (_lock)
         {
-            _answers.TryAdd((entry, number), new Answer(verdict, ScriptLeavePayload.Reply(answer.Payload.Span)));
+            _answers.TryAdd((entry, number), new Answer(verdict, ScriptAnswerPayload.Reply(answer.Payload.Span)));
             Monitor.PulseAll(_lock);
         }
     }
@@ -67,7 +67,7 @@ internal sealed class ScriptLeaves(ScriptWatch watch, IApplicationHost host)
 
                 proposedAt = now;
                 // Where this node does not lead another one does, and takes this up where the old leader left it.
-                host.Propose(ScriptLeavePayload.Build(entry, number, watch.Wish, reply), static _ => { });
+                host.Propose(ScriptAnswerPayload.Build(entry, number, watch.Wish, reply), static _ => { });
                 continue;
             }
 
@@ -126,7 +126,7 @@ internal sealed class ScriptLeaves(ScriptWatch watch, IApplicationHost host)
     {
         if (IsAnswer(applied))
         {
-            (long entry, int number, _) = ScriptLeavePayload.Read(applied.Payload.Span);
+            (long entry, int number, _) = ScriptAnswerPayload.Read(applied.Payload.Span);
             lock (_lock)
                 _answers.Remove((entry, number));
         }
@@ -135,7 +135,7 @@ internal sealed class ScriptLeaves(ScriptWatch watch, IApplicationHost host)
     }
 
     private static bool IsAnswer(in LogEntry entry) =>
-        entry.Type == EntryType.Application && entry.Payload.Span[0] == EntryPayload.ScriptLeave;
+        entry.Type == EntryType.Application && entry.Payload.Span[0] == EntryPayload.ScriptAnswer;
 
     private Answer? Find(long entry, int number)
     {

@@ -5,7 +5,7 @@ using Redis.Server.Configuration;
 namespace Redis.Server.Operations;
 
 /// <summary>backup and restore, as an operator calls them.</summary>
-internal static class BackupErrand
+internal static class BackupTool
 {
     /// <summary>Answers the exit code.</summary>
     /// <param name="command">backup or restore.</param>
