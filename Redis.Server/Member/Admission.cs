@@ -25,10 +25,10 @@ internal enum NodeState
 internal sealed class Admission
 {
     public static readonly byte[] NoLeader = "-CLUSTERDOWN No raft leader\r\n"u8.ToArray();
+    public static readonly byte[] LoadingData = "-LOADING Raft module is loading data\r\n"u8.ToArray();
 
     private static readonly byte[] NoCluster = "-NOCLUSTER No Raft Cluster\r\n"u8.ToArray();
     private static readonly byte[] JoiningNow = "-NOCLUSTER No Raft Cluster (joining now)\r\n"u8.ToArray();
-    private static readonly byte[] LoadingData = "-LOADING Raft module is loading data\r\n"u8.ToArray();
     private static readonly byte[] TryAgain = "-TRYAGAIN Leadership is being transferred\r\n"u8.ToArray();
     private static readonly byte[] Overloaded = "-TRYAGAIN Too many writes wait to be committed\r\n"u8.ToArray();
     private static readonly byte[] TooLarge = "-ERR Command is too large for a log entry\r\n"u8.ToArray();

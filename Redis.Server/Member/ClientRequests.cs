@@ -37,6 +37,9 @@ internal sealed class ClientRequests(RaftDriver<Proposer> driver, ReadRequests r
             proxy.Counters.Forwarded(staged.Length);
 
         refusal = forwards ? null : refusal;
+        if (refusal == Admission.NoLeader && proxy.IsBehind && proxy.Pause.IsOn)
+            refusal = Admission.LoadingData; // it passed the gate while the node loaded, before requests were to wait
+
         tracing.Write(
             RaftTrace.Generic, $"{staged.Length} requests of {stream.Address}, reads {hasRead}, writes {hasWrite}, refused {refusal is not null}");
         bool takesData = hasData && server is not null && (refusal is null || (hasRead && stream.TakesFollowerReads));
