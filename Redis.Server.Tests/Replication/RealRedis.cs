@@ -116,8 +116,15 @@ internal sealed class RealRedis : IDisposable
     public Task FollowedAsync() => Eventually.TrueAsync("the replica to have everything", async () =>
     {
         using TestClient client = await ConnectAsync();
-        await client.AskAsync("SET", "followed", "1");
-        return await client.AskAsync("WAIT", "1", "1000") is not ":0";
+        // Twice: a write before the first replica has no offset, so WAIT counts one that still loads its copy.
+        for (int time = 0; time < 2; time++)
+        {
+            await client.AskAsync("SET", "followed", "1");
+            if (await client.AskAsync("WAIT", "1", "1000") is ":0")
+                return false;
+        }
+
+        return true;
     });
 
     public void Dispose()

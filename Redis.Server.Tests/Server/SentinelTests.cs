@@ -20,8 +20,10 @@ internal sealed class SentinelTests() : SharedCluster(
             using TestClient client = await ConnectAsync(node, onSentinelPort);
             Assert.That(await client.AskAsync("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "shop"),
                 Is.EqualTo($"[$127.0.0.1, ${leader.Port}]"));
-            Assert.That(await client.AskAsync("SENTINEL", "CKQUORUM", "shop"),
-                Does.StartWith("+OK 3 usable Sentinels."));
+            // A follower may not have reached the other one yet when both follow the leader.
+            await Eventually.TrueAsync("three usable Sentinels", async () =>
+                (await client.AskAsync("SENTINEL", "CKQUORUM", "shop"))
+                    .StartsWith("+OK 3 usable Sentinels.", StringComparison.Ordinal));
             ids.Add(await client.AskAsync("SENTINEL", "MYID"));
 
             Dictionary<string, string>[] masters = await FieldsAsync(client, "SENTINEL", "MASTERS");

@@ -313,7 +313,8 @@ internal sealed class ShardGroupTests
         await _groups.AssignAsync("0 99 1 0", "100 16383 1 0");
         Assert.That(await One.TerminateAsync(), Is.Zero);
         One.Start("--raft.log-disable-apply", "yes");
-        await Eventually.TrueAsync("the node to lead", async () => await One.TryInfoAsync() is { IsLeader: true });
+        await Eventually.TrueAsync("the node to lead",
+            async () => await One.TryInfoAsync() is { IsLeader: true, State: "up" });
         using TestClient program = await One.ConnectAsync(), client = await One.ConnectAsync();
         Task<string> own = program.AskAsync("RAFT.SHARDGROUP", "GET"), all = client.AskAsync("CLUSTER", "SLOTS");
         Assert.That(await One.AskAsync("CONFIG", "SET", "raft.log-disable-apply", "no"), Is.EqualTo("+OK"));
