@@ -7,6 +7,10 @@ internal sealed class Compaction(RaftState state)
 {
     public void SnapshotTaken(SnapshotId id)
     {
+        // The same state saved again may be other bytes, and only those can be read from now on.
+        if (state.Snapshot is { } latest && latest.Id.Last == id.Last)
+            state.Snapshot = latest with { Id = id };
+
         // A new member may take one before it has applied anything: that one replaces nothing.
         if (id.Last.Index <= (state.Snapshot?.Id.Last.Index ?? 0))
             return;

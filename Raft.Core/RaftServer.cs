@@ -625,8 +625,8 @@ public sealed class RaftServer
     /// A snapshot of the state as of <c>snapshot.Last</c>, an entry that was applied, is durable. The log behind it is
     /// compacted, except for <see cref="RaftOptions.KeptEntries"/> (Raft paper, section 7).
     /// </summary>
-    /// <param name="snapshot">Its name; its size is 1 or more, or 0 on a witness. One not newer than the latest changes
-    /// nothing.</param>
+    /// <param name="snapshot">Its name; its size is 1 or more, or 0 on a witness. One as of the same entry as the
+    /// latest takes its place; an older one changes nothing.</param>
     /// <exception cref="ArgumentOutOfRangeException">It has no bytes.</exception>
     /// <exception cref="RaftInvariantException">Its last entry was not handed to the state machine.</exception>
     public void SnapshotTaken(SnapshotId snapshot)

@@ -14,6 +14,7 @@ internal sealed class SimulatedStateMachine(SimulatedNode node, SimulatedCluster
     private long _handed;
     private bool _installing;
     private long _snapshotBegun;
+    private int _repeats;
     private long _time;
     private SnapshotId _receiving;
     private List<byte> _received = [];
@@ -110,17 +111,22 @@ internal sealed class SimulatedStateMachine(SimulatedNode node, SimulatedCluster
     /// <summary>Writes a snapshot of what is applied, durable after a while.</summary>
     public void TakeSnapshot()
     {
-        if (Applied.Index <= node.Disk.Snapshot.Last.Index)
+        if (!IsWorthSaving(Applied))
             return;
 
+        _repeats = Applied.Index == _snapshotBegun ? _repeats + 1 : 0;
         _snapshotBegun = Applied.Index;
         SimulationSettings settings = cluster.Settings;
-        byte[] bytes = node.IsWitness ? [] : SnapshotImage.Encode(
-            Applied, _digest, settings.SnapshotsDiffer == 0 ? 0 : node.Id, settings.SnapshotBytes);
+        int variant = settings.SnapshotsDiffer == 0 ? 0 : node.Id + (100 * _repeats);
+        byte[] bytes = node.IsWitness ? [] : SnapshotImage.Encode(Applied, _digest, variant, settings.SnapshotBytes);
         SnapshotId id = node.IsWitness ? new SnapshotId(Applied, 0, 0) : SnapshotImage.Name(Applied, bytes);
         SnapshotFile file = new(new RaftSnapshot(id, _time, _configuration), bytes);
         cluster.After(cluster.Settings.SnapshotTime, new SnapshotEnd(node, cluster, file));
     }
+
+    /// <summary>Where the same state may become other bytes, it is also saved again, as operators ask for.</summary>
+    private bool IsWorthSaving(EntryId last) => last.Index > node.Disk.Snapshot.Last.Index
+        || (last.Index > 0 && last == node.Disk.Snapshot.Last && cluster.Settings.SnapshotsDiffer != 0);
 
     private void SnapshotWhenDue()
     {
@@ -167,7 +173,7 @@ internal sealed class SimulatedStateMachine(SimulatedNode node, SimulatedCluster
 
         public override void Happen()
         {
-            if (_incarnation != node.Incarnation || !node.IsUp || file.Last.Index <= node.Disk.Snapshot.Last.Index)
+            if (_incarnation != node.Incarnation || !node.IsUp || !node.Machine.IsWorthSaving(file.Last))
                 return;
 
             if (node.IsPaused)

@@ -51,6 +51,22 @@ public sealed class CompactionTests
     }
 
     [Test]
+    public void SnapshotOfTheSameEntryIsSentInPlaceOfTheFirst()
+    {
+        LoneServer leader = new(2, 0);
+        leader.Server.Options = leader.Server.Options with { KeptEntries = 0 };
+        leader.BecomeLeader();
+        Commit(leader);
+        SnapshotId first = At(leader, leader.Last.Index);
+        SnapshotId again = first with { Size = first.Size + 1, Checksum = first.Checksum + 1 };
+        leader.Server.SnapshotTaken(first);
+        leader.Server.SnapshotTaken(again);
+        leader.Sent.Clear();
+        leader.Server.Receive(3, new AppendReply(leader.Server.Term, false, 1, EntryId.None, 0, 3));
+        Assert.That(leader.TakeReply<SnapshotRequest>().Snapshot, Is.EqualTo(again));
+    }
+
+    [Test]
     public void SnapshotOfWhatWasNotAppliedIsRefused()
     {
         LoneServer server = Follower(new RaftOptions(), committed: 7);

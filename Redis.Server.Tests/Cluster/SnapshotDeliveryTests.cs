@@ -56,6 +56,35 @@ internal sealed class SnapshotDeliveryTests
         await AssertDeliveredOnceAsync(newcomer);
     }
 
+    [Category("Long")]
+    [Test]
+    public async Task AStateThatWasSavedAgain_AsOtherBytes_IsDelivered()
+    {
+        await _cluster.AddAsync(3);
+        await _cluster.FormAsync();
+        TestNode follower = await _cluster.FollowerAsync();
+        await follower.AskAsync("EVAL", "for i = 1, 2000 do redis.call('SET', i, string.rep('x', 200)) end "
+            + "for i = 1, 1999 do redis.call('DEL', i) end", "0");
+        await _cluster.SettledAsync();
+        Assert.That(await follower.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
+        byte[] first = Snapshot(follower);
+
+        // The file tells how much memory was used, and that is less once the keys were loaded anew.
+        await follower.TerminateAsync();
+        follower.Start();
+        await follower.ReadyAsync();
+        await _cluster.SettledAsync();
+        Assert.That(await follower.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
+        Assert.That(Snapshot(follower), Is.Not.EqualTo(first));
+
+        await follower.AskAsync("RAFT.TIMEOUT_NOW");
+        await Eventually.TrueAsync("the follower to lead", async () => (await follower.InfoAsync()).IsLeader);
+        TestNode newcomer = await _cluster.AddAsync();
+        Assert.That(await newcomer.AskAsync("RAFT.CLUSTER", "JOIN", follower.Address), Is.EqualTo("+OK"));
+        await _cluster.AssertAlikeAsync();
+        Assert.That((await newcomer.InfoAsync()).Number("raft_snapshots_received"), Is.EqualTo(1));
+    }
+
     /// <summary>All nodes hold the same snapshot, and a log that begins behind it.</summary>
     private async Task FormWithSnapshotsAsync(int nodes)
     {
