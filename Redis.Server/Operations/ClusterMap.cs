@@ -16,10 +16,11 @@ internal sealed record MappedGroup(string Id, IReadOnlyList<(string Id, string A
     /// <summary>Whether keys of some slot are in two groups.</summary>
     public bool IsMoving => Slots.Any(slot => slot[0] == '[');
 
-    /// <summary>Changes with who has which slots; empty where one group has all.</summary>
-    public string Edition { get; init; } = "";
-
     public IReadOnlyList<string> Addresses => [.. Nodes.Select(node => node.Address)];
+
+    /// <summary>The group with other slots.</summary>
+    public ShardGroup With(IReadOnlyList<SlotRange> ranges) =>
+        new(Id, ranges, [.. Nodes.Select(node => new ShardNode(node.Id, node.Address))]);
 
     /// <summary>All of them, with the one that was asked first.</summary>
     public static IReadOnlyList<MappedGroup> Parse(string text, out bool isFromLeader)
@@ -106,7 +107,7 @@ internal static class ClusterMap
 
                     IReadOnlyList<MappedGroup> all = MappedGroup.Parse(reply.Text, out bool isFromLeader);
                     if (isFromLeader)
-                        return [all[0] with { Edition = EditionAt(client) }, .. all.Skip(1)];
+                        return all;
 
                     trouble = $"{address} knows no leader of its group";
                     if (all.Count > 0) // a node that has just joined knows nobody
@@ -123,8 +124,4 @@ internal static class ClusterMap
 
         throw new IOException(trouble);
     }
-
-    /// <summary>The first part of the state; it is refused where the slots are not shared.</summary>
-    private static string EditionAt(RespClient client) =>
-        client.Call("RAFT.SHARDGROUP", "STATE") is { IsError: false, Items: [var edition, ..] } ? edition.Text : "";
 }

@@ -150,34 +150,24 @@ internal sealed class ShardState : ISnapshotPart
 
     public void Restore(RdbExtras extras)
     {
-        ShardTable? table = null;
-        bool isReturning = false;
-        long edition = 0;
-        Moving.Clear();
-        _imports.Clear();
-        if (extras.Find(Field) is { } bytes)
-        {
-            try
-            {
-                ShardReader reader = new(bytes);
-                edition = reader.Number();
-                string ownId = reader.Text();
-                List<ShardGroup> groups = reader.Groups();
-                table = ownId.Length > 0 ? ShardTable.Restore(ownId, groups) : null;
-                Moving.Read(ref reader);
-                _imports.Read(ref reader);
-                if (!reader.IsAtEnd)
-                    (table, isReturning) = (reader.Table(), reader.Byte() != 0);
-            }
-            catch (Exception exception) when (exception is ArgumentException or IndexOutOfRangeException)
-            {
-                throw new FormatException("the groups cannot be read", exception);
-            }
-        }
-
+        (long edition, ShardTable? table, _isReturning) = Read(extras);
         Volatile.Write(ref _edition, edition);
-        _isReturning = isReturning;
         Adopt(table);
+    }
+
+    /// <summary>
+    /// The slots are as the restore has assigned them. Of those that were leaving, the other group may have keys that are
+    /// out of date: the file says which.
+    /// </summary>
+    public void RestoreBackup(RdbExtras extras)
+    {
+        if (_table is not { } table || table.Own.Ranges.All(range => range.Role == SlotRole.Stable))
+            return;
+
+        Read(extras);
+        _imports.Clear(); // their numbers may be those of a group that is no more
+        Moving.Release(null, isInDoubt: true);
+        KeepMovingWithin(table);
     }
 
     /// <summary>
@@ -208,6 +198,37 @@ internal sealed class ShardState : ISnapshotPart
     /// Begins to copy a large value to another group, as of the last entry; null: it cannot be divided, or is none.
     /// </summary>
     public LiveCopy? BeginCopy(byte[] key) => LiveCopy.TryBegin(_context, key);
+
+    /// <summary>Takes the keys that move and the imports from a file, and answers the rest.</summary>
+    private (long Edition, ShardTable? Table, bool IsReturning) Read(RdbExtras extras)
+    {
+        Moving.Clear();
+        _imports.Clear();
+        if (extras.Find(Field) is not { } bytes)
+            return default;
+
+        try
+        {
+            ShardReader reader = new(bytes);
+            long edition = reader.Number();
+            string ownId = reader.Text();
+            List<ShardGroup> groups = reader.Groups();
+            ShardTable? table = ownId.Length > 0 ? ShardTable.Restore(ownId, groups) : null;
+            Moving.Read(ref reader);
+            _imports.Read(ref reader);
+            return reader.IsAtEnd ? (edition, table, false) : (edition, reader.Table(), reader.Byte() != 0);
+        }
+        catch (Exception exception) when (exception is ArgumentException or IndexOutOfRangeException)
+        {
+            throw new FormatException("the groups cannot be read", exception);
+        }
+    }
+
+    private void KeepMovingWithin(ShardTable table)
+    {
+        foreach (byte[] key in Moving.Names.Where(key => table.PlaceOf(KeySlot.Of(key)) != SlotPlace.Leaving).ToArray())
+            Moving.Remove(key);
+    }
 
     private string Replace(ref ShardReader reader, bool isOrder)
     {
@@ -278,9 +299,7 @@ internal sealed class ShardState : ISnapshotPart
             }
         }
 
-        foreach (byte[] key in Moving.Names.Where(key => next.PlaceOf(KeySlot.Of(key)) != SlotPlace.Leaving).ToArray())
-            Moving.Remove(key);
-
+        KeepMovingWithin(next);
         if (!isNews || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
             Volatile.Write(ref _edition, _context.Entry.Index);
 

@@ -24,4 +24,11 @@ internal interface ISnapshotPart
     /// </summary>
     /// <exception cref="FormatException">The field is not in its format.</exception>
     void Restore(RdbExtras extras);
+
+    /// <summary>The keys are those of a backup now: takes from its file what belongs to them.</summary>
+    void RestoreBackup(RdbExtras extras)
+    {
+        if (IsContent)
+            Restore(extras);
+    }
 }

@@ -40,9 +40,19 @@ internal sealed class KeyMigration(RaftHost host, ShardState state, Keyspace key
     private static readonly TimeSpan Respite = TimeSpan.FromMilliseconds(20);
 
     private int _busy;
+    private long _heldUntil;
     private TimeSpan _patience = TimeSpan.FromMilliseconds(LockMilliseconds);
     private long _moved;
     private long _longestLock;
+
+    /// <summary>Short, because whoever has asked may be gone.</summary>
+    public static TimeSpan HoldTime { get; } = TimeSpan.FromSeconds(2);
+
+    /// <summary>How many callers have begun, since start. Application's turn.</summary>
+    public long Begun { get; private set; }
+
+    /// <summary>Whether one of them has not ended.</summary>
+    public bool IsBusy => Volatile.Read(ref _busy) != 0;
 
     /// <summary>Keys that have gone, since start.</summary>
     public long Moved => Volatile.Read(ref _moved);
@@ -52,8 +62,16 @@ internal sealed class KeyMigration(RaftHost host, ShardState state, Keyspace key
 
     private MigrationFailure Wanted => options.Raft.Failures.MigrationDebug;
 
-    /// <summary>Whether this caller may begin; only one at a time may.</summary>
-    public bool TryBegin() => Interlocked.Exchange(ref _busy, 1) == 0;
+    /// <summary>Whether this caller may begin; only one at a time may. Application's turn.</summary>
+    public bool TryBegin()
+    {
+        bool begins = Environment.TickCount64 >= _heldUntil && Interlocked.Exchange(ref _busy, 1) == 0;
+        Begun += begins ? 1 : 0;
+        return begins;
+    }
+
+    /// <summary>Nobody may begin for <see cref="HoldTime"/>; who has, goes on. Application's turn.</summary>
+    public void Hold() => _heldUntil = Environment.TickCount64 + (long)HoldTime.TotalMilliseconds;
 
     public void End() => Volatile.Write(ref _busy, 0);
 

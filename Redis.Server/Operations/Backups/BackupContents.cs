@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Redis.Server.Shards;
 
 namespace Redis.Server.Operations;
 
@@ -10,6 +11,14 @@ namespace Redis.Server.Operations;
 /// <param name="Size">Bytes of its RDB file.</param>
 internal sealed record BackedUpGroup(string Id, IReadOnlyList<string> Slots, long Size)
 {
+    /// <summary>Slots of other groups that were on their way to this one, which has some of their keys.</summary>
+    public IReadOnlyList<string> Arriving { get; init; } = [];
+
+    /// <summary>Both kinds of slots.</summary>
+    /// <exception cref="FormatException">They are none.</exception>
+    public IReadOnlyList<SlotRange> Ranges() =>
+        [.. SlotText.Ranges(Slots, SlotRole.Stable), .. SlotText.Ranges(Arriving, SlotRole.Importing)];
+
     /// <summary>The name of its file, which redis-server loads, too.</summary>
     public string FileName => $"{Id}.rdb";
 }
@@ -23,6 +32,7 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
 
     // A reader that does not know the number does not know what else there is.
     private const int Format = 1;
+    private const int FormatWithMoves = 2;
 
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
@@ -32,12 +42,13 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
         {
             ["id"] = group.Id,
             ["slots"] = string.Join(' ', group.Slots),
+            ["arriving"] = string.Join(' ', group.Arriving),
             ["file"] = group.FileName,
             ["size"] = group.Size,
         })]);
         JsonObject all = new()
         {
-            ["format"] = Format,
+            ["format"] = Groups.Any(group => group.Arriving.Count > 0) ? FormatWithMoves : Format,
             ["time"] = Time.ToString("O", CultureInfo.InvariantCulture),
             ["groups"] = groups,
         };
@@ -50,22 +61,31 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
         try
         {
             JsonNode all = JsonNode.Parse(json)!;
-            if (all["format"]!.GetValue<int>() != Format)
+            if (all["format"]!.GetValue<int>() is not (Format or FormatWithMoves))
                 throw new InvalidDataException("a later version wrote this backup: restore it with that one");
 
-            return new BackupContents(
+            BackupContents contents = new(
                 DateTimeOffset.Parse(all["time"]!.GetValue<string>(), CultureInfo.InvariantCulture),
                 [
                     .. all["groups"]!.AsArray().Select(group => new BackedUpGroup(
-                        group!["id"]!.GetValue<string>(),
-                        group["slots"]!.GetValue<string>().Split(' ', StringSplitOptions.RemoveEmptyEntries),
-                        group["size"]!.GetValue<long>())),
+                        group!["id"]!.GetValue<string>(), Words(group["slots"]!), group["size"]!.GetValue<long>())
+                    {
+                        Arriving = group["arriving"] is { } arriving ? Words(arriving) : [],
+                    }),
                 ]);
+            _ = contents.Plan();
+            return contents;
         }
         catch (Exception exception) when (exception is JsonException or NullReferenceException or FormatException
             or InvalidOperationException)
         {
             throw new InvalidDataException($"its {FileName} cannot be read: {exception.Message}", exception);
         }
+
+        static string[] Words(JsonNode text) => text.GetValue<string>().Split(' ', StringSplitOptions.RemoveEmptyEntries);
     }
+
+    /// <summary>Which group had each slot, and where it was going.</summary>
+    /// <exception cref="FormatException">They are no slots, or two groups have the same.</exception>
+    public SlotPlan Plan() => new([.. Groups.Select(group => new ShardGroup(group.Id, group.Ranges(), []))]);
 }

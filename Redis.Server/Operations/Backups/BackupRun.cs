@@ -20,9 +20,9 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     // A node may end while its file is read.
     private const int Attempts = 3;
 
-    // Between two moves of slots; one that takes longer is to end first.
+    // Until keys that move from group to group stand still.
     private static readonly TimeSpan PatienceWithMoves = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
 
     // A node that makes its file says something every five seconds.
     private static readonly TimeSpan Silence = TimeSpan.FromSeconds(20);
@@ -60,18 +60,21 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     private (string Name, BackupContents Contents) Write()
     {
         long start = Stopwatch.GetTimestamp();
+        int attempts = 0;
         while (true)
         {
             DateTimeOffset time = DateTimeOffset.UtcNow;
             IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(access, addresses);
-            if (!groups.Any(group => group.IsMoving))
+            using SlotHold hold = new(access, groups);
+            IReadOnlyList<BackedUpGroup>? shares = hold.TryBegin();
+            if (shares is not null)
             {
-                using Copies copies = Copies.Of(groups, Take);
+                using Copies copies = Copies.Of(groups, Take, hold.Prolong);
                 using CancellationTokenRegistration stopping = stop.Register(copies.Dispose);
-                if (groups.Count == 1 || AreSame(groups, ClusterMap.Ask(access, groups[0].Addresses)))
+                if (hold.HasHeld())
                 {
-                    BackupContents contents = new(time, [.. groups.Zip(copies.Files, (group, file) =>
-                        new BackedUpGroup(group.Id, group.Slots, file.Length))]);
+                    BackupContents contents =
+                        new(time, [.. shares.Zip(copies.Files, (share, file) => share with { Size = file.Length })]);
                     string name = BackupStores.NameOf(time);
                     store.Put(name, stream => BackupArchive.Write(stream, contents, copies.Files),
                         stream => BackupArchive.Read(stream, take: (_, _) => stop.ThrowIfCancellationRequested()));
@@ -79,18 +82,14 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
                 }
             }
 
-            if (Stopwatch.GetElapsedTime(start) > PatienceWithMoves)
-                throw new IOException("slots are moving from group to group: try again when that is done (reshard)");
+            // However long the files take, they are made a few times.
+            if (Stopwatch.GetElapsedTime(start) > PatienceWithMoves && (shares is null || ++attempts == Attempts))
+                throw new IOException(hold.Obstacle);
 
             stop.WaitHandle.WaitOne(Pause);
             stop.ThrowIfCancellationRequested();
         }
     }
-
-    /// <summary>Whether no key has gone from one group to another while their snapshots were taken.</summary>
-    private static bool AreSame(IReadOnlyList<MappedGroup> before, IReadOnlyList<MappedGroup> after) =>
-        before.Select(group => (group.Id, group.Edition, string.Join(' ', group.Slots)))
-            .SequenceEqual(after.Select(group => (group.Id, group.Edition, string.Join(' ', group.Slots))));
 
     /// <summary>Has a node of the group make a file; a follower, if one can.</summary>
     private (RespClient Client, Stream File) Take(MappedGroup group)
@@ -156,8 +155,11 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
 
         public IReadOnlyList<Stream> Files { get; private set; } = [];
 
+        /// <param name="groups">Whose.</param>
+        /// <param name="take">Has one of them make its file.</param>
+        /// <param name="meanwhile">Called again and again until all have.</param>
         public static Copies Of(IReadOnlyList<MappedGroup> groups,
-            Func<MappedGroup, (RespClient Client, Stream File)> take)
+            Func<MappedGroup, (RespClient Client, Stream File)> take, Action meanwhile)
         {
             Copies copies = new();
             try
@@ -170,7 +172,11 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
 
                     return file;
                 }, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default))];
-                copies.Files = Task.WhenAll(taking).GetAwaiter().GetResult();
+                Task<Stream[]> all = Task.WhenAll(taking);
+                while (Task.WaitAny([all], Pause) < 0)
+                    meanwhile();
+
+                copies.Files = all.GetAwaiter().GetResult();
                 return copies;
             }
             catch

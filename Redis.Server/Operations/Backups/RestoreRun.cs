@@ -15,7 +15,8 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
     private const string AllSlots = "0-16383";
 
     private readonly List<RestoreTarget> _targets = [];
-    private IReadOnlyList<(RestoreTarget Target, IReadOnlyList<string> Slots)> _shares = [];
+    private IReadOnlyList<RestoreTarget> _inOrder = [];
+    private SlotPlan? _plan;
     private bool _isDone;
 
     /// <exception cref="IOException">Nothing was restored; the message says why.</exception>
@@ -36,7 +37,8 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
         stop.ThrowIfCancellationRequested();
 
         // Not before: groups that keep their keys, because the backup is damaged, have to keep their slots.
-        Assign(_shares);
+        if (_plan is not null)
+            Assign(_plan);
 
         // All at once: groups tell each other their users, among which this program's own need not be.
         Task<string>[] ending = [.. _targets.Select(target => Task.Run(target.End))];
@@ -44,6 +46,9 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
         _isDone = true;
         foreach ((RestoreTarget target, string count) in _targets.Zip(keys))
             output($"  {target.Group.Id[..8]} ({target.Group.Addresses[0]}): {count} keys");
+
+        if (_plan?.Unfinished is [_, ..] moves)
+            FinishMoves(moves);
     }
 
     /// <summary>What a backup has.</summary>
@@ -51,7 +56,10 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
     {
         output($"from {contents.Time.ToString("yyyy-MM-dd HH:mm:ss 'UTC'", CultureInfo.InvariantCulture)}");
         foreach (BackedUpGroup group in contents.Groups)
-            output($"  {group.Id[..8]}: slots {string.Join(' ', group.Slots)}, {InfoText.Human(group.Size)}");
+        {
+            string arriving = group.Arriving.Count > 0 ? $", taking over {string.Join(' ', group.Arriving)}" : "";
+            output($"  {group.Id[..8]}: slots {string.Join(' ', group.Slots)}{arriving}, {InfoText.Human(group.Size)}");
+        }
     }
 
     public void Dispose()
@@ -101,7 +109,8 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
         if (!isAlone)
         {
             _targets.ForEach(target => target.EnsureSharding());
-            _shares = [.. contents.Groups.Select(saved => (places[saved.Id], saved.Slots))];
+            _inOrder = [.. contents.Groups.Select(saved => places[saved.Id])];
+            _plan = contents.Plan();
         }
 
         _targets.ForEach(Begin);
@@ -119,22 +128,22 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
         }
     }
 
-    private static void Assign(IReadOnlyList<(RestoreTarget Target, IReadOnlyList<string> Slots)> shares)
+    private void Assign(SlotPlan plan)
     {
-        List<string> words = [Text(shares.Count)];
-        foreach ((RestoreTarget target, IReadOnlyList<string> slots) in shares)
-        {
-            MappedGroup group = target.Group;
-            words.AddRange([group.Id, Text(slots.Count), Text(group.Nodes.Count)]);
-            foreach (string[] ends in slots.Select(range => range.Split('-')))
-                words.AddRange([ends[0], ends[^1], "1", "0"]);
-
-            words.AddRange(group.Nodes.SelectMany(node => new[] { node.Id, node.Address }));
-        }
-
-        foreach ((RestoreTarget target, _) in shares)
+        IReadOnlyList<string> words = plan.Words(
+            [.. _inOrder.Select(target => target.Group.With([]))], DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+        foreach (RestoreTarget target in _inOrder)
             target.Assign(words);
     }
 
-    private static string Text(int number) => number.ToString(CultureInfo.InvariantCulture);
+    /// <summary>All keys are served whether or not this succeeds; it may not be able to log in any more.</summary>
+    private void FinishMoves(IReadOnlyList<SlotBatch> moves)
+    {
+        using StringWriter said = new();
+        ReshardArguments finish = ReshardArguments.ToFinish(wanted.Access, _inOrder[moves[0].To].Group, moves[0].Slots[0]);
+        int count = moves.Sum(move => move.Slots.Count);
+        output(Reshard.Run(finish, said, stop) == ExitCode.Success
+            ? $"{count} slots that were on their way have arrived"
+            : $"{count} slots are still on their way; rebalance or reshard goes on with them. It said:\n{said}".TrimEnd());
+    }
 }

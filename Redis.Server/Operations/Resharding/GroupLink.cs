@@ -219,13 +219,7 @@ internal sealed class GroupLink : IDisposable
     /// <summary>The other groups that it knows, with the slots that they serve.</summary>
     private IEnumerable<ShardGroup> Others() => MappedGroup.Parse(Call("CLUSTER", "NODES").Text, out _)
         .Where(group => group.Id != Group.Id)
-        .Select(group => new ShardGroup(group.Id, RangesOf(group.Slots),
-            [.. group.Nodes.Select(node => new ShardNode(node.Id, node.Address))]));
-
-    private static List<SlotRange> RangesOf(IEnumerable<string> slots) =>
-        [.. slots.Where(slot => slot[0] != '[').Select(slot => slot.Split('-')).Select(ends => new SlotRange(
-            int.Parse(ends[0], CultureInfo.InvariantCulture), int.Parse(ends[^1], CultureInfo.InvariantCulture),
-            SlotRole.Stable, 0))];
+        .Select(group => group.With(SlotText.Ranges(group.Slots, SlotRole.Stable)));
 
     /// <summary>
     /// Asks until the group has these slots or those. Another one may just have told it how they were before, and is

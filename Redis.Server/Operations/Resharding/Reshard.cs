@@ -214,7 +214,7 @@ internal sealed class Reshard
     /// <summary>Moves all keys of some slots away from a group.</summary>
     private void Drain(int group, IReadOnlyList<int> slots)
     {
-        string text = TextOf(slots);
+        string text = string.Join(',', SlotText.Of(slots));
         long progress = Stopwatch.GetTimestamp();
         while (true)
         {
@@ -268,23 +268,9 @@ internal sealed class Reshard
     }
 
     /// <summary>Tells a group who has which slots; null, or its error.</summary>
-    private string? TryTell(int group)
-    {
-        List<string> words = [Text(_groups.Count)];
-        for (int i = 0; i < _groups.Count; i++)
-        {
-            ShardGroup shard = _groups[i].Group;
-            IReadOnlyList<SlotRange> ranges = _plan.RangesOf(i, _session);
-            words.AddRange([shard.Id, Text(ranges.Count), Text(shard.Nodes.Count)]);
-            words.AddRange(
-                ranges.SelectMany(
-                    range => new[] { Text(range.First), Text(range.Last), Text((int)range.Role),
-                        Text(range.Session) }));
-            words.AddRange(shard.Nodes.SelectMany(node => new[] { node.Id, node.Address }));
-        }
-
-        return _groups[group].Assign(words, _plan.RangesOf(group, _session), _groups.Max(one => one.Latest));
-    }
+    private string? TryTell(int group) => _groups[group].Assign(
+        _plan.Words([.. _groups.Select(one => one.Group)], _session), _plan.RangesOf(group, _session),
+        _groups.Max(one => one.Latest));
 
     private int Find(string name)
     {
@@ -300,21 +286,5 @@ internal sealed class Reshard
     {
         _output.WriteLine(text);
         _output.Flush();
-    }
-
-    private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
-
-    private static string TextOf(IReadOnlyList<int> slots)
-    {
-        List<(int First, int Last)> ranges = [];
-        foreach (int slot in slots)
-        {
-            if (ranges is [.., (var first, var last)] && last == slot - 1)
-                ranges[^1] = (first, slot);
-            else
-                ranges.Add((slot, slot));
-        }
-
-        return string.Join(',', ranges.Select(range => $"{Text(range.First)}-{Text(range.Last)}"));
     }
 }

@@ -42,6 +42,10 @@ internal sealed record ReshardArguments(string Command)
     /// <summary>Whether it is only said what would be done.</summary>
     public bool IsDryRun { get; private init; }
 
+    /// <summary>To end all moves that are under way, of which that of one slot to a group is one.</summary>
+    public static ReshardArguments ToFinish(NodeAccess access, MappedGroup group, int slot) =>
+        new("reshard") { Access = access, Addresses = [group.Addresses[0]], Slots = [slot], To = group.Id };
+
     /// <exception cref="ConfigurationException">Something in it is unknown or wrong.</exception>
     public static ReshardArguments Parse(string command, IReadOnlyList<string> arguments)
     {

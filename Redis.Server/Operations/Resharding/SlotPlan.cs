@@ -1,3 +1,4 @@
+using System.Globalization;
 using Redis.Server.Data;
 using Redis.Server.Shards;
 
@@ -79,6 +80,13 @@ internal sealed class SlotPlan
     /// <summary>Slots of a group, including those that are moving away.</summary>
     public int CountOf(int group) => _owners.Count(owner => owner == group);
 
+    /// <summary>The same, each of them.</summary>
+    public IEnumerable<int> SlotsOf(int group) => Enumerable.Range(0, KeySlot.Count).Where(slot => _owners[slot] == group);
+
+    /// <summary>Slots that are on their way to a group.</summary>
+    public IEnumerable<int> ArrivingAt(int group) =>
+        Enumerable.Range(0, KeySlot.Count).Where(slot => _targets[slot] == group);
+
     /// <summary>Moves that give slots to a group.</summary>
     public IReadOnlyList<SlotBatch> Give(IEnumerable<int> slots, int group) =>
         Batches(slots.Where(slot => _owners[slot] != group).Select(slot => (slot, _owners[slot], group)));
@@ -143,6 +151,27 @@ internal sealed class SlotPlan
         }
 
         return ranges;
+    }
+
+    /// <summary>All groups, as RAFT.SHARDGROUP REPLACE takes them.</summary>
+    /// <param name="groups">Their ids and nodes.</param>
+    /// <param name="session">That of the moves under way.</param>
+    public IReadOnlyList<string> Words(IReadOnlyList<ShardGroup> groups, long session)
+    {
+        List<string> words = [Text(groups.Count)];
+        foreach ((int number, ShardGroup group) in groups.Index())
+        {
+            IReadOnlyList<SlotRange> ranges = RangesOf(number, session);
+            words.AddRange([group.Id, Text(ranges.Count), Text(group.Nodes.Count)]);
+            foreach (SlotRange range in ranges)
+                words.AddRange([Text(range.First), Text(range.Last), Text((int)range.Role), Text(range.Session)]);
+
+            words.AddRange(group.Nodes.SelectMany(node => new[] { node.Id, node.Address }));
+        }
+
+        return words;
+
+        static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
     }
 
     /// <summary>

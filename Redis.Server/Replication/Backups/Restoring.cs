@@ -71,8 +71,8 @@ internal sealed class Restoring(CommandContext context)
         string? refusal = context.Following.Adopt(copy);
         if (refusal is null)
         {
-            foreach (ISnapshotPart part in context.SnapshotParts.Where(part => part.IsContent))
-                part.Restore(copy.Extras);
+            foreach (ISnapshotPart part in context.SnapshotParts)
+                part.RestoreBackup(copy.Extras);
 
             if (context.Slots is not null)
                 context.Common?.Begin(isFirst: true);

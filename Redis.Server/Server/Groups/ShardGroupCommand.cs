@@ -60,6 +60,8 @@ internal static class ShardGroupCommand
                     Get(client.Services, answer);
                     answer.Integer(client.Services.Shards.Table?.Latest ?? 0);
                 });
+            case "HOLD":
+                return Hold(client, reply);
             case "NEWS":
                 TellNodes(client.Services, reply);
                 return true;
@@ -103,6 +105,43 @@ internal static class ShardGroupCommand
             reply.ArrayHeader(2);
             reply.BulkString(group.NameOf(member.Id));
             reply.BulkString(member.Address);
+        }
+    }
+
+    /// <summary>
+    /// Keys stay here for a moment. Answers a mark and the own group. Where two marks are the same, the group has had the
+    /// same slots between them, and no key has begun to leave: only a leader lets keys go, and a term has one.
+    /// </summary>
+    private static bool Hold(ClientConnection client, RespWriter reply)
+    {
+        ClientServices services = client.Services;
+        KeyMigration migration = services.Migration;
+        Consensus consensus = services.Host.Consensus;
+        RaftChange asked = consensus.State;
+        migration.Hold();
+        if (consensus.CatchUp(isCurrent => services.Host.Application.Complete(client.Requests, late => Answer(isCurrent, late))))
+            return false;
+
+        reply.Raw(Admission.NoLeader);
+        return true;
+
+        void Answer(bool isCurrent, RespWriter answer)
+        {
+            if (!isCurrent || asked.Role != RaftRole.Leader || consensus.State.Term != asked.Term)
+            {
+                answer.Raw(Admission.NoLeader);
+            }
+            else if (migration.IsBusy)
+            {
+                answer.Error(KeyMigration.Busy);
+            }
+            else
+            {
+                bool mayLose = ShardView.RangesOf(services.Shards.Table).Any(range => range.Role == SlotRole.Migrating);
+                answer.ArrayHeader(2);
+                answer.BulkString($"{services.Shards.Edition}{(mayLose ? $"/{asked.Term}/{migration.Begun}" : "")}");
+                Get(services, answer);
+            }
         }
     }
 
