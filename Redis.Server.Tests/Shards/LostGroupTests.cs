@@ -61,6 +61,26 @@ internal sealed class LostGroupTests
     }
 
     [Test]
+    public async Task Keys_that_a_restore_has_left_behind_do_not_come_back_with_the_next_one()
+    {
+        Assert.That(await Other.AskAsync("SET", "key", "old"), Is.EqualTo("+OK"));
+        byte[] first = await BackUpAsync(Other);
+        await RunAsync("reshard", One.Address, "--slots", "12539-12539", "--to", One.Address);
+        Assert.That(await One.AskAsync("DEL", "key"), Is.EqualTo(":1"));
+        Assert.That(await Other.TerminateAsync(), Is.Zero);
+        TestNode restored = await RestoreAsync(1, first, Other.Port);
+        await Eventually.TrueAsync("it to know that the slot has gone",
+            async () => await restored.AskAsync("GET", "key") == $"-MOVED 12539 {One.Address}");
+
+        byte[] second = await BackUpAsync(restored);
+        await RunAsync("reshard", One.Address, "--slots", "12539-12539", "--to", restored.Address);
+        Assert.That(await restored.TerminateAsync(), Is.Zero);
+        restored = await RestoreAsync(1, second, Other.Port);
+        Assert.That(await Eventually.GetAsync("it to know that the slot is back",
+            async () => await restored.AskAsync("GET", "key") is [not '-', ..] value ? value : null), Is.EqualTo("(nil)"));
+    }
+
+    [Test]
     public async Task All_groups_can_be_restored()
     {
         Assert.That(await One.AskAsync("SET", "key3", "v"), Is.EqualTo("+OK"));
@@ -150,7 +170,7 @@ internal sealed class LostGroupTests
 
     private async Task<TestNode> RestoreAsync(int group, byte[] backup, int port)
     {
-        TestNode restored = _groups.Groups[group].Place("restored", port);
+        TestNode restored = _groups.Groups[group].Place($"restored{_groups.Groups[group].Nodes.Count}", port);
         Directory.CreateDirectory(restored.Directory);
         await File.WriteAllBytesAsync(Path.Combine(restored.Directory, "dump.rdb"), backup);
         restored.Start();

@@ -253,7 +253,13 @@ internal sealed class ShardState : ISnapshotPart
 
     private string Succeed(ShardTable known, string id, string heir)
     {
-        _isReturning |= id == known.Own.Id && HasOthers;
+        if (id == known.Own.Id && HasOthers)
+        {
+            // It may hear that such a slot has come since, and would serve keys that were out of date even then.
+            _isReturning = true;
+            RemoveKeysOf(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && known.Serving(slot) is not null);
+        }
+
         return Change(ShardAgreement.Succeed(known, id, heir), isNews: true);
     }
 
@@ -318,8 +324,9 @@ internal sealed class ShardState : ISnapshotPart
         if (!isNews)
             Say();
 
+        // Keys that were here when their slot was given away are out of date once it comes back with its keys.
         if (before is not null)
-            RemoveLeftBehind(before, next);
+            RemoveKeysOf(slot => next.PlaceOf(slot) == SlotPlace.Arriving && before.PlaceOf(slot) == SlotPlace.Elsewhere);
 
         RedirectWaiting();
         _context.Channels.EndShardChannels(channel => next.PlaceOf(KeySlot.Of(channel)) == SlotPlace.Elsewhere);
@@ -350,10 +357,7 @@ internal sealed class ShardState : ISnapshotPart
         Keyspace.IndexSlots(table is not null);
     }
 
-    /// <summary>
-    /// Keys that were here when their slot was given away are out of date once it comes back with its keys.
-    /// </summary>
-    private void RemoveLeftBehind(ShardTable before, ShardTable next)
+    private void RemoveKeysOf(Func<int, bool> isOutdated)
     {
         if (Keyspace.Slots is not { } index)
             return;
@@ -361,7 +365,7 @@ internal sealed class ShardState : ISnapshotPart
         List<int> entries = [];
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
-            if (next.PlaceOf(slot) == SlotPlace.Arriving && before.PlaceOf(slot) == SlotPlace.Elsewhere)
+            if (isOutdated(slot))
             {
                 index.Complete();
                 entries.AddRange(index.Of(slot));
