@@ -10,6 +10,10 @@ internal static class LinkFailures
         or ObjectDisposedException or OperationCanceledException or FormatException;
 
     /// <summary>For the operator.</summary>
-    public static string ReasonOf(Exception exception) =>
-        exception is OperationCanceledException ? "no answer in time" : exception.Message;
+    public static string ReasonOf(Exception exception) => exception switch
+    {
+        OperationCanceledException => "no answer in time",
+        ObjectDisposedException => "the connection was closed",
+        _ => exception.Message,
+    };
 }
