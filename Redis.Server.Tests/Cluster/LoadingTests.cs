@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using NUnit.Framework;
 using Redis.Server.Operations;
 
@@ -64,6 +66,34 @@ internal sealed class LoadingTests
         Assert.That(await client.AskAsync("DBSIZE"), Is.EqualTo($":{Keys}"));
         Assert.That(await PersistenceAsync(node),
             Does.Contain("loading:0").And.Contain($"rdb_last_load_keys_loaded:{Keys}").And.Not.Contain("loading_"));
+    }
+
+    /// <summary>It starts at another address, and waits in vain for an answer from the old one.</summary>
+    [Category("Long")]
+    [Test]
+    public async Task ANodeThatGetsASnapshotWhileItStarts_IsNotUpBeforeThatIsLoaded()
+    {
+        TestNode leader = _cluster.Nodes[0];
+        foreach (TestNode node in await _cluster.AddAsync(2))
+            Assert.That(await node.AskAsync("RAFT.CLUSTER", "JOIN", leader.Address), Is.EqualTo("+OK"));
+        await _cluster.SettledAsync();
+        TestNode gone = _cluster.Nodes[2];
+        Assert.That(await gone.TerminateAsync(), Is.Zero);
+        await leader.AskAsync("EVAL", $"for i = 1, {Keys} do redis.call('SET', i, i) end", "0");
+        Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
+
+        using TcpListener silent = new(IPAddress.Loopback, gone.Port);
+        silent.Start();
+        TestNode moved = _cluster.Place(Path.GetFileName(gone.Directory), gone.SecondPort);
+        moved.Start("--key-load-delay", "100000", "--raft.connection-timeout", "4000", "--raft.response-timeout", "4000");
+        await moved.ReadyAsync();
+        await Eventually.TrueAsync("its start to end, and the snapshot to be read", () => Task.FromResult(
+            moved.Output.Contains(" restored: ", StringComparison.Ordinal)
+                && moved.Output.Contains(" keys, ", StringComparison.Ordinal)));
+        Assert.That((await moved.InfoAsync()).State, Is.EqualTo("loading"));
+
+        Assert.That(await moved.AskAsync("CONFIG", "SET", "key-load-delay", "0"), Is.EqualTo("+OK"));
+        await Eventually.TrueAsync("it to have the keys", async () => await moved.AskAsync("DBSIZE") == $":{Keys}");
     }
 
     private static Task<string> PersistenceAsync(TestNode node) => node.AskAsync("INFO", "persistence");

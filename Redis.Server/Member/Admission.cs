@@ -34,12 +34,23 @@ internal sealed class Admission
     private static readonly byte[] TooLarge = "-ERR Command is too large for a log entry\r\n"u8.ToArray();
 
     private volatile int _state;
+    private volatile bool _isInstalling;
 
     /// <summary>How far the node has come. Any thread.</summary>
     public NodeState State
     {
-        get => (NodeState)_state;
+        get => _isInstalling ? NodeState.Loading : (NodeState)_state;
         set => _state = (int)value;
+    }
+
+    /// <summary>
+    /// Whether a leader's snapshot is being loaded. That may begin and end while the node still starts or joins: it is
+    /// up when both are over. Any thread.
+    /// </summary>
+    public bool IsInstalling
+    {
+        get => _isInstalling;
+        set => _isInstalling = value;
     }
 
     /// <summary>The error reply for a proposal that was not accepted.</summary>

@@ -207,7 +207,7 @@ internal sealed class NodeStates(
     public void Install(SnapshotId id)
     {
         host.Proxy.FallBehind();
-        host.Admission.State = NodeState.Loading;
+        host.Admission.IsInstalling = true;
         _restoring = new Thread(() => LoadInstalled(id)) { Name = "snapshot install", IsBackground = true };
         _restoring.Start();
     }
@@ -222,7 +222,7 @@ internal sealed class NodeStates(
             else
                 installed = _loading.Install(Files!.Snapshots, id, host.ClusterId);
 
-            host.Admission.State = NodeState.Up;
+            host.Admission.IsInstalling = false;
             host.Application.RunOnTurn(() => host.Consensus.Step(server => SnapshotLoaded(server, id, installed)));
             host.Proxy.CaughtUp();
         }
