@@ -36,6 +36,23 @@ internal sealed class OnceTests()
         await Cluster.AssertAlikeAsync();
     }
 
+    /// <summary>Each snapshot has all answers, so they have to become rarer.</summary>
+    [Test]
+    public async Task ManyAnswers_AreNotSavedAgainAndAgain()
+    {
+        const int batches = 20, batch = 500;
+        using TestCluster alone = await TestCluster.FormAsync(1, "--raft.log-max-file-size", "50000",
+            "--raft.periodic-interval", "5");
+        using TestClient client = await alone.Nodes[0].ConnectAsync();
+        foreach (int first in Enumerable.Range(0, batches).Select(number => number * batch))
+        {
+            await client.PipelineAsync([.. Enumerable.Range(first, batch)
+                .Select(token => new Request("RAFT.ONCE", $"{token:D36}", "INCR", "counter"))]);
+        }
+
+        Assert.That((await alone.Nodes[0].InfoAsync()).Number("raft_snapshots_created"), Is.Zero);
+    }
+
     /// <summary>The follower has not heard yet that it is over.</summary>
     [Test]
     public async Task WhatARestoreHasRefused_RunsAsSoonAsThatIsOver()

@@ -103,7 +103,8 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly MemoryOption _logMaxFileSize = table.Add(new MemoryOption(
         "raft.log-max-file-size", 128_000_000, 0, OptionFlags.None,
-        "Size of the log at which a snapshot is taken and the log is compacted."));
+        "Size of the log at which a snapshot is taken and the log is compacted; "
+            + "more by twice the memory that the answers of RAFT.ONCE take."));
 
     public long LogMaxFileSize => _logMaxFileSize.Value;
 

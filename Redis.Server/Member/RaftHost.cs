@@ -63,8 +63,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         _redirections = new Redirections(Proxy.Groups, context.Shards, context.Table, options.Raft, Application,
             LeaderAddress);
         Messengers = new GroupMessengers(this, context.Shards, options.Raft, loggers.CreateLogger<GroupMessengers>());
-        _room = new DiskRoom(
-            () => options.Raft.LogMaxFileSize, () => context.Databases.UsedMemory / 4 * 5, time, _logger);
+        _room = new DiskRoom(() => Snapshots!.MostLog, () => context.Databases.UsedMemory / 4 * 5, time, _logger);
         Consensus = new Consensus(
             Application,
             Mesh,

@@ -56,6 +56,13 @@ internal sealed class SnapshotTaking(RaftHost host, CommandContext context, Serv
 
     public bool IsInProgress => Volatile.Read(ref _busy) != 0;
 
+    /// <summary>
+    /// How long the log may become. Every snapshot has all answers to requests with a token, and their number grows with
+    /// the rate of requests: at a fixed length a request would cost the more, the more there are. Any thread.
+    /// </summary>
+    public long MostLog =>
+        long.CreateSaturating(options.Raft.LogMaxFileSize + (2 * (Int128)context.Databases.Answers.MemoryBytes));
+
     /// <summary>Whether one may begin that nobody asked for.</summary>
     private bool IsReady => !IsInProgress && context.Following.Copy is null
         && (LastSucceeded || context.Databases.UsedMemory < _failedMemory / 16 * 15
@@ -66,11 +73,11 @@ internal sealed class SnapshotTaking(RaftHost host, CommandContext context, Serv
     /// with the next, over and over where writes are faster than its link; so it gets a while, if the disk has room.
     /// </summary>
     /// <param name="size">Of the log.</param>
-    /// <param name="limit">What it may be: raft.log-max-file-size, or less on a disk with little room.</param>
+    /// <param name="limit">What it may be: <see cref="MostLog"/>, or less on a disk with little room.</param>
     public bool IsDue(long size, long limit)
     {
         const int patience = 4;
-        long most = limit < options.Raft.LogMaxFileSize ? limit + (limit / 4) : patience * limit;
+        long most = limit < MostLog ? limit + (limit / 4) : patience * limit;
         return size > limit && IsReady && host.Application.AppliedIndex > host.LatestSnapshot.Last.Index
             && (size > most || !host.Consensus.Read((server, _) => server.IsSendingSnapshot, false));
     }

@@ -48,6 +48,7 @@ internal sealed class TokenFilter
     private static ulong BitsOf(ulong hash)
     {
         hash = (hash >> UnusedBits) * Spread; // the shifts take six of the upper bits each
-        return 1UL << (int)(hash >> 58) | 1UL << (int)(hash >> 52) | 1UL << (int)(hash >> 46) | 1UL << (int)(hash >> 40);
+        return 1UL << (int)(hash >> 58) | 1UL << (int)(hash >> 52) | 1UL << (int)(hash >> 46)
+            | 1UL << (int)(hash >> 40) | 1UL << (int)(hash >> 34) | 1UL << (int)(hash >> 28);
     }
 }
