@@ -30,7 +30,8 @@ internal static class TransactionControl
     private static readonly Command Exec = new("exec", -1,
         CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.SkipSlowlog
             | CommandFlags.NoMandatoryKeys,
-        AclCategories.Transaction, handler: null, Keys.Unknown(KeyFlags.ReadOnly | KeyFlags.Access));
+        AclCategories.Transaction, handler: null, Keys.Unknown(KeyFlags.ReadOnly | KeyFlags.Access))
+    { Traits = CommandTraits.EndsTransaction, CompletesKeys = ExecConditions.TryFindKeys };
     private static readonly Command Discard = new("discard", 1, Flags | CommandFlags.Fast, AclCategories.Transaction,
         handler: null);
 
@@ -44,7 +45,7 @@ internal static class TransactionControl
 
     /// <summary>Whether <see cref="Stage"/> handles the command.</summary>
     public static bool IsControl(Command command, TransactionQueue queue) =>
-        command == Multi || command == Exec || command == Discard || command.Name == "watch"
+        command == Multi || command == Exec || command == Discard || command.Has(CommandTraits.Watches)
             || (command == Unwatch && !queue.IsOpen);
 
     /// <summary>Commands that run at once between MULTI and EXEC instead of being queued.</summary>

@@ -45,7 +45,7 @@ internal sealed class PayloadCommands(CommandTable table)
         payload = FramesIn(payload);
         while (TryTake(ref payload, out Command? command, out CommandArgs args))
         {
-            if (command?.Name == "select" && Numbers.TryParseInteger(args[1], out long number))
+            if (command?.Has(CommandTraits.Selects) == true && Numbers.TryParseInteger(args[1], out long number))
                 before = (int)number;
         }
 

@@ -1,6 +1,7 @@
 using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Configuration;
+using Redis.Server.Data;
 using Redis.Server.Links;
 
 namespace Redis.Server.Member;
@@ -92,7 +93,7 @@ internal sealed class ClientRequests(RaftDriver<Proposer> driver, ReadRequests r
         foreach (ref readonly StagedRequest request in staged)
         {
             bool isForLeader = request.Kind is RequestKind.Read or RequestKind.Write || request.IsForLeader;
-            if (isForLeader && request.Command?.Name != "publish")
+            if (isForLeader && request.Command?.Has(CommandTraits.IsTakenAnywhere) != true)
                 return false;
         }
 

@@ -119,22 +119,21 @@ internal sealed class WatchCheck(Application application, CommandTable table)
             command = table.Named(args);
         }
 
-        if (command?.Name == "select")
+        if (command?.Has(CommandTraits.Selects) == true)
             database = Numbers.TryParseInteger(args[1], out long number) ? (int)number : database;
 
         if (command is null || !command.EntersLog)
             return false;
 
         _keys.Clear();
-        switch (command.Name)
-        {
-            case "flushall":
-                return watches.Databases.Any(static keys => keys.SawAny);
-            case "flushdb":
-                return watches.In(database) is { SawAny: true };
-            case "copy" or "move" or "swapdb" when args.Count > 3 || command.Name != "copy":
-                return true; // about another database, too
-        }
+        if (command.Has(CommandTraits.EmptiesAll))
+            return watches.Databases.Any(static keys => keys.SawAny);
+
+        if (command.Has(CommandTraits.EmptiesDatabase))
+            return watches.In(database) is { SawAny: true };
+
+        if (command.ReachesOtherDatabaseIf?.Invoke(args) == true)
+            return true;
 
         if ((command.Categories & AclCategories.Scripting) != 0 || !KeyFinder.TryFind(command, args, _keys))
             return true; // a script may change keys it does not name

@@ -18,9 +18,11 @@ internal static class PublishCommands
         {
             context.Reply.Integer(context.Channels.Publish(args[1], args[2]));
             context.Channels.Beyond?.Invoke(args[1], args[2]);
-        }),
+        })
+        { Traits = CommandTraits.NamesChannel | CommandTraits.IsTakenAnywhere },
         new("spublish", 3, Flags, AclCategories.None, (context, args) =>
             context.Reply.Integer(context.Channels.PublishToShard(args[1], args[2])),
-            Keys.At(1, KeyFlags.NotKey)),
+            Keys.At(1, KeyFlags.NotKey))
+        { Traits = CommandTraits.NamesChannel },
     ];
 }

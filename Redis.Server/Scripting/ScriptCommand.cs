@@ -14,13 +14,15 @@ internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHand
     private const CommandFlags Runs = CommandFlags.NoScript | CommandFlags.SkipMonitor | CommandFlags.NoMandatoryKeys |
         CommandFlags.Stale | CommandFlags.MovableKeys;
 
+    public override bool AsksForRights => true;
+
     /// <summary>Which calls are reads although nobody has said so, because the script's text shows it.</summary>
     public ScriptIsRead IsReadByText { get; init; } = static (_, _) => false;
 
     /// <summary>Whether the command or the script's header says that this call writes nothing.</summary>
     public bool WritesNothing(Scripts scripts, CommandArgs args) =>
         isRead(scripts, args)
-            || (Name == "eval" && ScriptHeader.TryRead(args[1], out ScriptHeader header, out _)
+            || (Has(CommandTraits.NamesScript) && ScriptHeader.TryRead(args[1], out ScriptHeader header, out _)
                 && (header.Flags & ScriptFlags.NoWrites) != 0);
 
     /// <summary>Whether this call is a read.</summary>

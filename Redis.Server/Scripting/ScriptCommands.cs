@@ -16,6 +16,7 @@ internal static class ScriptCommands
             static (scripts, args) => ScriptHeader.Begins(args[1]) && IsKnownRead(scripts.Cache.FindText(args[1])),
             ReadWrite)
         {
+            Traits = CommandTraits.NamesScript,
             IsReadByText = static (scripts, args) => scripts.Cache.FindText(args[1]) is { OnlyReads: true },
         },
         // The first run of a new script is a log entry, so that all nodes know the script.
@@ -24,6 +25,7 @@ internal static class ScriptCommands
         new ScriptCommand("evalsha", CommandFlags.Logged | CommandFlags.MayReplicate, EvalSha,
             static (scripts, args) => IsKnownRead(scripts.Cache.Find(args[1])), ReadWrite)
         {
+            Traits = CommandTraits.NamesScriptDigest,
             IsReadByText = static (scripts, args) => scripts.Cache.Find(args[1]) is { OnlyReads: true },
         },
         new ScriptCommand("evalsha_ro", CommandFlags.ReadOnly, EvalShaReadOnly, static (_, _) => true, ReadOnly),

@@ -92,15 +92,11 @@ internal sealed class AclSelector
     /// <summary>Publishing and subscribing need the channel; unsubscribing is always allowed.</summary>
     private AclDenial CheckChannels(Command command, CommandArgs args)
     {
-        int last = command.Name switch
-        {
-            "publish" or "spublish" => 1,
-            "subscribe" or "psubscribe" or "ssubscribe" => args.Count - 1,
-            _ => 0,
-        };
+        int last = command.Has(CommandTraits.NamesChannels) ? args.Count - 1
+            : command.Has(CommandTraits.NamesChannel) ? 1 : 0;
         for (int i = 1; i <= last; i++)
         {
-            if (!AllowsChannel(args[i], isPattern: command.Name == "psubscribe"))
+            if (!AllowsChannel(args[i], isPattern: command.Has(CommandTraits.NamesPatterns)))
                 return new AclDenial(AclReason.Channel, i);
         }
 

@@ -131,8 +131,9 @@ internal sealed class LiveCopy : IDisposable
             return false;
 
         // A string that is replaced may expire there before it does here, and the next command would make it anew.
-        IsBroken |= _found.Count > 1 || (_value is null && !ChangesPart(command) && !IsAboutExpiry(command));
-        if (!IsAboutExpiry(command))
+        bool tellsExpiry = command.Has(CommandTraits.TellsExpiry);
+        IsBroken |= _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ChangesPart) && !tellsExpiry);
+        if (!tellsExpiry)
         {
             _changes.Enqueue(args.Frame.ToArray());
             _waitingBytes += args.Frame.Length;
@@ -140,8 +141,4 @@ internal sealed class LiveCopy : IDisposable
 
         return true;
     }
-
-    private static bool ChangesPart(Command command) => command.Name is "append" or "setrange" or "setbit" or "bitfield";
-
-    private static bool IsAboutExpiry(Command command) => command.Name is "pexpireat" or "persist";
 }

@@ -60,8 +60,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         while (!frames.IsEmpty && _parser.Parse(frames, out int length) == ParseStatus.Complete)
         {
             CommandArgs args = _parser.Args(frames[..length]);
-            if (context.Table.Named(args) is { } command && (command.Handler is not null || command.Name == "exec")
-                && command.Accepts(args.Count))
+            if (context.Table.Named(args) is { } command && command.Accepts(args.Count)
+                && (command.Handler is not null || command.Has(CommandTraits.EndsTransaction)))
             {
                 Add(command, args);
             }

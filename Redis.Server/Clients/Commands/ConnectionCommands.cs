@@ -25,8 +25,13 @@ internal static class ConnectionCommands
             IsAllowedToSubscribers = true },
         new LocalCommand("echo", 2, Always, AclCategories.Connection,
             (_, args, reply) => reply.BulkString(args[1])) { IsTransparent = true },
-        new LocalCommand("select", 2, Always, AclCategories.Connection, Select) { IsTransparent = true,
-            Ahead = SelectAhead, Handler = DatabaseCommands.Select },
+        new LocalCommand("select", 2, Always, AclCategories.Connection, Select)
+        {
+            IsTransparent = true,
+            Ahead = SelectAhead,
+            Handler = DatabaseCommands.Select,
+            Traits = CommandTraits.Selects,
+        },
         new LocalCommand("auth", -2, NoAuth, AclCategories.Connection, Auth),
         new LocalCommand("hello", -1, NoAuth, AclCategories.Connection, Hello),
         new LocalCommand("reset", 1, NoAuth, AclCategories.Connection, Reset) { IsAllowedToSubscribers = true },

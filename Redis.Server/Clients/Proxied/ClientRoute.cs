@@ -54,7 +54,7 @@ internal sealed class ClientRoute(ClientServices services, ClientConnection clie
         bool isMoving = slot is { } moving && table.Owner(moving, SlotRole.Stable) is null;
         ProxyLink? place = group == table.Own ? null : services.Host.Proxy.Groups.LinkTo(group);
         bool asks = false;
-        bool watches = command.Name == "watch";
+        bool watches = command.Has(CommandTraits.Watches);
         client.Requests.IsFirstWatch = watches && client.Requests.Watches is null;
         if ((isExec || watches) && client.Requests.Watches is not null)
         {

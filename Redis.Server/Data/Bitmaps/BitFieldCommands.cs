@@ -8,10 +8,22 @@ internal static class BitFieldCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("bitfield", -2, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Bitmap, BitField,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update | KeyFlags.VariableFlags)),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update | KeyFlags.VariableFlags))
+        { Traits = CommandTraits.ChangesPart, KeyFlagsOf = KeyFlagsOfBitField },
         new("bitfield_ro", -2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Bitmap, BitFieldReadOnly,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
     ];
+
+    private static KeyFlags KeyFlagsOfBitField(CommandArgs args)
+    {
+        for (int i = 2; i < args.Count; i++)
+        {
+            if (args.Is(i, "set"u8) || args.Is(i, "incrby"u8))
+                return KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update;
+        }
+
+        return KeyFlags.ReadOnly | KeyFlags.Access;
+    }
 
     public static void BitField(CommandContext context, CommandArgs args)
     {

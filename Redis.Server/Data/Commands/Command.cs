@@ -8,6 +8,12 @@ internal delegate void CommandHandler(CommandContext context, CommandArgs args);
 /// <summary>Tells from the arguments of a call what it is going to do.</summary>
 internal delegate bool CallTest(CommandArgs args);
 
+/// <summary>Adds keys of a call to those that were found, or takes some away; false: its arguments are wrong.</summary>
+internal delegate bool KeySearch(CommandArgs args, List<KeyPosition> keys);
+
+/// <summary>Tells from the arguments of a call what it does with its keys.</summary>
+internal delegate KeyFlags KeyUse(CommandArgs args);
+
 /// <summary>What the slow log shows of the arguments that a client gave, by those of the entry.</summary>
 internal delegate IEnumerable<byte[]> EntryArguments(CommandArgs args);
 
@@ -19,12 +25,6 @@ internal sealed record EntryForm(Command Of, EntryArguments Arguments);
 /// <summary>One row of the command table: all that is known of a command.</summary>
 internal class Command
 {
-    private static readonly HashSet<string> QuickNames =
-        ["set", "setex", "psetex", "mget", "mset", "msetnx", "del", "setbit", "getrange", "pfadd"];
-
-    private static readonly HashSet<string> RightsAskers =
-        ["eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "sort", "sort_ro"];
-
     private static int _last;
 
     private readonly AclCategories _named;
@@ -48,8 +48,6 @@ internal class Command
         Handler = handler;
         Keys = keys;
         OnlyKeyAt = keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range, LastKey: 0 } one] ? one.Position : 0;
-        AsksForRights = RightsAskers.Contains(name);
-        IsQuick = (flags & CommandFlags.Fast) != 0 || QuickNames.Contains(name);
     }
 
     /// <summary>A container of subcommands (OBJECT, CONFIG, …).</summary>
@@ -89,6 +87,9 @@ internal class Command
     /// <summary>What it does and where it may run.</summary>
     public CommandFlags Flags { get; }
 
+    /// <summary>What else there is to know of it.</summary>
+    public CommandTraits Traits { get; init; }
+
     /// <summary>The first version of a group (<see cref="GroupVersion"/>) that knows it.</summary>
     public int Since { get; init; } = GroupVersion.Oldest;
 
@@ -108,6 +109,15 @@ internal class Command
 
     /// <summary>Where its keys stand.</summary>
     public IReadOnlyList<KeySpec> Keys { get; }
+
+    /// <summary>Finds what <see cref="Keys"/> cannot describe, behind what they do.</summary>
+    public KeySearch? CompletesKeys { get; init; }
+
+    /// <summary>What a call does with its keys, where that depends on its options.</summary>
+    public KeyUse? KeyFlagsOf { get; init; }
+
+    /// <summary>Which calls may change keys of another database than their own; null: none.</summary>
+    public CallTest? ReachesOtherDatabaseIf { get; init; }
 
     /// <summary>The argument that is the key of a command that has exactly one; 0 for all others.</summary>
     public int OnlyKeyAt { get; }
@@ -151,7 +161,7 @@ internal class Command
     /// Whether it takes microseconds, or time in proportion to its own bytes, whatever the data: what a borrowed
     /// network thread may run. Redis's fast flag, and the commands that only lack it for many keys.
     /// </summary>
-    public bool IsQuick { get; }
+    public bool IsQuick => Has(CommandFlags.Fast) || Has(CommandTraits.Quick);
 
     /// <summary>Which calls are quick, of a command that is not quick by itself.</summary>
     public CallTest? QuickIf { get; init; }
@@ -159,11 +169,8 @@ internal class Command
     /// <summary>Whether this call is quick.</summary>
     public bool IsQuickCall(CommandArgs args) => IsQuick || QuickIf?.Invoke(args) == true;
 
-    /// <summary>
-    /// Whether it has to know what its caller may do while it runs: it runs other commands, or its arguments do not
-    /// name all keys it looks at.
-    /// </summary>
-    public bool AsksForRights { get; }
+    /// <inheritdoc cref="CommandTraits.AsksForRights"/>
+    public virtual bool AsksForRights => Has(CommandTraits.AsksForRights);
 
     /// <summary>Whether it changes data.</summary>
     public bool IsWrite => Has(CommandFlags.Write);
@@ -196,6 +203,9 @@ internal class Command
 
     /// <summary>Whether all of <paramref name="flags"/> are set.</summary>
     public bool Has(CommandFlags flags) => (Flags & flags) == flags;
+
+    /// <summary>Whether all of <paramref name="traits"/> are set.</summary>
+    public bool Has(CommandTraits traits) => (Traits & traits) == traits;
 
     /// <summary>Whether <paramref name="count"/> arguments, the name included, are allowed.</summary>
     public bool Accepts(int count) => Arity >= 0 ? count == Arity : count >= -Arity;

@@ -15,8 +15,10 @@ internal static class ExpireCommands
         new("expire", -3, Change, AclCategories.Keyspace, Expire, Keys.At(1, Changed)),
         new("pexpire", -3, Change, AclCategories.Keyspace, PExpire, Keys.At(1, Changed)),
         new("expireat", -3, Change, AclCategories.Keyspace, ExpireAt, Keys.At(1, Changed)),
-        new("pexpireat", -3, Change, AclCategories.Keyspace, PExpireAt, Keys.At(1, Changed)),
-        new("persist", 2, Change, AclCategories.Keyspace, Persist, Keys.At(1, Changed)),
+        new("pexpireat", -3, Change, AclCategories.Keyspace, PExpireAt, Keys.At(1, Changed))
+        { Traits = CommandTraits.TellsExpiry },
+        new("persist", 2, Change, AclCategories.Keyspace, Persist, Keys.At(1, Changed))
+        { Traits = CommandTraits.TellsExpiry },
         new("ttl", 2, Read, AclCategories.Keyspace, Ttl, Keys.At(1, Seen)),
         new("pttl", 2, Read, AclCategories.Keyspace, PTtl, Keys.At(1, Seen)),
         new("expiretime", 2, Read, AclCategories.Keyspace, ExpireTime, Keys.At(1, Seen)),

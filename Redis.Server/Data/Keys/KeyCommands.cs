@@ -10,7 +10,8 @@ internal static class KeyCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("del", -2, CommandFlags.Write, AclCategories.Keyspace, Del,
-            Keys.Range(1, -1, KeyFlags.Remove | KeyFlags.Delete)),
+            Keys.Range(1, -1, KeyFlags.Remove | KeyFlags.Delete))
+        { Traits = CommandTraits.Quick },
         new("unlink", -2, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace, Unlink,
             Keys.Range(1, -1, KeyFlags.Remove | KeyFlags.Delete)),
         new("exists", -2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Keyspace, Exists,
@@ -25,8 +26,10 @@ internal static class KeyCommands
         new("renamenx", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace, RenameNx,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete),
             Keys.At(2, KeyFlags.Overwrite | KeyFlags.Insert)),
-        new("flushall", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushAll),
-        new("flushdb", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushDb),
+        new("flushall", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushAll)
+        { Traits = CommandTraits.EmptiesAll },
+        new("flushdb", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushDb)
+        { Traits = CommandTraits.EmptiesDatabase },
         new("dbsize", 1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Keyspace, DbSize),
     ];
 

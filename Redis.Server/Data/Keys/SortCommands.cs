@@ -13,14 +13,37 @@ internal static class SortCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("sort", -2, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.MovableKeys, Categories, Sort,
-            Keys.At(1, Reads), Keys.Unknown(Reads), Keys.Unknown(KeyFlags.Overwrite | KeyFlags.Update)),
+            Keys.At(1, Reads), Keys.Unknown(Reads), Keys.Unknown(KeyFlags.Overwrite | KeyFlags.Update))
+        { Traits = CommandTraits.AsksForRights, CompletesKeys = TryFindStore },
         new("sort_ro", -2, CommandFlags.ReadOnly | CommandFlags.MovableKeys, Categories, SortReadOnly,
-            Keys.At(1, Reads), Keys.Unknown(Reads)),
+            Keys.At(1, Reads), Keys.Unknown(Reads))
+        { Traits = CommandTraits.AsksForRights, CompletesKeys = TryFindStore },
     ];
 
     public static void Sort(CommandContext context, CommandArgs args) => Run(context, args, mayStore: true);
 
     public static void SortReadOnly(CommandContext context, CommandArgs args) => Run(context, args, mayStore: false);
+
+    /// <summary>SORT … STORE key; the last STORE counts. The keys of BY and GET depend on the data.</summary>
+    private static bool TryFindStore(CommandArgs args, List<KeyPosition> keys)
+    {
+        if (keys.Count > 0)
+            keys.RemoveAll(key => key.Position > 1);
+        int store = -1;
+        for (int i = 2; i < args.Count; i++)
+        {
+            if (args.Is(i, "limit"u8))
+                i += 2;
+            else if (args.Is(i, "get"u8) || args.Is(i, "by"u8))
+                i++;
+            else if (args.Is(i, "store"u8) && i + 1 < args.Count)
+                store = i + 1;
+        }
+
+        if (store >= 0)
+            keys.Add(new KeyPosition(store, KeyFlags.Overwrite | KeyFlags.Update));
+        return true;
+    }
 
     private static void Run(CommandContext context, CommandArgs args, bool mayStore)
     {

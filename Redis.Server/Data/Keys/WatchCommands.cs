@@ -13,7 +13,8 @@ internal static class WatchCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new("watch", -2, Flags, AclCategories.Transaction, Watch, Keys.Range(1, -1, KeyFlags.ReadOnly)),
+        new("watch", -2, Flags, AclCategories.Transaction, Watch, Keys.Range(1, -1, KeyFlags.ReadOnly))
+        { Traits = CommandTraits.Watches },
     ];
 
     private static void Watch(CommandContext context, CommandArgs args)

@@ -45,10 +45,10 @@ internal static class OnceCommand
     {
         int rest = 1;
         ulong sum = (ulong)database;
-        if (command.Name is "eval" or "evalsha")
+        if (command.Has(CommandTraits.NamesScript) || command.Has(CommandTraits.NamesScriptDigest))
         {
             Span<byte> digest = stackalloc byte[SHA1.HashSizeInBytes];
-            if (command.Name == "eval")
+            if (command.Has(CommandTraits.NamesScript))
                 SHA1.HashData(inside[1], digest);
             else
                 _ = Convert.FromHexString(System.Text.Encoding.Latin1.GetString(inside[1]), digest, out _, out _);

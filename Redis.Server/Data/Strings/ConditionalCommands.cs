@@ -15,7 +15,10 @@ internal static class ConditionalCommands
             MSetEx, Keys.Counted(1, KeyFlags.Overwrite | KeyFlags.Update, step: 2)) { Since = GroupVersion.Redis88 },
         new("delex", -2, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, DelEx,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete | KeyFlags.VariableFlags))
-        { Since = GroupVersion.Redis88 },
+        {
+            Since = GroupVersion.Redis88,
+            KeyFlagsOf = static args => (args.Count > 2 ? KeyFlags.ReadWrite : KeyFlags.Remove) | KeyFlags.Delete,
+        },
         new("delifeq", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, DelIfEq,
             Keys.At(1, KeyFlags.Remove | KeyFlags.Delete)) { Since = GroupVersion.Redis88 },
         new("digest", 2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.String, DigestOf,

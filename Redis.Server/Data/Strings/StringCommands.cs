@@ -10,13 +10,16 @@ internal static class StringCommands
         new("get", 2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.String, Get,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("set", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, Set,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update | KeyFlags.VariableFlags)),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update | KeyFlags.VariableFlags))
+        { Traits = CommandTraits.Quick, KeyFlagsOf = KeyFlagsOfSet },
         new("setnx", 3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.String, SetNx,
             Keys.At(1, KeyFlags.Overwrite | KeyFlags.Insert)),
         new("setex", 4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, SetEx,
-            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update)),
+            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update))
+        { Traits = CommandTraits.Quick },
         new("psetex", 4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, PSetEx,
-            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update)),
+            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update))
+        { Traits = CommandTraits.Quick },
         new("getex", -2, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, GetEx,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)),
         new("getdel", 2, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, GetDel,
@@ -26,9 +29,11 @@ internal static class StringCommands
         new("mget", -2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.String, MGet,
             Keys.Range(1, -1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("mset", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, MSet,
-            Keys.Range(1, -1, KeyFlags.Overwrite | KeyFlags.Update, step: 2)),
+            Keys.Range(1, -1, KeyFlags.Overwrite | KeyFlags.Update, step: 2))
+        { Traits = CommandTraits.Quick },
         new("msetnx", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, MSetNx,
-            Keys.Range(1, -1, KeyFlags.Overwrite | KeyFlags.Insert, step: 2)),
+            Keys.Range(1, -1, KeyFlags.Overwrite | KeyFlags.Insert, step: 2))
+        { Traits = CommandTraits.Quick },
         new("strlen", 2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.String, StrLen,
             Keys.At(1, KeyFlags.ReadOnly)),
     ];
@@ -251,5 +256,18 @@ internal static class StringCommands
     {
         for (int i = 1; i < args.Count; i += 2)
             SetAndNotify(context, args[i], args[i + 1]);
+    }
+
+    private static KeyFlags KeyFlagsOfSet(CommandArgs args)
+    {
+        bool reads = false, compares = false;
+        for (int i = 3; i < args.Count; i++)
+        {
+            reads |= args.Is(i, "get"u8);
+            compares |= i + 1 < args.Count && ValueCondition.TryParse(args[i], args[i + 1], out _);
+        }
+
+        return KeyFlags.Update
+            | (reads ? KeyFlags.ReadWrite | KeyFlags.Access : compares ? KeyFlags.ReadWrite : KeyFlags.Overwrite);
     }
 }

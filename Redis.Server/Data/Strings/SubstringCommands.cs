@@ -8,13 +8,16 @@ internal static class SubstringCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("append", 3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.String, Append,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Insert)),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Insert))
+        { Traits = CommandTraits.ChangesPart },
         new("getrange", 4, CommandFlags.ReadOnly, AclCategories.String, GetRange,
-            Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
+            Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access))
+        { Traits = CommandTraits.Quick },
         new("substr", 4, CommandFlags.ReadOnly, AclCategories.String, GetRange,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("setrange", 4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, SetRange,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
+        { Traits = CommandTraits.ChangesPart },
     ];
 
     public static void Append(CommandContext context, CommandArgs args)

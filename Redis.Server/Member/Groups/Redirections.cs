@@ -61,7 +61,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         return true;
     }
 
-    private static bool IsWatch(in InFlightRequest request) => request.Command?.Name == "watch";
+    private static bool IsWatch(in InFlightRequest request) => request.Command?.Has(CommandTraits.Watches) == true;
 
     private void SendLater(RequestStream stream, long number, string? address)
     {

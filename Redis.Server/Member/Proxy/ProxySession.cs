@@ -28,7 +28,7 @@ internal readonly record struct ProxyCandidate(
             DatabasePayload.Wrap(request.Database, request.Bytes),
             inStream,
             request.MayWait,
-            request.Command?.Name == "watch" ? stream.Watches : null,
+            request.Command?.Has(CommandTraits.Watches) == true ? stream.Watches : null,
             request.Watches);
     }
 }

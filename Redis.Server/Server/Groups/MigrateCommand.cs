@@ -21,7 +21,16 @@ internal static class MigrateCommand
         "migrate", -6, CommandFlags.Write | CommandFlags.MovableKeys, AclCategories.Keyspace | AclCategories.Dangerous,
         Run,
         Keys.At(KeyAt, Moved), Keys.BehindRange("KEYS", -2, -1, Moved | KeyFlags.Incomplete))
-    { IsBarredFromMulti = true };
+    { IsBarredFromMulti = true, CompletesKeys = WithoutEmptyKey };
+
+    /// <summary>MIGRATE … KEYS a b has an empty text in the place of its single key.</summary>
+    private static bool WithoutEmptyKey(CommandArgs args, List<KeyPosition> keys)
+    {
+        if (keys.Count > 1 && args[keys[0].Position].IsEmpty)
+            keys.RemoveAt(0);
+
+        return true;
+    }
 
     private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {

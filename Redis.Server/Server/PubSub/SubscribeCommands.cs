@@ -24,20 +24,18 @@ internal static class SubscribeCommands
         Ends("sunsubscribe", SubscriptionKind.ShardChannel, Keys.Range(1, -1, KeyFlags.NotKey)),
     ];
 
-    private static LocalCommand Row(string name, int arity, LocalHandler run, bool isBarredFromMulti,
-        params IReadOnlyList<KeySpec> keys) =>
-        new(name, arity, Flags, AclCategories.None, run, keys)
+    /// <summary>SUBSCRIBE and its variants are answered when the subscription begins.</summary>
+    private static LocalCommand Begins(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
+        new(name, -2, Flags, AclCategories.None, (client, args, reply) => Begin(client, args, reply, kind), keys)
         {
-            IsBarredFromMulti = isBarredFromMulti,
-            IsAllowedToSubscribers = true
+            IsBarredFromMulti = true,
+            IsAllowedToSubscribers = true,
+            Traits = CommandTraits.NamesChannels | (kind == SubscriptionKind.Pattern ? CommandTraits.NamesPatterns : 0),
         };
 
-    /// <summary>SUBSCRIBE and its variants are answered when the subscription begins.</summary>
-    private static LocalCommand Begins(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) => Row(
-        name, -2, (client, args, reply) => Begin(client, args, reply, kind), isBarredFromMulti: true, keys);
-
-    private static LocalCommand Ends(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) => Row(
-        name, -1, (client, args, reply) => End(client, args, reply, kind), isBarredFromMulti: false, keys);
+    private static LocalCommand Ends(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
+        new(name, -1, Flags, AclCategories.None, (client, args, reply) => End(client, args, reply, kind), keys)
+        { IsAllowedToSubscribers = true };
 
     private static bool Begin(ClientConnection client, CommandArgs args, RespWriter reply, SubscriptionKind kind)
     {
