@@ -54,6 +54,27 @@ internal static partial class LibC
         Uninterrupted(static file => Lock(file, LockExclusively | DoNotWait), file) == 0
             || Marshal.GetLastPInvokeError() != WouldBlock;
 
+    /// <summary>Whether all names of a file are known to be gone. Linux only.</summary>
+    public static bool HasNoName(SafeFileHandle file)
+    {
+        const int ofDescriptor = 0x1000, links = 4;
+        Span<uint> status = stackalloc uint[64]; // struct statx: first what it tells, and fifth the number of names
+        return Status(file, "", ofDescriptor, links, status) == 0 && (status[0] & links) != 0 && status[4] == 0;
+    }
+
+    /// <summary>
+    /// Whether a file is known to be open nowhere else, in any process: only then is there a lease to write (fcntl(2)).
+    /// Linux only.
+    /// </summary>
+    public static bool IsOnlyOneOpen(SafeFileHandle file)
+    {
+        const int setSignal = 10, urgent = 23, setLease = 1024, write = 1, none = 2;
+
+        // Whoever opens it during the lease causes a signal, and the usual one would end this process.
+        return Control(file, setSignal, urgent) == 0 && Control(file, setLease, write) == 0
+            && Control(file, setLease, none) == 0;
+    }
+
     /// <summary>An eventfd: a counter that a thread can sleep on.</summary>
     public static SafeFileHandle OpenEvent()
     {
@@ -101,6 +122,12 @@ internal static partial class LibC
 
         return ready > 0;
     }
+
+    [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int Status(SafeFileHandle file, string path, int flags, uint wanted, Span<uint> status);
+
+    [LibraryImport("libc", EntryPoint = "fcntl")]
+    private static partial int Control(SafeFileHandle file, int command, nint argument);
 
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
     private static partial int DataSyncOnce(SafeFileHandle file);

@@ -267,7 +267,9 @@ public sealed class SnapshotStore : IDisposable
             lock (_gate)
                 (former, _latest, _id) = (_latest, replaced, id);
 
-            former?.Dispose(); // not under the lock, which consensus takes: the system frees the whole file now
+            if (former is not null)
+                PosixDisk.CloseRemoved(former); // not under the lock, which consensus takes
+
             return true;
         }
     }
