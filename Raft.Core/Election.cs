@@ -15,7 +15,7 @@ internal sealed class Election
     /// <summary>
     /// After the leader's connection closed, followers spread their pre-votes over this part of the election timeout.
     /// </summary>
-    private const double HintFraction = 0.1;
+    private const double HintFraction = 0.03;
 
     private readonly RaftState _state;
     private readonly Dictionary<int, bool> _answers = [];
@@ -134,6 +134,8 @@ internal sealed class Election
                 StandAgainst(request);
             else if (wouldGrant && _state.Role == RaftRole.PreCandidate)
                 StandBackFor(request);
+            else if (!IsLoyal && HasRefused(from) && request.LastEntry < _state.Log.Last && _state.MayCampaign)
+                PreVote("a voter that was loyal misses the leader, too"); // and cannot win this server's vote
 
             return;
         }
@@ -199,6 +201,9 @@ internal sealed class Election
             Count();
         }
     }
+
+    private bool HasRefused(int voter) =>
+        _state.Role == RaftRole.PreCandidate && _answers.TryGetValue(voter, out bool isGranted) && !isGranted;
 
     private void Ask(in VoteRequest request)
     {

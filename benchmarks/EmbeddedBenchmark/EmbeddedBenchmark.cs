@@ -16,7 +16,7 @@ internal sealed record EmbeddedPlan
 
     public int Rounds { get; init; } = 5;
 
-    /// <summary>Milliseconds; after the leader's connections close, followers campaign within a tenth of it.</summary>
+    /// <summary>Milliseconds; after the leader's connections close, followers campaign within 3 % of it.</summary>
     public int ElectionTimeout { get; init; } = 300;
 
     public static EmbeddedPlan Parse(IReadOnlyList<string> arguments) => PlanArguments.Read(
