@@ -18,8 +18,9 @@ internal interface IProposalRules<TWaiter>
 {
     /// <summary>What another leader has to know to decide about a proposal. False: it is off already.</summary>
     /// <param name="waiter">Whose.</param>
+    /// <param name="wasSent">Whether a leader may have taken it. Only that one can say that it is off then.</param>
     /// <param name="condition">Null: it depends on nothing here.</param>
-    bool TryDescribe(in TWaiter waiter, out IFrameField? condition);
+    bool TryDescribe(in TWaiter waiter, bool wasSent, out IFrameField? condition);
 
     /// <exception cref="FormatException">The frame is damaged.</exception>
     IFrameField ReadCondition(ref FrameReader reader);

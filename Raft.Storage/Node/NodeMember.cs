@@ -306,7 +306,7 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
 
     void IDriverHost<Request>.Deliver() => _state?.StateMachine.Signal();
 
-    bool IProposalRules<Request>.TryDescribe(in Request waiter, out IFrameField? condition)
+    bool IProposalRules<Request>.TryDescribe(in Request waiter, bool wasSent, out IFrameField? condition)
     {
         condition = null;
         return waiter.TryBegin();

@@ -194,7 +194,7 @@ internal sealed class ProposalForwarding<TWaiter>(
         int length = 0;
         while (!_isLongUnderWay && _proposals.TryPeek(term, out NamedProposal<TWaiter> next))
         {
-            if (!rules.TryDescribe(next.Waiter, out IFrameField? condition))
+            if (!rules.TryDescribe(next.Waiter, wasSent: next.Number > 0, out IFrameField? condition))
             {
                 host.Refuse(next.Waiter, ProposalRefusal.Aborted);
                 _proposals.Drop();

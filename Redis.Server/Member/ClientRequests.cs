@@ -155,7 +155,7 @@ internal sealed class ClientRequests(RaftDriver<Proposer> driver, ReadRequests r
                     driver.Counters.Proposals++;
                     intake.Took(payload.Length);
                     stream.Add(taken);
-                    driver.Await(taken.Entry, new Proposer(stream, stream.Added, null));
+                    driver.Await(taken.Entry, ProposerOf(stream, request));
                     return true;
                 }
 
@@ -193,9 +193,15 @@ internal sealed class ClientRequests(RaftDriver<Proposer> driver, ReadRequests r
     {
         driver.Counters.Proposals++;
         stream.Add(taken);
-        _forwarding.Add(packer.PackNamed(request, _forwarding.Run),
-            new Proposer(stream, stream.Added, null, request.Command, request.Watches));
+        _forwarding.Add(packer.PackNamed(request, _forwarding.Run), ProposerOf(stream, request));
     }
+
+    /// <summary>
+    /// Of the write that was added last. Also one that this node has appended itself may be proposed again, to another
+    /// leader, and what it watches has to be looked at again then.
+    /// </summary>
+    private static Proposer ProposerOf(RequestStream stream, in StagedRequest request) =>
+        new(stream, stream.Added, null, request.Command, request.Watches);
 
     private ReadOnlyMemory<byte> Keep(in StagedRequest request)
     {

@@ -10,9 +10,10 @@ namespace Redis.Server.Member;
 internal sealed class ForwardingRules(WatchCheck watchCheck, FullDisk fullDisk, IConsensusHost host)
     : IProposalRules<Proposer>
 {
-    public bool TryDescribe(in Proposer waiter, out IFrameField? condition)
+    public bool TryDescribe(in Proposer waiter, bool wasSent, out IFrameField? condition)
     {
-        condition = waiter.Watches is { } watches ? watchCheck.ConditionOf(watches) : null;
+        condition = waiter.Watches is not { } watches ? null
+            : watchCheck.ConditionOf(watches) ?? (wasSent ? WatchCondition.Unmet : null);
         return condition is not null || waiter.Watches is null;
     }
 

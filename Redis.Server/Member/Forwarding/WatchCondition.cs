@@ -12,6 +12,9 @@ namespace Redis.Server.Member;
 /// <param name="Watches">The keys.</param>
 internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches) : IFrameField
 {
+    /// <summary>One that no leader finds met: no log goes back so far.</summary>
+    public static WatchCondition Unmet { get; } = new(Applied: -1, Moves: false, new WatchSet());
+
     /// <summary>Bytes of it in a frame: Applied, Moves, when the first key expires, each database with its keys.</summary>
     public int Length
     {
