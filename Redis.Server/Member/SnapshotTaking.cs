@@ -57,8 +57,8 @@ internal sealed class SnapshotTaking(RaftHost host, CommandContext context, Serv
     public bool IsInProgress => Volatile.Read(ref _busy) != 0;
 
     /// <summary>
-    /// How long the log may become. Every snapshot has all answers to requests with a token, and their number grows with
-    /// the rate of requests: at a fixed length a request would cost the more, the more there are. Any thread.
+    /// How long the log may become. Every snapshot has all answers to requests with a token, and their number grows
+    /// with the rate of requests: at a fixed length each request would pay for all the others. Any thread.
     /// </summary>
     public long MostLog =>
         long.CreateSaturating(options.Raft.LogMaxFileSize + (2 * (Int128)context.Databases.Answers.MemoryBytes));

@@ -156,8 +156,8 @@ internal sealed class ShardState : ISnapshotPart
     }
 
     /// <summary>
-    /// The slots are as the restore has assigned them. Of those that were leaving, the other group may have keys that are
-    /// out of date: the file says which.
+    /// The slots are as the restore has assigned them. Of those that were leaving, the other group may have keys that
+    /// are out of date: the file says which.
     /// </summary>
     public void RestoreBackup(RdbExtras extras)
     {
@@ -326,7 +326,10 @@ internal sealed class ShardState : ISnapshotPart
 
         // Keys that were here when their slot was given away are out of date once it comes back with its keys.
         if (before is not null)
-            RemoveKeysOf(slot => next.PlaceOf(slot) == SlotPlace.Arriving && before.PlaceOf(slot) == SlotPlace.Elsewhere);
+        {
+            RemoveKeysOf(slot =>
+                next.PlaceOf(slot) == SlotPlace.Arriving && before.PlaceOf(slot) == SlotPlace.Elsewhere);
+        }
 
         RedirectWaiting();
         _context.Channels.EndShardChannels(channel => next.PlaceOf(KeySlot.Of(channel)) == SlotPlace.Elsewhere);

@@ -10,8 +10,8 @@ internal enum CommandTraits
     Quick = 1 << 0,
 
     /// <summary>
-    /// It has to know what its caller may do while it runs: it runs other commands, or its arguments do not name all keys
-    /// it looks at.
+    /// It has to know what its caller may do while it runs: it runs other commands, or its arguments do not name all
+    /// keys it looks at.
     /// </summary>
     AsksForRights = 1 << 1,
 
@@ -45,7 +45,7 @@ internal enum CommandTraits
     /// <summary>They are patterns of channels.</summary>
     NamesPatterns = 1 << 11,
 
-    /// <summary>Every node takes it, whatever raft.follower-proxy says: some libraries publish where they listen.</summary>
+    /// <summary>Followers take it whatever raft.follower-proxy says: libraries publish where they listen.</summary>
     IsTakenAnywhere = 1 << 12,
 
     /// <summary>Its first argument is the text of a script that may write.</summary>

@@ -82,7 +82,8 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
             throw new InvalidDataException($"its {FileName} cannot be read: {exception.Message}", exception);
         }
 
-        static string[] Words(JsonNode text) => text.GetValue<string>().Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        static string[] Words(JsonNode text) =>
+            text.GetValue<string>().Split(' ', StringSplitOptions.RemoveEmptyEntries);
     }
 
     /// <summary>Which group had each slot, and where it was going.</summary>

@@ -140,10 +140,11 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
     private void FinishMoves(IReadOnlyList<SlotBatch> moves)
     {
         using StringWriter said = new();
-        ReshardArguments finish = ReshardArguments.ToFinish(wanted.Access, _inOrder[moves[0].To].Group, moves[0].Slots[0]);
+        ReshardArguments finish =
+            ReshardArguments.ToFinish(wanted.Access, _inOrder[moves[0].To].Group, moves[0].Slots[0]);
         int count = moves.Sum(move => move.Slots.Count);
         output(Reshard.Run(finish, said, stop) == ExitCode.Success
             ? $"{count} slots that were on their way have arrived"
-            : $"{count} slots are still on their way; rebalance or reshard goes on with them. It said:\n{said}".TrimEnd());
+            : $"{count} slots are still on their way; rebalance or reshard goes on with them:\n{said}".TrimEnd());
     }
 }

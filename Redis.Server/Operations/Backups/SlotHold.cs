@@ -21,7 +21,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     /// <summary>Why the last call answered null or false.</summary>
     public string Obstacle { get; private set; } = "";
 
-    /// <summary>Answers each group with its slots, and without a size yet; null while keys do not stand still.</summary>
+    /// <summary>Answers each group with its slots, and no size yet; null while keys do not stand still.</summary>
     /// <exception cref="IOException">A group has no leader, or refuses.</exception>
     public IReadOnlyList<BackedUpGroup>? TryBegin()
     {
@@ -86,7 +86,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         })];
     }
 
-    /// <summary>All are asked, also behind one that is not ready: otherwise they would never be at the same time.</summary>
+    /// <summary>All are asked, also behind one that is not ready: else they might never be at once.</summary>
     private List<(string Mark, ShardGroup Group)>? AskAll()
     {
         List<(string, ShardGroup)> held = [.. _leaders.Select(Ask).OfType<(string, ShardGroup)>()];

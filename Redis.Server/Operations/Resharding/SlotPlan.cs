@@ -81,7 +81,8 @@ internal sealed class SlotPlan
     public int CountOf(int group) => _owners.Count(owner => owner == group);
 
     /// <summary>The same, each of them.</summary>
-    public IEnumerable<int> SlotsOf(int group) => Enumerable.Range(0, KeySlot.Count).Where(slot => _owners[slot] == group);
+    public IEnumerable<int> SlotsOf(int group) =>
+        Enumerable.Range(0, KeySlot.Count).Where(slot => _owners[slot] == group);
 
     /// <summary>Slots that are on their way to a group.</summary>
     public IEnumerable<int> ArrivingAt(int group) =>

@@ -109,8 +109,8 @@ internal static class ShardGroupCommand
     }
 
     /// <summary>
-    /// Keys stay here for a moment. Answers a mark and the own group. Where two marks are the same, the group has had the
-    /// same slots between them, and no key has begun to leave: only a leader lets keys go, and a term has one.
+    /// Keys stay here for a moment. Answers a mark and the own group. Where two marks are the same, the group has had
+    /// the same slots between them, and no key has begun to leave: only a leader lets keys go, and a term has one.
     /// </summary>
     private static bool Hold(ClientConnection client, RespWriter reply)
     {
@@ -119,7 +119,8 @@ internal static class ShardGroupCommand
         Consensus consensus = services.Host.Consensus;
         RaftChange asked = consensus.State;
         migration.Hold();
-        if (consensus.CatchUp(isCurrent => services.Host.Application.Complete(client.Requests, late => Answer(isCurrent, late))))
+        Application application = services.Host.Application;
+        if (consensus.CatchUp(isCurrent => application.Complete(client.Requests, late => Answer(isCurrent, late))))
             return false;
 
         reply.Raw(Admission.NoLeader);
