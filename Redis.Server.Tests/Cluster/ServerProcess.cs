@@ -19,6 +19,8 @@ internal sealed class ServerProcess : IDisposable
 
     private readonly Process _process;
     private readonly Queue<string> _lines = new();
+    private readonly Lock _ending = new();
+    private int? _lastCode;
 
     private ServerProcess(Process process)
     {
@@ -40,9 +42,24 @@ internal sealed class ServerProcess : IDisposable
 
     public int Id => _process.Id;
 
-    public bool HasExited => _process.HasExited;
+    /// <summary>Any thread, also while another one disposes of it, or has.</summary>
+    public bool HasExited
+    {
+        get
+        {
+            lock (_ending)
+                return _lastCode is not null || _process.HasExited;
+        }
+    }
 
-    public int ExitCode => _process.ExitCode;
+    public int ExitCode
+    {
+        get
+        {
+            lock (_ending)
+                return _lastCode ?? _process.ExitCode;
+        }
+    }
 
     /// <summary>The end of what it printed.</summary>
     public string Output
@@ -126,8 +143,10 @@ internal sealed class ServerProcess : IDisposable
 
     public void Dispose()
     {
-        if (!_process.HasExited)
+        if (!HasExited)
             Kill();
+        lock (_ending)
+            _lastCode ??= _process.ExitCode;
         _process.Dispose();
     }
 
