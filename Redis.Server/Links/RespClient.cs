@@ -19,6 +19,13 @@ internal sealed record RespReply(string Text, IReadOnlyList<RespReply> Items, bo
     public string? MovedTo =>
         IsError && Text.StartsWith("MOVED ", StringComparison.Ordinal) ? Text.Split(' ')[^1] : null;
 
+    /// <summary>Whether that node does not lead, or not yet: nothing was done, and another one may do it.</summary>
+    public bool IsOfNonLeader => IsError && (Text == "ERR not leader"
+        || Text.Split(' ')[0] is "MOVED" or "CLUSTERDOWN" or "TRYAGAIN" or "LOADING" or "NOTLEADER");
+
+    /// <summary>Whether the node does not know what has become of the request.</summary>
+    public bool IsInDoubt => IsError && Text.StartsWith("TIMEOUT", StringComparison.Ordinal);
+
     public override string ToString() => Items.Count > 0 ? string.Join(' ', Items) : Text;
 }
 

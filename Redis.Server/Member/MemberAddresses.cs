@@ -173,7 +173,5 @@ internal sealed class MemberAddresses(RaftHost host, ServerOptions options, ILog
 
     /// <summary>Another change is under way, or another node leads by now.</summary>
     private static bool IsPassing(RespReply reply) =>
-        reply.ToString() is var text
-        && (text.Contains("already in progress", StringComparison.Ordinal)
-            || text.Split(' ')[0] is "MOVED" or "CLUSTERDOWN" or "TRYAGAIN" or "TIMEOUT" or "LOADING");
+        reply.IsOfNonLeader || reply.IsInDoubt || reply.Text.Contains("already in progress", StringComparison.Ordinal);
 }

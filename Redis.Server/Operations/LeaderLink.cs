@@ -42,7 +42,7 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
             {
                 _connection ??= Connect();
                 RespReply reply = _connection.Call(request);
-                if (!reply.IsError || !IsOfNoLeader(reply.Text))
+                if (!reply.IsOfNonLeader && !reply.IsInDoubt)
                     return reply;
 
                 trouble = $"{Address} answers: {reply.Text}";
@@ -71,9 +71,6 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
     }
 
     public void Dispose() => _connection?.Dispose();
-
-    private static bool IsOfNoLeader(string error) =>
-        error.Split(' ')[0] is "MOVED" or "CLUSTERDOWN" or "TIMEOUT" or "LOADING" or "TRYAGAIN" or "NOTLEADER";
 
     private RespClient Connect()
     {

@@ -74,11 +74,11 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
             if (!reply.IsError)
                 return ImportOutcome.Arrived;
 
-            string error = reply.ToString();
-            reason = $"ERR RAFT.IMPORT failed: {error}";
-            if (error.StartsWith("TIMEOUT", StringComparison.Ordinal))
+            // A node that has taken the place of a member may not have joined yet.
+            reason = $"ERR RAFT.IMPORT failed: {reply}";
+            if (reply.IsInDoubt)
                 isInDoubt = true;
-            else if (!IsOfNonLeader(error))
+            else if (!reply.IsOfNonLeader && !reply.Text.StartsWith("NOCLUSTER", StringComparison.Ordinal))
                 return new ImportOutcome(false, isInDoubt, reason);
 
             Dispose();
@@ -93,11 +93,6 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
         _client?.Dispose();
         _client = null;
     }
-
-    /// <summary>Another node of the group, or this one a little later, may take it.</summary>
-    private static bool IsOfNonLeader(string error) =>
-        error == "ERR not leader" || error.Split(' ')[0] is "MOVED" or "CLUSTERDOWN" or "TRYAGAIN" or "LOADING"
-            or "NOCLUSTER";
 
     private async Task<string?> TryConnectAsync(string address, TimeSpan patience)
     {
