@@ -21,6 +21,25 @@ internal sealed class AgreementTests
     [FsCheck.NUnit.Property(MaxTest = 300)]
     public void Groups_agree_whatever_has_happened(int seed) => Check(seed);
 
+    /// <summary>Its log begins anew, so an entry may have the index that the last change had in the log before.</summary>
+    [Test]
+    public void A_restored_group_refuses_a_plan_from_before_it_heard([Range(0, 12)] int entriesBefore)
+    {
+        using SimulatedGroups groups = new(new Random(1), 3);
+        groups.Settle();
+        Assert.That(groups.Move(to: 1, firstSlot: 0, isStopped: false) && groups.Settle());
+        groups.Restore(1, isNew: true);
+        SimulatedGroup restored = groups.Groups[1];
+        ShardWriter outdated = new ShardWriter(ShardAction.ReplaceIf).Number(restored.State.Edition).Text(restored.Id)
+            .Groups([.. groups.Groups.Select(group => group.State.Table!.Own)]).Number(0);
+        for (int i = 0; i < entriesBefore; i++)
+            restored.BeginTerm();
+
+        groups.Settle();
+        Assert.That(restored.Apply(outdated), Is.EqualTo(ShardState.Outdated));
+        Assert.That(restored.State.Table!.PlaceOf(0), Is.EqualTo(SlotPlace.Here));
+    }
+
     private static void Check(int seed)
     {
         if (Run(seed, 0, out _) is (int slot, { } failure))

@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Operations;
+using Redis.Server.Shards;
 using Redis.Server.Tests.Cluster;
 using Redis.Server.Tests.Operations.Backups;
 
@@ -58,6 +59,22 @@ internal sealed class LostGroupTests
         Assert.That(await One.AskAsync("ACL", "SETUSER", "ann", "on"), Is.EqualTo("+OK"));
         Assert.That(await restored.AskAsync("ACL", "GETUSER", "ann"), Does.StartWith("["));
         Assert.That(await RunAsync("rebalance", restored.Address), Does.Contain("384 slots go from aaaaaaaa"));
+    }
+
+    /// <summary>Until it has heard, no group names the slots that came after its snapshot as its own.</summary>
+    [Test]
+    public async Task Programs_wait_until_a_restored_group_has_heard_of_its_new_slots()
+    {
+        byte[] backup = await BackUpAsync(Other);
+        await RunAsync("reshard", One.Address, "--slots", "0-99", "--to", Other.Address);
+        Assert.That(await Other.TerminateAsync(), Is.Zero);
+
+        TestNode restored = await RestoreAsync(1, backup, Other.SecondPort);
+        Assert.That(await restored.AskAsync("RAFT.SHARDGROUP", "HOLD"), Is.EqualTo($"-{ShardState.Returning}"));
+        Assert.That(await RunAsync("reshard", One.Address, restored.Address, "--back"),
+            Does.Contain("8092 slots").And.Contain("8292 slots"));
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups),
+            Does.Contain("slots 0-99 8192-16383"));
     }
 
     [Test]

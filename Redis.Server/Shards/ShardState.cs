@@ -18,6 +18,10 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>Whoever knows no other group does not listen to any.</summary>
     public const string Alone = "ERR this shard group knows no other one yet";
 
+    /// <summary>The answer while <see cref="IsReturning"/>.</summary>
+    public const string Returning =
+        "CLUSTERDOWN This shard group was restored, and waits to hear from another one who has which slots";
+
     private const string Field = "raft-shards";
     private const int IndexingStep = 20_000;
     private const long IndexKeptFor = 60_000;
@@ -52,8 +56,8 @@ internal sealed class ShardState : ISnapshotPart
     public string Mode => _table is null ? "standalone" : "cluster";
 
     /// <summary>
-    /// The entry that last changed who has which slots; 0: none has. Whoever changes them says which state he knows, so
-    /// that a request that comes late changes nothing. Any thread.
+    /// A number that grows with each change of who has which slots; 0: there was none. Whoever changes them says which
+    /// state he knows, so that a request that comes late changes nothing. Any thread.
     /// </summary>
     public long Edition => Volatile.Read(ref _edition);
 
@@ -307,7 +311,7 @@ internal sealed class ShardState : ISnapshotPart
 
         KeepMovingWithin(next);
         if (!isNews || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
-            Volatile.Write(ref _edition, _context.Entry.Index);
+            Volatile.Write(ref _edition, NextEdition());
 
         Adopt(next.IsTrivial ? null : next);
         _imports.KeepWithin(next);
@@ -335,6 +339,10 @@ internal sealed class ShardState : ISnapshotPart
         _context.Channels.EndShardChannels(channel => next.PlaceOf(KeySlot.Of(channel)) == SlotPlace.Elsewhere);
         return "";
     }
+
+    /// <summary>A restored group has the edition of its snapshot, and a log whose indexes begin anew.</summary>
+    private long NextEdition() => _context.Version < GroupVersion.ShardAgreement
+        ? _context.Entry.Index : Math.Max(_context.Entry.Index, _edition + 1);
 
     private void Say()
     {

@@ -169,7 +169,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         }
 
         if (state.IsReturning)
-            return "CLUSTERDOWN This shard group was restored, and waits to hear from another one who has which slots";
+            return ShardState.Returning;
 
         return Table.PlaceOf(_slot) switch
         {

@@ -51,6 +51,9 @@ internal sealed class GroupLink : IDisposable
     /// <summary>Whether it does not answer.</summary>
     public bool IsGone { get; }
 
+    /// <summary>Whether it was restored, and does not know yet which slots it has today.</summary>
+    public bool IsReturning { get; private set; }
+
     /// <summary>The latest version of a slot that it knows; 0: it has an older release.</summary>
     public long Latest { get; private set; }
 
@@ -144,6 +147,7 @@ internal sealed class GroupLink : IDisposable
 
         Edition = long.Parse(reply.Items[0].Text, CultureInfo.InvariantCulture);
         Latest = reply.Items.Count > 2 ? long.Parse(reply.Items[2].Text, CultureInfo.InvariantCulture) : 0;
+        IsReturning = reply.Items is [_, _, _, { Text: "1" }, ..];
         Group = ShardInquiry.Read(reply.Items[1])
             ?? throw new IOException($"{_leader.Address} does not answer with a shard group: {reply}");
         _leader.Addresses = [.. Group.Nodes.Select(node => node.Address)];

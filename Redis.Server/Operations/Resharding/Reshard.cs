@@ -32,23 +32,7 @@ internal sealed class Reshard
     private Reshard(ReshardArguments wanted, List<GroupLink> groups, TextWriter output, CancellationToken stop)
     {
         (_wanted, _groups, _output, _stop) = (wanted, groups, output, stop);
-        while (_plan is null)
-        {
-            try
-            {
-                _plan = new SlotPlan([.. groups.Select(group => group.Group)]);
-            }
-            catch (FormatException) when (Stopwatch.GetElapsedTime(_start) < AgreementLimit)
-            {
-                stop.WaitHandle.WaitOne(Pause); // one was restored, and the others are about to tell it what has changed
-                foreach (GroupLink group in groups.Where(group => !group.IsGone))
-                    group.Refresh();
-            }
-            catch (FormatException exception)
-            {
-                throw new IOException(exception.Message, exception);
-            }
-        }
+        _plan = PlanOnceAgreed();
     }
 
     /// <summary>Runs until all is done, or Ctrl-C.</summary>
@@ -97,6 +81,32 @@ internal sealed class Reshard
         {
             groups.ForEach(group => group.Dispose());
             output.Flush();
+        }
+    }
+
+    /// <summary>
+    /// A group that was restored names the slots that it had then, until the others have told it what has changed. They
+    /// may be gone.
+    /// </summary>
+    private SlotPlan PlanOnceAgreed()
+    {
+        while (true)
+        {
+            bool isLast = Stopwatch.GetElapsedTime(_start) >= AgreementLimit;
+            try
+            {
+                if (isLast || !_groups.Exists(group => group.IsReturning))
+                    return new SlotPlan([.. _groups.Select(group => group.Group)]);
+            }
+            catch (FormatException exception)
+            {
+                if (isLast)
+                    throw new IOException(exception.Message, exception);
+            }
+
+            _stop.WaitHandle.WaitOne(Pause);
+            foreach (GroupLink group in _groups.Where(group => !group.IsGone))
+                group.Refresh();
         }
     }
 

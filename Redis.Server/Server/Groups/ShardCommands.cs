@@ -1,4 +1,3 @@
-using Raft.Core;
 using Redis.Server.Clients;
 using Redis.Server.Data;
 using Redis.Server.Member;
@@ -22,18 +21,18 @@ internal static class ShardCommands
     public static bool Propose(ClientConnection client, ShardWriter entry) =>
         Propose(client, entry, static (_, reply) => reply.Ok());
 
-    /// <summary>The same with another reply.</summary>
-    public static bool Propose(ClientConnection client, ShardWriter entry, Action<EntryId, RespWriter> answer)
+    /// <summary>The same with another reply, which is given the edition of the slots after the entry.</summary>
+    public static bool Propose(ClientConnection client, ShardWriter entry, Action<long, RespWriter> answer)
     {
         _ = AnswerAsync();
         return false;
 
         async Task AnswerAsync()
         {
-            EntryId applied = default;
+            long edition = 0;
             string? error = await ShardProposal.RunAsync(client.Services.Host, client.Services.Shards, entry,
-                id => applied = id).ConfigureAwait(false);
-            Answer(client, error, reply => answer(applied, reply));
+                _ => edition = client.Services.Shards.Edition).ConfigureAwait(false);
+            Answer(client, error, reply => answer(edition, reply));
         }
     }
 

@@ -55,10 +55,11 @@ internal static class ShardGroupCommand
             case "STATE":
                 return client.Services.SlotQuestions.Answer(client, reply, answer =>
                 {
-                    answer.ArrayHeader(3);
+                    answer.ArrayHeader(4);
                     answer.Integer(client.Services.Shards.Edition);
                     Get(client.Services, answer);
                     answer.Integer(client.Services.Shards.Table?.Latest ?? 0);
+                    answer.Integer(client.Services.Shards.IsReturning ? 1 : 0);
                 });
             case "HOLD":
                 return Hold(client, reply);
@@ -131,6 +132,10 @@ internal static class ShardGroupCommand
             if (!isCurrent || asked.Role != RaftRole.Leader || consensus.State.Term != asked.Term)
             {
                 answer.Raw(Admission.NoLeader);
+            }
+            else if (services.Shards.IsReturning)
+            {
+                answer.Error(ShardState.Returning);
             }
             else if (migration.IsBusy)
             {
@@ -220,7 +225,7 @@ internal static class ShardGroupCommand
                 ? ShardCommands.Propose(client, new ShardWriter(ShardAction.Replace).Text(ownId).Groups(groups))
                 : ShardCommands.Propose(client,
                     new ShardWriter(ShardAction.ReplaceIf).Number(known).Text(ownId).Groups(groups).Number(after),
-                    (entry, answer) => answer.Integer(entry.Index));
+                    static (next, answer) => answer.Integer(next));
         }
 
         reply.Error(error);
