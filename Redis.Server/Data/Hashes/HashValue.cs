@@ -23,6 +23,8 @@ internal sealed class HashValue : RedisObject
 
     public override RedisType Type => RedisType.Hash;
 
+    public override ValueForms Forms => HashForms.Instance;
+
     public override string Encoding => _table != null ? "hashtable" : _expiry == null ? "listpack" : "listpackex";
 
     public override int Count => _table?.Count ?? _pack.Count / 2;

@@ -66,7 +66,7 @@ internal static class KeyCommands
     {
         RedisValue value = context.Keyspace.Peek(args[1]);
         context.Keyspace.Answered(args[1], !value.IsNone);
-        context.Reply.SimpleString(TypeName(value.Type));
+        context.Reply.SimpleString(value.TypeName);
     }
 
     public static void Rename(CommandContext context, CommandArgs args) => Rename(context, args, onlyIfAbsent: false);
@@ -95,18 +95,6 @@ internal static class KeyCommands
 
     public static void DbSize(CommandContext context, CommandArgs args) =>
         context.Reply.Integer(context.Keyspace.Count);
-
-    /// <summary>A type's name as TYPE and SCAN know it.</summary>
-    public static ReadOnlySpan<byte> TypeName(RedisType type) => type switch
-    {
-        RedisType.String => "string"u8,
-        RedisType.List => "list"u8,
-        RedisType.Set => "set"u8,
-        RedisType.SortedSet => "zset"u8,
-        RedisType.Hash => "hash"u8,
-        RedisType.Stream => "stream"u8,
-        _ => "none"u8,
-    };
 
     private static void Count(CommandContext context, CommandArgs args)
     {

@@ -52,7 +52,7 @@ internal static class ScanCommands
         foreach (int index in found)
         {
             ReadOnlySpan<byte> key = keyspace.KeyAt(index);
-            if (!options.Matches(key) || !options.MatchesType(keyspace.ValueAt(index).Type) || keyspace.IsDueAt(index))
+            if (!options.Matches(key) || !options.MatchesType(keyspace.ValueAt(index)) || keyspace.IsDueAt(index))
                 continue;
             context.Reply.BulkString(key);
             count++;

@@ -27,8 +27,7 @@ internal readonly ref struct ScanOptions
     public bool Matches(ReadOnlySpan<byte> element) => !HasPattern || Glob.Matches(Pattern, element);
 
     /// <summary>Whether TYPE lets this type through.</summary>
-    public bool MatchesType(RedisType type) =>
-        !HasType || Ascii.EqualsIgnoreCase(TypeName, KeyCommands.TypeName(type));
+    public bool MatchesType(in RedisValue value) => !HasType || Ascii.EqualsIgnoreCase(TypeName, value.TypeName);
 
     /// <summary>
     /// Parses the cursor at <paramref name="position"/> and the options behind it. False after an error reply. A

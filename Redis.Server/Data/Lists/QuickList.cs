@@ -24,6 +24,8 @@ internal sealed class QuickList : RedisObject
 
     public override RedisType Type => RedisType.List;
 
+    public override ValueForms Forms => ListForms.Instance;
+
     /// <summary>
     /// What Redis calls a list that is one listpack within its limit; it has been kept as such since 7.2.
     /// </summary>

@@ -8,7 +8,7 @@ namespace Redis.Server.Data;
 internal sealed class DumpPayload : IDisposable
 {
     private readonly RdbOutput _output = new(compress: true);
-    private readonly RdbValueWriter _writer = new(isDump: true, hasFieldTimes: true);
+    private readonly RdbValueWriter _writer = new(new RdbDialect(IsDump: true, HasFieldTimes: true));
 
     /// <summary>The payload of a value, valid until the next call.</summary>
     public ReadOnlySpan<byte> Write(in RedisValue value)

@@ -52,6 +52,10 @@ internal sealed class RdbInput
         return _checksum;
     }
 
+    /// <summary>The listpack in a string that was read.</summary>
+    public ListPack LoadPack(byte[] bytes) =>
+        ListPack.TryLoad(bytes, out ListPack pack) ? pack : throw Damaged("Damaged listpack");
+
     /// <summary>An error that says where it was seen.</summary>
     public RdbFormatException Damaged(string what) =>
         new(string.Create(CultureInfo.InvariantCulture, $"{what}, near byte {Offset}"));

@@ -166,6 +166,15 @@ internal sealed class RdbOutput : IDisposable
         RawString(value);
     }
 
+    /// <summary>An element of a collection, as a string.</summary>
+    public void Element(PackedElement element)
+    {
+        if (element.IsInteger)
+            IntegerString(element.Integer);
+        else
+            String(element.Text);
+    }
+
     /// <summary>A string as it is, because trying to make it smaller does not pay.</summary>
     public void RawString(ReadOnlySpan<byte> value)
     {

@@ -39,6 +39,8 @@ internal sealed class SetValue : RedisObject
 
     public override RedisType Type => RedisType.Set;
 
+    public override ValueForms Forms => SetForms.Instance;
+
     public override string Encoding => HasIntegers ? "intset" : IsPacked ? "listpack" : "hashtable";
 
     public override int Count => _table?.Count ?? (_isPacked ? _members.Count : _integers.Count);

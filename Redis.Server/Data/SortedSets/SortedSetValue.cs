@@ -14,6 +14,8 @@ internal sealed class SortedSetValue : RedisObject
 
     public override RedisType Type => RedisType.SortedSet;
 
+    public override ValueForms Forms => SortedSetForms.Instance;
+
     public override string Encoding => _table == null ? "listpack" : "skiplist";
 
     public override int Count => _table?.Count ?? _pack.Count;

@@ -6,8 +6,10 @@ namespace Redis.Server.Data;
 /// </summary>
 internal abstract class RedisObject
 {
-    /// <summary>What TYPE says.</summary>
     public abstract RedisType Type { get; }
+
+    /// <summary>Its type's name, and how it is written.</summary>
+    public abstract ValueForms Forms { get; }
 
     /// <summary>What OBJECT ENCODING says.</summary>
     public abstract string Encoding { get; }

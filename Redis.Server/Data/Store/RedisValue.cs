@@ -109,6 +109,9 @@ internal readonly struct RedisValue
         _ => RedisType.String,
     };
 
+    /// <summary>What TYPE says.</summary>
+    public ReadOnlySpan<byte> TypeName => Object is { } value ? value.Forms.Name : IsNone ? "none"u8 : "string"u8;
+
     /// <summary>What OBJECT ENCODING says.</summary>
     public string Encoding => _data switch
     {

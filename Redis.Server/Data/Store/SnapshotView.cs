@@ -40,8 +40,8 @@ internal sealed class SnapshotView : IDisposable
 
     private SnapshotView(Databases databases, ISnapshotSink sink, bool compress, bool isForOldVersions)
     {
-        _walked = new RdbValueWriter(isDump: false, isForOldVersions);
-        _hurried = new RdbValueWriter(isDump: false, isForOldVersions);
+        _walked = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
+        _hurried = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
         _fieldTimes = isForOldVersions ? null : new FieldTimes();
         _databases = databases;
         _answers = databases.Answers.Blocks();
@@ -256,8 +256,7 @@ internal sealed class SnapshotView : IDisposable
     {
         BeginKey(
             section, section.Keys.KeyAt(index), section.Keys.ValueAt(index), section.ExpiryOf(index), writer, output);
-        while (writer.IsUnfinished)
-            writer.Continue(output, long.MaxValue);
+        writer.Continue(output, long.MaxValue);
         section.MarkSaved(index);
     }
 

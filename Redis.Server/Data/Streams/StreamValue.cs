@@ -43,6 +43,8 @@ internal sealed class StreamValue : RedisObject
 
     public override RedisType Type => RedisType.Stream;
 
+    public override ValueForms Forms => StreamForms.Instance;
+
     public override string Encoding => "stream";
 
     public override int Count => _count;

@@ -13,7 +13,7 @@ internal sealed class CopyWithFieldTimes : IKeyLoader, IRdbChunks
 
     private readonly Action<ReadOnlyMemory<byte>> _send;
     private readonly RdbOutput _output;
-    private readonly RdbValueWriter _values = new(isDump: false, hasFieldTimes: true);
+    private readonly RdbValueWriter _values = new(new RdbDialect(IsDump: false, HasFieldTimes: true));
     private int _database = -1;
     private ulong _checksum;
 
