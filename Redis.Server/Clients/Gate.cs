@@ -151,7 +151,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
             frame = InOwnName(command, args, frame);
         }
 
-        if (client.Transaction.IsOpen && !TransactionControl.ActsAtOnce(command))
+        if (client.Transaction.IsOpen && command is not LocalCommand { IsNeverQueued: true })
         {
             Enqueue(command, frame);
         }

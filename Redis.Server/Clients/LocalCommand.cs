@@ -100,6 +100,9 @@ internal sealed class LocalCommand : Command
     /// <summary>It may not be queued by MULTI (a rule of RedisRaft's, which COMMAND INFO does not show).</summary>
     public bool IsBarredFromMulti { get; init; }
 
+    /// <summary>Between MULTI and EXEC it runs at once instead of being queued.</summary>
+    public bool IsNeverQueued { get; init; }
+
     /// <summary>
     /// A RESP2 client with subscriptions may call it: where its reply is a message, or takes it out of that state.
     /// </summary>

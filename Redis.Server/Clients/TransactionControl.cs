@@ -48,9 +48,6 @@ internal static class TransactionControl
         command == Multi || command == Exec || command == Discard || command.Has(CommandTraits.Watches)
             || (command == Unwatch && !queue.IsOpen);
 
-    /// <summary>Commands that run at once between MULTI and EXEC instead of being queued.</summary>
-    public static bool ActsAtOnce(Command command) => command.FullName is "quit" or "reset" or "asking";
-
     public static void Stage(ClientConnection client, Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         TransactionQueue queue = client.Transaction;

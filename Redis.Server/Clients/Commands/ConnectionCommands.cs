@@ -34,9 +34,16 @@ internal static class ConnectionCommands
         },
         new LocalCommand("auth", -2, NoAuth, AclCategories.Connection, Auth),
         new LocalCommand("hello", -1, NoAuth, AclCategories.Connection, Hello),
-        new LocalCommand("reset", 1, NoAuth, AclCategories.Connection, Reset) { IsAllowedToSubscribers = true },
-        new LocalCommand("quit", -1, CommandFlags.AllowBusy | NoAuth, AclCategories.Connection,
-            Quit) { IsAllowedToSubscribers = true },
+        new LocalCommand("reset", 1, NoAuth, AclCategories.Connection, Reset)
+        {
+            IsAllowedToSubscribers = true,
+            IsNeverQueued = true,
+        },
+        new LocalCommand("quit", -1, CommandFlags.AllowBusy | NoAuth, AclCategories.Connection, Quit)
+        {
+            IsAllowedToSubscribers = true,
+            IsNeverQueued = true,
+        },
         Peer,
     ];
 

@@ -18,6 +18,9 @@ internal enum EffectWord
     /// <summary>As SET, with the value that is there now.</summary>
     String,
 
+    /// <summary>The same of the key that it has changed, which need not be its first.</summary>
+    ChangedString,
+
     /// <summary>As SET of each key, with its value.</summary>
     Strings,
 
@@ -89,7 +92,7 @@ internal static class EffectWords
         ["delex"] = EffectWord.Expiry,
         ["delifeq"] = EffectWord.Expiry,
         ["bitop"] = EffectWord.Bits,
-        ["pfcount"] = EffectWord.String,
+        ["pfcount"] = EffectWord.ChangedString,
         ["pfdebug"] = EffectWord.AlwaysAsGiven,
         ["zunionstore"] = EffectWord.Scores,
         ["zinterstore"] = EffectWord.Scores,

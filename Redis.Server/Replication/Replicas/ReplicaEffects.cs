@@ -164,7 +164,10 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
                 _count++;
                 break;
             case EffectWord.String:
-                SayString(command.Name == "pfcount" ? ChangedKey : args[1]);
+                SayString(args[1]);
+                break;
+            case EffectWord.ChangedString:
+                SayString(ChangedKey);
                 break;
             case EffectWord.Strings:
                 SayStrings(args);

@@ -40,7 +40,7 @@ internal static class ClusterCommands
             (client, _, reply) => SwitchReads(client, true, reply)),
         new LocalCommand("readwrite", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
             (client, _, reply) => SwitchReads(client, false, reply)),
-        new LocalCommand("asking", 1, CommandFlags.Fast, AclCategories.Connection, Ask),
+        new LocalCommand("asking", 1, CommandFlags.Fast, AclCategories.Connection, Ask) { IsNeverQueued = true },
     ];
 
     private delegate void GroupHandler(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply);
