@@ -78,6 +78,26 @@ internal sealed class LostGroupTests
     }
 
     [Test]
+    public async Task Keys_that_had_left_a_lost_group_come_back_as_they_were_last([Values] bool isSavedAmidMove)
+    {
+        Assert.That(await Other.AskAsync("MSET", "{key}gone", "old", "{key}here", "old"), Is.EqualTo("+OK"));
+        byte[] before = await BackUpAsync(Other);
+        await _groups.AssignAsync("0 8191 1 0, 12539 12539 2 7", "8192 12538 1 0, 12539 12539 3 7, 12540 16383 1 0");
+        byte[] amid = await BackUpAsync(Other);
+        Assert.That(await Other.AskAsync("MIGRATE", "", "", "", "", "", "KEYS", "{key}gone"), Is.EqualTo("+OK"));
+        using (TestClient client = await One.ConnectAsync())
+        {
+            await client.CallAsync("ASKING");
+            await client.CallAsync("SET", "{key}gone", "new");
+        }
+
+        Assert.That(await Other.TerminateAsync(), Is.Zero);
+        TestNode restored = await RestoreAsync(1, isSavedAmidMove ? amid : before, Other.SecondPort);
+        await RunAsync("reshard", One.Address, restored.Address, "--back");
+        Assert.That(await restored.AskAsync("MGET", "{key}gone", "{key}here"), Is.EqualTo("[$new, $old]"));
+    }
+
+    [Test]
     public async Task Keys_that_a_restore_has_left_behind_do_not_come_back_with_the_next_one()
     {
         Assert.That(await Other.AskAsync("SET", "key", "old"), Is.EqualTo("+OK"));
