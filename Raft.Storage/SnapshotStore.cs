@@ -30,6 +30,7 @@ public sealed class SnapshotStore : IDisposable
     private long _receptions;
     private long _receivedBytes;
     private long _unfinished;
+    private bool _isClosed;
 
     private SnapshotStore(DataDirectory directory, string fileName)
     {
@@ -59,7 +60,7 @@ public sealed class SnapshotStore : IDisposable
         get
         {
             lock (_gate)
-                return _latest?.Length ?? 0;
+                return _isClosed ? 0 : _latest?.Length ?? 0;
         }
     }
 
@@ -243,12 +244,23 @@ public sealed class SnapshotStore : IDisposable
         }
     }
 
-    /// <summary>Closes the files; unfinished snapshots are removed.</summary>
+    /// <summary>
+    /// Closes the files; unfinished snapshots are removed. One that another thread is still writing fails to commit: the
+    /// directory may be somebody else's by then.
+    /// </summary>
     public void Dispose()
     {
+        lock (_replacing)
+        {
+            lock (_gate)
+            {
+                _isClosed = true;
+                _latest?.Dispose();
+            }
+        }
+
         DropReceived();
         _receiving?.Content.Dispose();
-        _latest?.Dispose();
     }
 
     /// <summary>Puts a synced file in the snapshot's place, unless a later snapshot came meanwhile.</summary>
@@ -256,6 +268,9 @@ public sealed class SnapshotStore : IDisposable
     {
         lock (_replacing)
         {
+            if (_isClosed)
+                throw new IOException("the node has stopped");
+
             if (id.Last.Index < Id.Last.Index)
                 return false;
 

@@ -71,6 +71,24 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
+    public void A_snapshot_that_ends_after_its_node_has_stopped_replaces_nothing()
+    {
+        FaultyDisk disk = new();
+        using DataDirectory directory = DataDirectory.Open("/data", disk);
+        SnapshotStore store = SnapshotStore.Open(directory, "dump.rdb");
+        Take(store, 5);
+        using (SnapshotStream late = store.Create(new EntryId(1, 6)))
+        {
+            late.Write([1, 2, 3]);
+            store.Dispose();
+            Assert.That(() => late.Commit(66), Throws.TypeOf<StorageException>());
+        }
+
+        using SnapshotStore next = SnapshotStore.Open(directory, "dump.rdb");
+        Assert.That(next.Size, Is.EqualTo(Content.Length));
+    }
+
+    [Test]
     public void A_gap_in_the_chunks_is_refused()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
