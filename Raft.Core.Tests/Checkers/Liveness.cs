@@ -248,7 +248,8 @@ internal sealed class Liveness(SimulatedCluster cluster)
 
     private void Within(string goal, Func<bool> reached, long lacking = 0)
     {
-        long end = cluster.Now + (Bound * cluster.Settings.ElectionTimeout) +
+        // A slow link is a fault until it is empty: a voter that hears a dead leader through it elects no other.
+        long end = Math.Max(cluster.Now, cluster.Network.EmptyAt) + (Bound * cluster.Settings.ElectionTimeout) +
             (BoundAnEntry * Math.Max(lacking, Backlog()));
         while (!reached())
         {

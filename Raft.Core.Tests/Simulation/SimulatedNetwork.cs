@@ -45,6 +45,9 @@ internal sealed class SimulatedNetwork
     /// <summary>Bytes that were sent on a link.</summary>
     public long SentOn(int from, int to) => _sent.GetValueOrDefault((from, to));
 
+    /// <summary>When the last message that waits in front of a slow link will have passed it.</summary>
+    public long EmptyAt => _freeAt.Values.DefaultIfEmpty().Max() / 1000;
+
     /// <summary>Nothing is cut or slow any more, and what was stuck arrives now.</summary>
     public void JoinAll()
     {
