@@ -150,9 +150,10 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
     private static bool HasBeenWell(ChaosCluster group, ChaosNode node) =>
         group.IsWell(node) && node.WellSince > 0 && Stopwatch.GetElapsedTime(node.WellSince) > Recovery;
 
-    /// <summary>Whether no node of a group was lost or cut off lately.</summary>
+    /// <summary>Whether no node of a group was lost or cut off lately, nor a connection to it from another group.</summary>
     private static bool HasBeenWhole(ChaosCluster group) => group.Nodes.All(node => HasBeenWell(group, node))
-        && (group.LastRemoval == 0 || Stopwatch.GetElapsedTime(group.LastRemoval) > Recovery);
+        && Math.Max(group.LastRemoval, group.Network.LastResetOfClients) is var loss
+        && (loss == 0 || Stopwatch.GetElapsedTime(loss) > Recovery);
 
     /// <summary>A node that answers clients itself refuses nothing for the sake of an election.</summary>
     private void NoteRefused(int port, string refusal)

@@ -20,7 +20,11 @@ internal sealed class FaultyNetwork
     /// <summary>Bytes that came through.</summary>
     public long BytesPassed => _bytesPassed;
 
+    /// <summary>When connections of clients were last reset; other groups' nodes are among them. 0: never.</summary>
+    public long LastResetOfClients => Volatile.Read(ref _lastResetOfClients);
+
     private long _bytesPassed;
+    private long _lastResetOfClients;
 
     public Link this[int from, int to] => _links.GetOrAdd((from, to), static _ => new Link());
 
@@ -51,6 +55,9 @@ internal sealed class FaultyNetwork
     /// <summary>Ends all connections between two with a reset; new ones may be made at once.</summary>
     public void Reset(int a, int b)
     {
+        if (a == Clients || b == Clients)
+            Volatile.Write(ref _lastResetOfClients, Journal.Now);
+
         foreach (FaultyConnection connection in _connections.Keys.Where(
             c => (c.From, c.To) == (a, b) || (c.From, c.To) == (b, a)))
         {
