@@ -18,6 +18,7 @@ internal sealed class FollowerReads(RaftState state)
     private long _asked;
     private long _answered;
     private TimeSpan _askedAt;
+    private bool _isInVain;
 
     /// <summary>A question waits for its answer.</summary>
     public bool IsAsking => _asked > _answered;
@@ -40,16 +41,24 @@ internal sealed class FollowerReads(RaftState state)
 
     /// <summary>
     /// Time passed: the question or its answer may be lost. A leader that is in doubt is asked too: it speaks to all
-    /// voters before it answers.
+    /// voters before it answers. So is one whose entries do not come: it may have found out since that it will send none.
     /// </summary>
     public void Periodic()
     {
+        // Not with the answer: a host that asks again at once would do nothing else.
+        if (_isInVain && Fail())
+            state.Callbacks.ReadsFailed();
+
+        if (_confirmed.Count > 0 && state.Now - _askedAt >= state.Options.ElectionTimeout)
+            Send();
+
         if ((IsAsking || state.DoubtsLeader) && state.Now - _askedAt >= state.Options.HeartbeatInterval)
             Send();
     }
 
     public void Receive(int from, in ReadIndexReply reply)
     {
+        _isInVain |= reply.Index == ReadIndexReply.Wiped && from == state.Leader && reply.ReadId == _question;
         if (IsAsking && from == state.Leader && reply.Term == state.Term && reply.ReadId == _question
             && reply.Index >= 0)
         {
@@ -65,10 +74,11 @@ internal sealed class FollowerReads(RaftState state)
             state.Callbacks.ReadReady(_confirmed.Take().ReadId);
     }
 
-    /// <summary>The leader changed. Whether reads were lost with it.</summary>
+    /// <summary>The leader changed, or will send no entries. Whether reads were lost.</summary>
     public bool Fail()
     {
         bool any = HasPending;
+        _isInVain = false;
         _confirmed.Clear();
         _asked = _answered = _requested;
         return any;

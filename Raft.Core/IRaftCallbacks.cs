@@ -57,7 +57,8 @@ public interface IRaftCallbacks
     void ReadReady(long readId);
 
     /// <summary>
-    /// Every read requested and not released was refused: leadership ended, or the leader is unknown.
+    /// Every read requested and not released was refused: leadership ended, the leader is unknown, or it sends this
+    /// server no entries, because that has lost its disk.
     /// </summary>
     void ReadsFailed();
 

@@ -44,6 +44,12 @@ internal sealed class LeaderReads(RaftState state)
             return;
         }
 
+        if (peer.IsWiped)
+        {
+            state.Callbacks.Send(from, new ReadIndexReply(state.Term, request.ReadId, ReadIndexReply.Wiped));
+            return;
+        }
+
         peer.EndQuiet();
         Batch batch = New(from, request.ReadId);
         if (leadership.IsMajorityWith(peer))

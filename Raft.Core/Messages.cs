@@ -106,5 +106,12 @@ public readonly record struct ReadIndexRequest(long Term, long ReadId);
 /// </summary>
 /// <param name="Term">The leader's term.</param>
 /// <param name="ReadId">The request's number.</param>
-/// <param name="Index">The read index, or -1 when the reads must be asked again.</param>
-public readonly record struct ReadIndexReply(long Term, long ReadId, long Index);
+/// <param name="Index">The read index; negative when there is none.</param>
+public readonly record struct ReadIndexReply(long Term, long ReadId, long Index)
+{
+    /// <summary>
+    /// The index for a member that has lost its disk: it gets no entries, so its reads fail. After -1 they are asked
+    /// again, as releases that do not know this value do after any.
+    /// </summary>
+    internal const long Wiped = -2;
+}

@@ -123,7 +123,11 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
         }
     }
 
-    public void ReadsFailed(SimulatedNode node) => Of(node).Reads.Clear();
+    public void ReadsFailed(SimulatedNode node)
+    {
+        cluster.Trace?.Note(node.Id, "fails its reads");
+        Of(node).Reads.Clear();
+    }
 
     public void Applied(SimulatedNode node, in LogEntry entry)
     {
