@@ -28,6 +28,30 @@ internal sealed class NamedProposalTests
         }
     }
 
+    /// <summary>A leader passes over a number below one that it has taken, and its proposer would wait for ever.</summary>
+    [Test]
+    public void NumbersGrow_AlsoAfterATermAsLeaderWithRoomForOneOnly()
+    {
+        NamedProposals<int> named = new();
+        for (int value = 1; value <= 2; value++)
+        {
+            named.Add(new byte[] { 0 }, value);
+            Assert.That(named.TryPeek(term: 5, out _) && named.Send(term: 5) == value);
+        }
+
+        named.TryResolve(new EntryId(6, 10), number: 0, out _);
+        Assert.That(named.TryPeek(term: 6, out NamedProposal<int> appended));
+        named.Drop();
+        named.AddAppended(new EntryId(6, 11), appended.Payload, appended.Waiter);
+
+        named.TryResolve(new EntryId(7, 11), number: 0, out _);
+        List<(int Value, long Number)> sent = [];
+        while (named.TryPeek(term: 7, out NamedProposal<int> next))
+            sent.Add((next.Waiter, named.Send(term: 7)));
+
+        Assert.That(sent, Is.EqualTo(new[] { (1, 3L), (2, 4L) }));
+    }
+
     private sealed record Entry(EntryId Id, int Member, long Number, int Value);
 
     private sealed record Message(long Term, long Oldest, bool IsFirst, List<(long Number, int Value)> Proposals);

@@ -71,6 +71,11 @@ internal sealed class NamedProposals<T>
         {
             Rewind();
             _sentIn = 0;
+
+            // All get new numbers. One that this member has appended meanwhile does in any case, and a leader takes a
+            // lower one behind that for one that it has had.
+            for (int left = _waiting.Count; left > 0; left--)
+                _waiting.Enqueue(_waiting.Dequeue() with { Number = 0 });
         }
 
         next = default;
