@@ -106,8 +106,11 @@ internal sealed class LeaderReads(RaftState state)
         return any;
     }
 
-    private void Answer(in Batch batch) =>
+    private void Answer(in Batch batch)
+    {
+        state.Leadership!.Find(batch.NodeId)?.ReadIndex = batch.Index;
         state.Callbacks.Send(batch.NodeId, new ReadIndexReply(state.Term, batch.ReadId, batch.Index));
+    }
 
     private static bool IsWaiting(Ring<Batch> batches) =>
         batches.Count > 0 && batches[batches.Count - 1].Round == NoRoundYet;

@@ -167,6 +167,16 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             TellCommitted(peer);
     }
 
+    /// <summary>Tells those whose reads wait for it what is committed: the next heartbeat may be far off.</summary>
+    public void TellReaders()
+    {
+        foreach (Peer peer in Leadership.Peers)
+        {
+            if (peer.ToldCommitted < peer.ReadIndex && peer.ReadIndex <= state.Committed)
+                TellCommitted(peer);
+        }
+    }
+
     public void SendHeartbeat(Peer peer)
     {
         if (peer.State == PeerState.Snapshot)

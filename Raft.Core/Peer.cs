@@ -90,6 +90,9 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>It is to be told what is committed as soon as it is known what it has.</summary>
     public bool AwaitsCommitted { get; set; }
 
+    /// <summary>The last index that its reads were given: they wait until it knows that this is committed.</summary>
+    public long ReadIndex { get; set; }
+
     /// <summary>Messages with entries that were not acknowledged.</summary>
     public int InFlight => _inFlight.Count;
 

@@ -54,6 +54,7 @@ internal sealed class Settlement(
             BeginRound();
 
         leaderReads.AnswerFollowers();
+        replication.TellReaders();
         if (membership.IsLeaderRemoved)
         {
             LeaveOffice(membership.IsMember ? "its vote was taken" : "removed from the cluster");

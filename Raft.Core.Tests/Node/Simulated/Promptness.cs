@@ -23,7 +23,11 @@ internal sealed class Promptness(NodeWorld world)
         foreach (SimulatedProcess node in world.Nodes.Concat(world.Nodes))
         {
             Rule.Holds(AnswerTime([node], node.Clients.WriteShort) <= Prompt, $"n{node.Id} writes only with a heartbeat");
-            Rule.Holds(AnswerTime([node], node.Clients.Read) <= Prompt, $"n{node.Id} reads only with a heartbeat");
+            foreach (SimulatedProcess reader in world.Nodes)
+            {
+                Rule.Holds(AnswerTime([reader], reader.Clients.Read) <= Prompt,
+                    $"n{reader.Id} reads what n{node.Id} has written only with a heartbeat");
+            }
         }
 
         if (world.Nodes.Length == 1 || world.Nodes.FirstOrDefault(node => node.Leads) is not { } leader)
@@ -60,6 +64,7 @@ internal sealed class Promptness(NodeWorld world)
     {
         long began = world.Now;
         ask();
+        Rule.Holds(nodes.All(node => node.Clients.Waiting > 0), $"n{nodes[0].Id} or another refuses its caller");
         while (nodes.Any(node => node.Clients.Waiting > 0))
         {
             world.Run(1);
