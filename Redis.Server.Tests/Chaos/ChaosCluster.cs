@@ -197,9 +197,11 @@ internal sealed class ChaosCluster : IDisposable
         ChaosNode leader = await LeaderAsync();
         if (await leader.TryInfoAsync() is not { } info)
             return;
-        RaftInfo?[] infos = await Task.WhenAll(Members.Select(node => node.TryInfoAsync()));
-        foreach (RaftMember stray in info.Members.Where(
-            member => !infos.Any(known => known is not null && $"{known.NodeId}" == member.Id)))
+
+        // One that is slow to answer is no stray.
+        RaftInfo[] infos = await Task.WhenAll(
+            Members.Select(node => Eventually.GetAsync($"node {node.Number} to say who it is", node.TryInfoAsync)));
+        foreach (RaftMember stray in info.Members.Where(member => !infos.Any(known => $"{known.NodeId}" == member.Id)))
         {
             await RemoveAsync(long.Parse(stray.Id, System.Globalization.CultureInfo.InvariantCulture));
         }
