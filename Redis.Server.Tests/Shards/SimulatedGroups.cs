@@ -126,6 +126,7 @@ internal sealed class SimulatedGroups : IDisposable
     {
         int[] there = [.. Enumerable.Range(0, _groups.Count).Where(group => !_down.Contains(group))];
         IReadOnlyList<SlotRange>[] known = [.. _groups.Select(group => group.State.Table!.Own.Ranges)];
+        long[] editions = [.. _groups.Select(group => group.State.Edition)];
         SlotPlan plan;
         try
         {
@@ -164,18 +165,19 @@ internal sealed class SimulatedGroups : IDisposable
 
             SimulatedGroup group = _groups[which];
             IReadOnlyList<SlotRange> wanted = plan.RangesOf(which, _session);
-            if (!SlotRange.AreSame(group.State.Table!.Own.Ranges, known[which]))
-            {
-                known[which] = group.State.Table!.Own.Ranges; // it has another edition
-                return SlotRange.AreSame(known[which], wanted);
-            }
-
             List<ShardGroup> groups = [.. _groups.Select((one, number) =>
                 new ShardGroup(one.Id, plan.RangesOf(number, _session), [one.Node]))];
-            string refusal = group.Apply(new ShardWriter(ShardAction.ReplaceIf).Number(group.State.Edition).Text(group.Id)
-                .Groups(groups).Number(there.Max(one => _groups[one].State.Table!.Latest)));
-            known[which] = group.State.Table!.Own.Ranges;
-            return refusal.Length > 0 ? throw new InvalidOperationException(refusal)
+            string refusal;
+            IReadOnlyList<SlotRange> before = known[which];
+            do
+            {
+                refusal = group.Apply(new ShardWriter(ShardAction.ReplaceIf).Number(editions[which]).Text(group.Id)
+                    .Groups(groups).Number(there.Max(one => _groups[one].State.Table!.Latest)));
+                (editions[which], known[which]) = (group.State.Edition, group.State.Table!.Own.Ranges);
+            }
+            while (refusal == ShardState.Outdated && SlotRange.AreSame(known[which], before));
+
+            return refusal is not ("" or ShardState.Outdated) ? throw new InvalidOperationException(refusal)
                 : SlotRange.AreSame(known[which], wanted); // or it knows better
         }
     }
