@@ -87,7 +87,7 @@ internal sealed class AddressTests
         int[] ports = [LoopbackPorts.Next(), LoopbackPorts.Next(), LoopbackPorts.Next()];
         await ReplaceAllAsync(ports, "--raft.bootstrap", string.Join(',', ports.Select(port => $"127.0.0.1:{port}")));
         await KnownAsync();
-        Assert.That(_nodes[0].Output, Does.Contain($" to {_nodes[0].Address} and tells the other members"));
+        await _nodes[0].PrintedAsync($" to {_nodes[0].Address} and tells the other members");
     }
 
     /// <summary>It knows no member then, and they know it elsewhere.</summary>
@@ -114,7 +114,7 @@ internal sealed class AddressTests
         node.Start("--raft.addr", node.Address, "--raft.bootstrap", leader.Address);
         await Eventually.TrueAsync("the node to vote",
             async () => await node.TryInfoAsync() is { } info && info.Field("raft_is_voting") == "yes");
-        Assert.That(node.Output, Does.Contain("RAFT.NODE MOVE 2 "), "what to do without such a list");
+        await node.PrintedAsync("RAFT.NODE MOVE 2 "); // what to do without such a list
     }
 
     [Test]

@@ -54,8 +54,9 @@ internal sealed class BootstrapTests
         await SaysAsync(_nodes[2], "begins a cluster when all of them wait");
         Start(_nodes[0]);
         string cluster = await FormedAsync();
-        Assert.That(_nodes.Count(node => node.Output.Contains($"began cluster {cluster}", StringComparison.Ordinal)),
-            Is.EqualTo(1));
+        bool Began(TestNode node) => node.Output.Contains($"began cluster {cluster}", StringComparison.Ordinal);
+        await Eventually.TrueAsync("a node to say that it began", () => Task.FromResult(_nodes.Any(Began)));
+        Assert.That(_nodes.Count(Began), Is.EqualTo(1));
 
         foreach (TestNode node in _nodes)
             node.Process.Kill();
@@ -213,8 +214,7 @@ internal sealed class BootstrapTests
     private static async Task SaysAsync(TestNode node, string text)
     {
         await node.ReadyAsync();
-        await Eventually.TrueAsync($"{node.Address} to say '{text}'",
-            () => Task.FromResult(node.Output.Contains(text, StringComparison.Ordinal)));
+        await node.PrintedAsync(text);
     }
 
     private Task<TestNode> LeaderAsync() => Eventually.GetAsync("a leader", async () =>

@@ -46,7 +46,7 @@ internal sealed class FewFilesTests
         using TestClient client = await _node.ConnectAsync();
         string most = (await client.CallAsync("CONFIG", "GET", "maxclients")).Elements[1].AsString;
         Assert.That(int.Parse(most, CultureInfo.InvariantCulture), Is.InRange(10, Files - 64));
-        Assert.That(_node.Output, Does.Contain($"maxclients is {most} instead of 10000"));
+        await _node.PrintedAsync($"maxclients is {most} instead of 10000");
         Assert.That(
             await client.AskAsync("CONFIG", "SET", "maxclients", "10000"),
             Does.EndWith($"The operating system is not able to handle the specified number of clients, try with {most}"));

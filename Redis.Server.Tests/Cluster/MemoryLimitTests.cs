@@ -69,9 +69,7 @@ internal sealed class MemoryLimitTests
         using TestClient writer = await node.ConnectAsync();
         await client.CallAsync("SET", "large", new string('x', megabyte));
         await reader.SendAsync(TestClient.Encode(new Request(["MGET", .. Enumerable.Repeat("large", 200)])));
-        await Eventually.TrueAsync("the reader to be closed", () => Task.FromResult(
-            node.Output.Contains($"{reader.Address} closed: this node has no memory left for its reply",
-                StringComparison.Ordinal)));
+        await node.PrintedAsync($"{reader.Address} closed: this node has no memory left for its reply");
         try
         {
             await writer.SendAsync(TestClient.Encode(new Request("SET", "larger", new string('x', 200 * megabyte))));
@@ -81,9 +79,7 @@ internal sealed class MemoryLimitTests
             // closed before it had sent all
         }
 
-        await Eventually.TrueAsync("the writer to be closed", () => Task.FromResult(
-            node.Output.Contains($"{writer.Address} closed: this node has no memory left for its request",
-                StringComparison.Ordinal)));
+        await node.PrintedAsync($"{writer.Address} closed: this node has no memory left for its request");
         Assert.That(await client.AskAsync("STRLEN", "large"), Is.EqualTo($":{megabyte}"), "all others stay");
     }
 

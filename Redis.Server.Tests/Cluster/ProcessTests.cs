@@ -88,8 +88,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
         Assert.That(await node.AskAsync("ROLE"), Does.StartWith("[$master"));
         other.Process.Stop();
         node.Process.Terminate();
-        await Eventually.TrueAsync("the node to begin to stop", () =>
-            Task.FromResult(node.Output.Contains("Received SIGTERM, shutting down", StringComparison.Ordinal)));
+        await node.PrintedAsync("Received SIGTERM, shutting down");
         Assert.That(await node.TerminateAsync(), Is.Zero, node.Output);
         Assert.That(node.Output, Does.Contain("Received SIGTERM again, exiting now"));
         Assert.That(File.Exists(Path.Combine(node.Directory, "redis.pid")), Is.False);

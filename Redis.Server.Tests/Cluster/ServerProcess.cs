@@ -61,7 +61,10 @@ internal sealed class ServerProcess : IDisposable
         }
     }
 
-    /// <summary>The end of what it printed.</summary>
+    /// <summary>
+    /// The end of what it printed, as far as that has arrived. It is whole only once the process has ended: a line may
+    /// come later than a reply that followed it, so wait for one with <see cref="PrintedAsync"/>.
+    /// </summary>
     public string Output
     {
         get
@@ -101,6 +104,11 @@ internal sealed class ServerProcess : IDisposable
             start.Environment[name] = value;
         return new ServerProcess(Process.Start(start)!);
     }
+
+    /// <summary>Waits for a line that has all of these parts.</summary>
+    public Task PrintedAsync(params string[] parts) =>
+        Eventually.TrueAsync($"a line with '{string.Join(" … ", parts)}'", () => Task.FromResult(
+            Output.Split('\n').Any(line => parts.All(part => line.Contains(part, StringComparison.Ordinal)))));
 
     /// <summary>kill -9.</summary>
     public void Kill()

@@ -37,7 +37,7 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
 
     public ServerProcess Process => _process ?? throw new InvalidOperationException("The node was not started.");
 
-    /// <summary>What the present process printed.</summary>
+    /// <inheritdoc cref="ServerProcess.Output"/>
     public string Output => _process?.Output ?? "";
 
     public bool IsRunning => _process is { HasExited: false };
@@ -73,6 +73,9 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
             return false;
         }
     });
+
+    /// <inheritdoc cref="ServerProcess.PrintedAsync"/>
+    public Task PrintedAsync(params string[] parts) => Process.PrintedAsync(parts);
 
     /// <summary>SIGTERM; returns the exit code.</summary>
     public Task<int> TerminateAsync()

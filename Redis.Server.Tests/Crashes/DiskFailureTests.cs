@@ -145,7 +145,7 @@ internal sealed class DiskFailureTests
         await client.SendAsync("SET frozen 1\r\n"); // the others may commit it, or not
         await AssertOthersGoOnAsync(_others, writes);
         Assert.That(leader.IsRunning, Is.True);
-        Assert.That(leader.Output, Does.Contain("a write to disk has taken"));
+        await leader.PrintedAsync("a write to disk has taken");
 
         _disk.Thaw();
         await AssertCaughtUpAsync(leader, _others);

@@ -29,7 +29,7 @@ internal sealed class SilentDangerTests
             async () => await _cluster.LeaderAsync() is { } leader && leader != wrong ? leader : null);
         long left = long.Parse((await right.AskAsync("PTTL", "lock"))[1..], CultureInfo.InvariantCulture);
         Assert.That(left, Is.InRange(1_700_000, 1_800_000));
-        Assert.That(wrong.Output, Does.Contain("The clock of this node is 3600.0 s ahead of the clocks of most nodes"));
+        await wrong.PrintedAsync("The clock of this node is 3600.0 s ahead of the clocks of most nodes");
         await Eventually.TrueAsync("the new leader to say whose clock is wrong", async () =>
             (await right.InfoAsync()).Fields.Values.Any(
                 value => value.Contains("clock_ahead_ms=3", StringComparison.Ordinal)));
@@ -55,8 +55,7 @@ internal sealed class SilentDangerTests
         follower.Start();
         await follower.ReadyAsync();
         await _cluster.SettledAsync();
-        await Eventually.TrueAsync("the node to say what happened", () => Task.FromResult(
-            follower.Output.Contains("an older copy was restored", StringComparison.Ordinal)));
+        await follower.PrintedAsync("an older copy was restored");
         Assert.That((await follower.InfoAsync()).Number("raft_forgotten_index"), Is.GreaterThan(20));
         Assert.That(await follower.AskAsync("RAFT.DEBUG", "EXEC", "LLEN", "acknowledged"), Is.EqualTo(":20"));
     }

@@ -29,8 +29,8 @@ internal sealed class AppendOnlyTests() : FreshCluster(0)
         TestNode node = await StartAsync();
         Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK"));
         Assert.That(await node.AskAsync("GET", "key"), Is.EqualTo(isDumpNewer ? "$saved" : "$appended"));
-        Assert.That(node.Output, Does.Match("Of the two files with data, .*" + (isDumpNewer ? "dump.rdb" : "manifest")
-            + " is newer and is loaded"));
+        await node.PrintedAsync("Of the two files with data, ",
+            $"{(isDumpNewer ? "dump.rdb" : "manifest")} is newer and is loaded");
         if (isDumpNewer)
             return;
 
@@ -61,7 +61,7 @@ internal sealed class AppendOnlyTests() : FreshCluster(0)
         await File.WriteAllTextAsync(Part("incr.aof"), damaged);
         Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK"));
         Assert.That(await node.AskAsync("MGET", "base", "key", "half"), Is.EqualTo("[$1, $1, (nil)]"));
-        Assert.That(node.Output, Does.Contain("ends in the middle of a command"));
+        await node.PrintedAsync("ends in the middle of a command");
     }
 
     [Test]

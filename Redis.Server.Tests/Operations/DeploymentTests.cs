@@ -85,10 +85,7 @@ internal sealed class DeploymentTests() : FreshCluster(0)
             "RaftLog: is on disk up to ", "RaftLog: begins behind ",
         ];
         foreach (string line in traced)
-        {
-            await Eventually.TrueAsync($"a line with '{line}'",
-                () => Task.FromResult(nodes[0].Output.Contains(line, StringComparison.Ordinal)));
-        }
+            await nodes[0].PrintedAsync(line);
 
         Assert.That(nodes[0].Output, Does.Not.Contain("RaftLibrary:").And.Not.Contain("Generic:"));
         Assert.That(nodes[1].Output, Does.Not.Contain("RaftLog:"), "off by default");
@@ -98,8 +95,7 @@ internal sealed class DeploymentTests() : FreshCluster(0)
         foreach (string line in new[] { "RaftLibrary: to node 2: AppendRequest",
             "RaftLibrary: from node 2: AppendReply", "Generic: 1 requests of 127.0.0.1:" })
         {
-            await Eventually.TrueAsync($"a line with '{line}'",
-                () => Task.FromResult(nodes[0].Output.Contains(line, StringComparison.Ordinal)));
+            await nodes[0].PrintedAsync(line);
         }
     }
 
@@ -120,6 +116,6 @@ internal sealed class DeploymentTests() : FreshCluster(0)
             Is.EqualTo("-ERR this node is 1, not 7"));
         Assert.That(await node.AskAsync("RAFT.PEER", spoken, id, "2", "1", "127.0.0.1:1", "TELEPATHY"),
             Does.StartWith("-ERR connections for TELEPATHY are not known here"));
-        Assert.That(node.Output, Does.Contain("Refused a connection from another node at 127.0.0.1:"));
+        await node.PrintedAsync("Refused a connection from another node at 127.0.0.1:");
     }
 }

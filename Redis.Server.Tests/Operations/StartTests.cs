@@ -33,8 +33,7 @@ internal sealed class StartTests
         using TestNode node = new(_directory, options);
         node.Start();
         await node.ReadyAsync();
-        await Eventually.TrueAsync("a word on the pidfile", () =>
-            Task.FromResult(node.Output.Contains("The pidfile could not be written", StringComparison.Ordinal)));
+        await node.PrintedAsync("The pidfile could not be written");
         Assert.That(await node.TerminateAsync(), Is.Zero);
     }
 

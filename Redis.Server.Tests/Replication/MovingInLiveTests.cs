@@ -89,8 +89,7 @@ internal sealed class MovingInLiveTests() : FreshCluster(0, "--enable-debug-comm
             [.. authority.ServerOptions("node"), "--tls-replication", "yes", "--masteruser", "copier", "--masterauth",
                 "wrong"]);
         await node.AskAsync("REPLICAOF", "localhost", $"{source.Port}");
-        await Eventually.TrueAsync("the reason in the log",
-            () => Task.FromResult(node.Output.Contains("refuses the login", StringComparison.Ordinal)));
+        await node.PrintedAsync("refuses the login");
         await node.AskAsync("CONFIG", "SET", "masterauth", "secret");
         await source.FollowedAsync();
         Assert.That(await node.AskAsync("GET", "key"), Is.EqualTo("$1"));

@@ -51,8 +51,7 @@ internal sealed class SourceOrdersTests() : SharedCluster(3)
         otherName.Begin();
         Assert.That(await leader.AskAsync("REPLICAOF", "127.0.0.1", $"{otherName.Port}"), Is.EqualTo("+OK"));
         await AssertIsMasterAgainAsync(leader);
-        await Eventually.TrueAsync("its log to say why", () => Task.FromResult(
-            leader.Output.Contains("is not followed: it belongs to this cluster", StringComparison.Ordinal)));
+        await leader.PrintedAsync("is not followed: it belongs to this cluster");
     }
 
     [Test]

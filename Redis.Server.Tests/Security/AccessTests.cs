@@ -51,12 +51,8 @@ internal sealed class AccessTests
 
         int id = (int)(await follower.InfoAsync()).NodeId;
         string said = $"Node {id} at {follower.Address} asks clients for no password, but this node does: the data is open to everybody there";
-        await Eventually.TrueAsync("the leader's log to say it",
-            () => Task.FromResult(leader.Output.Contains(said, StringComparison.Ordinal)));
-        await Eventually.TrueAsync("the follower's log to say it", () =>
-            Task.FromResult(
-                follower.Output.Contains("This node asks clients for no password, but node ",
-                    StringComparison.Ordinal)));
+        await leader.PrintedAsync(said);
+        await follower.PrintedAsync("This node asks clients for no password, but node ");
         using StringWriter output = new();
         Assert.That(ClusterStatus.Run([follower.Address], output), Is.EqualTo(ExitCode.Success));
         Assert.That(output.ToString(),
@@ -64,9 +60,7 @@ internal sealed class AccessTests
 
         foreach (TestNode node in _cluster.Nodes.Where(node => node != leader))
             Assert.That(await node.AskAsync("CONFIG", "SET", "requirepass", "secret"), Is.EqualTo("+OK"));
-        await Eventually.TrueAsync("the leader's log to say that it is over", () =>
-            Task.FromResult(leader.Output.Contains("All nodes have the same users and passwords for clients again",
-                StringComparison.Ordinal)));
+        await leader.PrintedAsync("All nodes have the same users and passwords for clients again");
     }
 
     [Test]

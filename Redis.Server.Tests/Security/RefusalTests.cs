@@ -92,7 +92,7 @@ internal sealed class RefusalTests
         TestNode wrong = await _cluster.AddAsync("--raft.cluster-password", "wrong");
         Assert.That(await wrong.AskAsync("RAFT.CLUSTER", "JOIN", _cluster.Nodes[0].Address),
             Does.Contain("WRONGPASS").And.Contain("set raft.cluster-password"), "at once");
-        Assert.That(wrong.Output, Does.Match("Could not join through .* set raft.cluster-password"));
+        await wrong.PrintedAsync("Could not join through ", " set raft.cluster-password");
         await SaidAsync("Refused a login as 'default' from 127.0.0.1:",
             "set the same raft.cluster-password on all of them");
     }
@@ -131,10 +131,7 @@ internal sealed class RefusalTests
         }
     }
 
-    private Task SaidAsync(params string[] parts) =>
-        Eventually.TrueAsync($"the log to say {string.Join(" … ", parts)}", () =>
-        Task.FromResult(_cluster.Nodes[0].Output.Split('\n')
-            .Any(line => parts.All(part => line.Contains(part, StringComparison.Ordinal)))));
+    private Task SaidAsync(params string[] parts) => _cluster.Nodes[0].PrintedAsync(parts);
 
     private sealed class Lines(List<string> lines) : ILogger
     {
