@@ -29,16 +29,19 @@ internal sealed class HashRdbReader(DataOptions options)
         return hash;
     }
 
+    /// <summary>Reads a field and its value into the hash, and answers the field.</summary>
+    private byte[] ReadField(RdbInput input, HashValue hash)
+    {
+        byte[] field = input.ReadString();
+        return hash.Set(field, input.ReadString(), options) ? field : throw input.Damaged("A hash has a field twice");
+    }
+
     private HashValue ReadHash(RdbInput input, RdbOrigin origin)
     {
         int count = input.ReadCount();
         HashValue hash = CreateHash(origin == RdbOrigin.Snapshot ? Endless : count);
         for (int left = count; left > 0; left--)
-        {
-            byte[] field = input.ReadString();
-            if (!hash.Set(field, input.ReadString(), options))
-                throw input.Damaged("A hash has a field twice");
-        }
+            ReadField(input, hash);
 
         return hash;
     }
@@ -92,9 +95,7 @@ internal sealed class HashRdbReader(DataOptions options)
         for (int left = count; left > 0; left--)
         {
             ulong later = input.ReadLength();
-            byte[] field = input.ReadString();
-            if (!hash.Set(field, input.ReadString(), options))
-                throw input.Damaged("A hash has a field twice");
+            byte[] field = ReadField(input, hash);
             if (later > 0)
                 hash.SetExpiry(field, unchecked(earliest + (long)later - 1));
         }
@@ -108,9 +109,7 @@ internal sealed class HashRdbReader(DataOptions options)
         HashValue hash = CreateHash(count);
         for (int left = count; left > 0; left--)
         {
-            byte[] field = input.ReadString();
-            if (!hash.Set(field, input.ReadString(), options))
-                throw input.Damaged("A hash has a field twice");
+            byte[] field = ReadField(input, hash);
             if (input.ReadInt64LittleEndian() is >= 0 and long time)
                 hash.SetExpiry(field, time);
         }
