@@ -89,9 +89,9 @@ Task("Growth")
     .Does(() => Benchmarks($"growth {PassedOn("only", "rounds", "output")}"));
 
 Task("EmbeddedBenchmark")
-    .Description("Measures the pauses of programs with a RaftNode under load, while they save snapshots and when the leader is killed; --values=N, --length=BYTES, --rate=N, --rounds=N, --election-timeout=MILLISECONDS.")
+    .Description("Measures the pauses of programs with a RaftNode under load, while they save snapshots and when the leader is killed; --values=N, --length=BYTES, --rate=N, --rounds=N, --election-timeout=MILLISECONDS, --in-place=false.")
     .IsDependentOn("Build")
-    .Does(() => Benchmarks($"embedded {PassedOn("values", "length", "rate", "rounds", "election-timeout")}"));
+    .Does(() => Benchmarks($"embedded {PassedOn("values", "length", "rate", "rounds", "election-timeout", "in-place")}"));
 
 Task("StorageBenchmark")
     .Description("Measures snapshots under load, restarts and memory on three nodes; --keys=N, --rounds=N.")

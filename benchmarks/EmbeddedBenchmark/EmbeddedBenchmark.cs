@@ -19,6 +19,9 @@ internal sealed record EmbeddedPlan
     /// <summary>Milliseconds; after the leader's connections close, followers campaign within 3 % of it.</summary>
     public int ElectionTimeout { get; init; } = 300;
 
+    /// <summary>False: each entry makes a new value.</summary>
+    public bool IsInPlace { get; init; } = true;
+
     public static EmbeddedPlan Parse(IReadOnlyList<string> arguments) => PlanArguments.Read(
         "embedded", new EmbeddedPlan(), arguments, static (plan, option, value) => option switch
         {
@@ -27,6 +30,7 @@ internal sealed record EmbeddedPlan
             "--rate" => plan with { Rate = int.Parse(value(), CultureInfo.InvariantCulture) },
             "--rounds" => plan with { Rounds = int.Parse(value(), CultureInfo.InvariantCulture) },
             "--election-timeout" => plan with { ElectionTimeout = int.Parse(value(), CultureInfo.InvariantCulture) },
+            "--in-place" => plan with { IsInPlace = bool.Parse(value()) },
             _ => null,
         }).Plan;
 }
@@ -93,7 +97,7 @@ internal sealed class EmbeddedBenchmark(EmbeddedPlan plan, string directory)
 
     private Child Start(string address, string[] addresses, int number) => new(
         [address, string.Join(',', addresses), Path.Combine(directory, $"{number}"), $"{plan.Values}", $"{plan.Length}",
-            $"{plan.ElectionTimeout}"]);
+            $"{plan.ElectionTimeout}", $"{plan.IsInPlace}"]);
 
     /// <summary>The longest time without an answer at any of some programs, in milliseconds.</summary>
     private static double Gap(Child[] children)

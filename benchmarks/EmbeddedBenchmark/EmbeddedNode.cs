@@ -21,7 +21,10 @@ internal sealed class EmbeddedNode(RaftNode<int> node, int values, int length)
     private long _failures;
     private volatile int _rate;
 
-    /// <param name="arguments">Address, members, directory, number of values, their length, election timeout in milliseconds.</param>
+    /// <param name="arguments">
+    /// Address, members, directory, number of values, their length, election timeout in milliseconds, whether values are
+    /// overwritten.
+    /// </param>
     public static async Task<int> RunAsync(string[] arguments)
     {
         int count = int.Parse(arguments[3], CultureInfo.InvariantCulture);
@@ -34,7 +37,7 @@ internal sealed class EmbeddedNode(RaftNode<int> node, int values, int length)
             {
                 ElectionTimeout = TimeSpan.FromMilliseconds(int.Parse(arguments[5], CultureInfo.InvariantCulture)),
             },
-        }, new Values(count));
+        }, new Values(count, bool.Parse(arguments[6])));
         EmbeddedNode self = new(node, count, int.Parse(arguments[4], CultureInfo.InvariantCulture));
         await node.ReadAsync(static () => 0);
         Console.WriteLine("ready");

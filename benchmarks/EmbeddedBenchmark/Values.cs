@@ -5,11 +5,14 @@ using Raft.Storage;
 namespace Benchmarks.EmbeddedBenchmark;
 
 /// <summary>
-/// A state machine with much state: values of the same length, of which each entry replaces one. Values never change, so
-/// a snapshot is a copy of the references.
+/// A state machine with much state: values of the same length, of which each entry replaces one. No value changes
+/// while a snapshot is written, so that is a copy of the references.
 /// </summary>
-internal sealed class Values(int count) : IStateMachine<int>
+/// <param name="count">Of the values.</param>
+/// <param name="isInPlace">At other times a value is overwritten, which leaves the garbage collector nothing to move.</param>
+internal sealed class Values(int count, bool isInPlace) : IStateMachine<int>
 {
+    private int _snapshots;
     private byte[][] _values = [.. Enumerable.Repeat(Array.Empty<byte>(), count)];
 
     /// <summary>An entry that replaces a value.</summary>
@@ -24,14 +27,30 @@ internal sealed class Values(int count) : IStateMachine<int>
     public int Apply(in LogEntry entry)
     {
         int place = BinaryPrimitives.ReadInt32LittleEndian(entry.Payload.Span);
-        _values[place] = entry.Payload.Span[sizeof(int)..].ToArray();
+        ReadOnlySpan<byte> value = entry.Payload.Span[sizeof(int)..];
+        if (isInPlace && Volatile.Read(ref _snapshots) == 0 && _values[place].Length == value.Length)
+            value.CopyTo(_values[place]);
+        else
+            _values[place] = value.ToArray();
+
         return place;
     }
 
     public Action<Stream> Capture()
     {
         byte[][] values = [.. _values];
-        return stream => Write(stream, values);
+        Interlocked.Increment(ref _snapshots);
+        return stream =>
+        {
+            try
+            {
+                Write(stream, values);
+            }
+            finally
+            {
+                Interlocked.Decrement(ref _snapshots);
+            }
+        };
     }
 
     public void Save(Stream snapshot) => Write(snapshot, _values);
