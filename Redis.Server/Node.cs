@@ -60,9 +60,10 @@ internal sealed class Node : INode
             tls.DialAsync(address, options.Raft.ConnectionTimeout, options.PeersUseTls, cancellation);
         _host = new RaftHost(options, context, users, dial, loggers);
         _host.Consensus.StateChanged += change => sink.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
-        Joining joining = new(_host, options, loggers.CreateLogger<Joining>());
+        Joining joining = new(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, _host.States,
+            options, loggers.CreateLogger<Joining>());
         _bootstrapping = new Bootstrapping(_host, options, joining, loggers.CreateLogger<Bootstrapping>());
-        _health = new NodeHealth(_host, _bootstrapping);
+        _health = new NodeHealth(_host.Consensus, _host.Admission, _bootstrapping);
         _logger = loggers.CreateLogger<Node>();
         if (users is { UsesFile: true, LetsAnyoneIn: true } && options.Security.RequirePass.Length > 0)
         {
@@ -74,7 +75,7 @@ internal sealed class Node : INode
         _certificates = new CertificateWatch(() => tls.Terms, loggers.CreateLogger<CertificateWatch>());
         TransportDialer dialSource = (address, cancellation) =>
             tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation);
-        _sourceFollower = new SourceFollower(_host, context, options, dialSource,
+        _sourceFollower = new SourceFollower(_host.Consensus, _host.Self, context, options, dialSource,
             loggers.CreateLogger<SourceFollower>());
         _backups = new ScheduledBackups(_host, context, options, loggers.CreateLogger<ScheduledBackups>());
         _replicas = new Replicas(_host, context, options, loggers.CreateLogger<Replicas>());
@@ -223,7 +224,7 @@ internal sealed class Node : INode
     {
         _listener.Dispose();
         TimeSpan limit = _isHurried ? TimeSpan.Zero : _options.ShutdownTimeout;
-        await LeadershipTransfer.BeforeStopAsync(_host, limit).ConfigureAwait(false);
+        await _host.Transfer.BeforeStopAsync(limit).ConfigureAwait(false);
     }
 
     public ValueTask DisposeAsync()

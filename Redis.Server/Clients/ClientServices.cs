@@ -33,9 +33,10 @@ internal sealed class ClientServices
     /// <summary>The groups that share the slots.</summary>
     public required ShardState Shards { get; init; }
 
-    public SlotQuestions SlotQuestions => field ??= new SlotQuestions(Host, Options.Raft);
+    public SlotQuestions SlotQuestions => field ??= new SlotQuestions(Host.Application, Host.Consensus, Options.Raft);
 
-    public KeyMigration Migration => field ??= new KeyMigration(Host, Shards, Databases[0], Options, Logger);
+    public KeyMigration Migration => field ??=
+        new KeyMigration(Host.Application, Host.NodeClient, Host.ShardProposals, Shards, Databases[0], Options, Logger);
 
     /// <summary>The keys that clients cache (CLIENT TRACKING).</summary>
     public required Invalidations Invalidations { get; init; }
@@ -46,7 +47,7 @@ internal sealed class ClientServices
 
     /// <summary>Subscriptions that are about to begin.</summary>
     public SubscriptionStarts SubscriptionStarts =>
-        field ??= new SubscriptionStarts(Host, () => Options.Raft.ProxyResponseTimeout);
+        field ??= new SubscriptionStarts(Host.Application, Host.Consensus, () => Options.Raft.ProxyResponseTimeout);
 
     public required Scripts Scripts { get; init; }
 

@@ -8,7 +8,7 @@ namespace Redis.Server.Clients;
 /// Lets questions about slots wait until this node has once been as far as its cluster. While a node that has started
 /// applies its log again, it would claim slots that other groups have.
 /// </summary>
-internal sealed class SlotQuestions(RaftHost host, RaftSection options)
+internal sealed class SlotQuestions(Application application, Consensus consensus, RaftSection options)
 {
     private volatile bool _wasCaughtUp;
 
@@ -21,7 +21,7 @@ internal sealed class SlotQuestions(RaftHost host, RaftSection options)
             return true;
         }
 
-        if (host.Consensus.CatchUp(Answered))
+        if (consensus.CatchUp(Answered))
             return false;
 
         reply.Raw(Admission.NoLeader);
@@ -30,7 +30,7 @@ internal sealed class SlotQuestions(RaftHost host, RaftSection options)
         void Answered(bool isCaughtUp)
         {
             _wasCaughtUp |= isCaughtUp;
-            host.Application.Complete(client.Requests, isCaughtUp ? answer : late => late.Raw(Admission.NoLeader));
+            application.Complete(client.Requests, isCaughtUp ? answer : late => late.Raw(Admission.NoLeader));
         }
     }
 }

@@ -60,7 +60,7 @@ internal sealed class SourceOrders(ClientServices services)
     /// <summary>A Sentinel has chosen this node as the master: if another one leads, it hands over.</summary>
     private void TakeOffice()
     {
-        GroupView group = GroupView.Of(services.Host);
+        GroupView group = services.Host.Group;
         if (group.Leader is { } leader && leader.Id != group.Self)
             _ = AskForOfficeAsync(leader.Address, group.Self);
     }
@@ -83,7 +83,7 @@ internal sealed class SourceOrders(ClientServices services)
     /// Whether it is plain to see. What else leads back to this cluster shows when the connection is there.
     /// </summary>
     private bool IsMember(string address) =>
-        GroupView.Of(services.Host).LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
+        services.Host.Group.LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
         || (HostPort.TryParse(address, out string host, out int port) && OwnAddresses.IsLoopback(host)
             && (port == services.Options.Port || port == services.Options.Tls.Port));
 }

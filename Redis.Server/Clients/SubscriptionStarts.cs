@@ -8,7 +8,7 @@ namespace Redis.Server.Clients;
 /// a start, would deliver messages from before the subscription. During an election a client waits, for as long as the
 /// leader's answer may take. Application's turn, unless said otherwise.
 /// </summary>
-internal sealed class SubscriptionStarts(RaftHost host, Func<TimeSpan> patience)
+internal sealed class SubscriptionStarts(Application application, Consensus consensus, Func<TimeSpan> patience)
 {
     private readonly List<Start> _waiting = [];
     private readonly List<Start> _asked = [];
@@ -29,7 +29,7 @@ internal sealed class SubscriptionStarts(RaftHost host, Func<TimeSpan> patience)
     {
         if (_isAnyWaiting)
         {
-            host.Application.Post(() =>
+            application.Post(() =>
             {
                 _waiting.RemoveAll(GaveUp);
                 _asked.RemoveAll(GaveUp);
@@ -41,7 +41,7 @@ internal sealed class SubscriptionStarts(RaftHost host, Func<TimeSpan> patience)
     /// <summary>Clients that come while a question is under way share the next one.</summary>
     private void Ask()
     {
-        if (_asked.Count == 0 && _waiting.Count > 0 && host.Consensus.CatchUp(Answered))
+        if (_asked.Count == 0 && _waiting.Count > 0 && consensus.CatchUp(Answered))
         {
             _asked.AddRange(_waiting);
             _waiting.Clear();
@@ -53,7 +53,7 @@ internal sealed class SubscriptionStarts(RaftHost host, Func<TimeSpan> patience)
     private void Answered(bool isCaughtUp)
     {
         if (isCaughtUp)
-            _asked.ForEach(start => host.Application.Complete(start.Client.Requests, start.Subscribe));
+            _asked.ForEach(start => application.Complete(start.Client.Requests, start.Subscribe));
         else
             _waiting.InsertRange(0, _asked); // no leader at the moment: LookAgain repeats the question
 
@@ -67,8 +67,8 @@ internal sealed class SubscriptionStarts(RaftHost host, Func<TimeSpan> patience)
         if (!start.Client.Requests.HasEnded && Environment.TickCount64 < start.Deadline)
             return false;
 
-        host.Application.Complete(start.Client.Requests,
-            reply => reply.Raw(start.Client.Requests.HasEnded ? [] : host.RefusalUnlessLeader() ?? Admission.NoLeader));
+        application.Complete(start.Client.Requests, reply =>
+            reply.Raw(start.Client.Requests.HasEnded ? [] : consensus.RefusalUnlessLeader() ?? Admission.NoLeader));
         return true;
     }
 

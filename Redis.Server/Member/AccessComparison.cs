@@ -40,7 +40,7 @@ internal sealed class AccessComparison(RaftHost host, UserDirectory users, Serve
             {
                 await Task.Delay(_found.Count == _said.Count ? Interval : WhenInDoubt, _stop.Token)
                     .ConfigureAwait(false);
-                GroupView group = GroupView.Of(host);
+                GroupView group = host.Group;
                 if (host.Admission.State == NodeState.Up && group.Leader is not null)
                 {
                     await LookAsync([.. group.LeaderFirst.Where(member => member.Id != group.Self)])

@@ -29,13 +29,14 @@ internal sealed class Bootstrapping : IDisposable
     public Bootstrapping(RaftHost host, ServerOptions options, Joining joining, ILogger logger)
     {
         (_host, _options, _joining, _logger) = (host, options, joining, logger);
-        _plan = options.Raft.BootstrapName is { } name ? new NodesBehindName(name, host.Instance, name.ResolveAsync)
-            : options.Raft.Bootstrap.Count > 0 ? new ListedNodes(options, host.Instance)
+        _plan = options.Raft.BootstrapName is { } name
+            ? new NodesBehindName(name, host.Self.Instance, name.ResolveAsync)
+            : options.Raft.Bootstrap.Count > 0 ? new ListedNodes(options, host.Self.Instance)
             : null;
     }
 
     /// <summary>How far this node has come. Any thread.</summary>
-    public BootstrapState State => new(_host.Instance, Phase, _host.ClusterId, _plan?.Text ?? "");
+    public BootstrapState State => new(_host.Self.Instance, Phase, _host.ClusterId, _plan?.Text ?? "");
 
     /// <summary>Whether nothing is left to do: this node votes, and who it was before does not. Any thread.</summary>
     public bool HasEnded => !_takesPart || _hasEnded;

@@ -20,6 +20,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     private readonly PayloadPacker _packer;
     private readonly IConsensusHost _host;
     private readonly Application _application;
+    private readonly Admission _admission;
     private readonly PeerMesh _mesh;
     private readonly Func<long> _clock;
     private readonly RaftSection _options;
@@ -41,6 +42,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
         _tracing = parts.Tracing;
         _packer = parts.Packer;
         _application = application;
+        _admission = admission;
         _mesh = mesh;
         _clock = clock;
         _options = options;
@@ -212,6 +214,13 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
         _driver.CatchUp(new Proposer(null, 0, fate => done(fate == ProposalFate.Committed)), needsLeader: true);
 
     public void Dispose() => Stop();
+
+    /// <summary>Null when this node leads; otherwise the ready reply that says where to go.</summary>
+    public byte[]? RefusalUnlessLeader() => Read((server, _) => _admission.Refusal(server), _admission.Refusal(null));
+
+    /// <summary>The members as of an applied entry.</summary>
+    public ClusterConfiguration ConfigurationAt(long index) =>
+        Read((server, _) => server.ConfigurationAt(index), ClusterConfiguration.Empty);
 
     /// <summary>
     /// On the leader: makes time pass for the state machine when a waiting command or a key has fallen due by the

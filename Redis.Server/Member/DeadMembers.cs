@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage;
 using Redis.Server.Configuration;
 
 namespace Redis.Server.Member;
@@ -8,7 +9,8 @@ namespace Redis.Server.Member;
 /// raft.remove-dead-after: removes a member that has been gone for that long, once a node that has joined since votes in
 /// its place. Every node watches the others, so that the next leader knows as much. Called by the clock.
 /// </summary>
-internal sealed class DeadMembers(RaftHost host, ServerOptions options, ILogger logger)
+internal sealed class DeadMembers(
+    Consensus consensus, PeerMesh mesh, NodeIdentity self, ServerOptions options, ILogger logger)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
 
@@ -23,11 +25,11 @@ internal sealed class DeadMembers(RaftHost host, ServerOptions options, ILogger 
             return;
 
         _nextLook = now + (long)Interval.TotalMilliseconds;
-        ClusterConfiguration members = host.Consensus.Read(
+        ClusterConfiguration members = consensus.Read(
             (server, _) => server.Configuration, ClusterConfiguration.Empty);
         Note(members, now);
         TimeSpan limit = options.Raft.RemoveDeadAfter;
-        if (limit == TimeSpan.Zero || host.Consensus.State.Role != RaftRole.Leader)
+        if (limit == TimeSpan.Zero || consensus.State.Role != RaftRole.Leader)
             return;
 
         int dead = _absences.FirstOrDefault(absence => now - absence.Value.Since >= limit.TotalMilliseconds
@@ -48,15 +50,16 @@ internal sealed class DeadMembers(RaftHost host, ServerOptions options, ILogger 
             _absences.TryAdd(member.Id, new Absence(now, members.UsedIds[^1]));
     }
 
-    private bool IsHere(int id) => id == host.NodeId || host.Mesh.LinkTo(id) is { IsConnected: true };
+    private bool IsHere(int id) => id == self.NodeId || mesh.LinkTo(id) is { IsConnected: true };
 
     private async Task RemoveAsync(int id)
     {
         try
         {
-            if (await new LivingMajority(host).ObjectionAsync(id).ConfigureAwait(false) is null && !IsHere(id))
+            if (await new LivingMajority(consensus, mesh).ObjectionAsync(id).ConfigureAwait(false) is null
+                && !IsHere(id))
             {
-                host.Consensus.Propose((RaftServer server, out EntryId entry) => server.RemoveMember(id, out entry),
+                consensus.Propose((RaftServer server, out EntryId entry) => server.RemoveMember(id, out entry),
                     fate => Report(id, fate));
             }
         }

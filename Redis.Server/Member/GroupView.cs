@@ -14,14 +14,14 @@ internal sealed record GroupView(string ClusterId, int Self, long Term, Raft.Cor
     /// <summary>The same as other groups know them.</summary>
     public List<ShardNode> Nodes => [.. LeaderFirst.Select(member => new ShardNode(NameOf(member.Id), member.Address))];
 
-    public static GroupView Of(RaftHost host) => host.Consensus.Read(
+    public static GroupView Of(Consensus consensus, NodeIdentity self) => consensus.Read(
         (server, _) =>
         {
             Raft.Core.Member? leader = server.Configuration.Find(server.Leader);
-            return new GroupView(host.ClusterId, host.NodeId, server.Term, leader,
+            return new GroupView(self.ClusterId, self.NodeId, server.Term, leader,
                 [.. server.Configuration.Members.OrderBy(m => m != leader)]);
         },
-        new GroupView(host.ClusterId, host.NodeId, 0, null, []));
+        new GroupView(self.ClusterId, self.NodeId, 0, null, []));
 
     /// <summary>The 40 characters that name a node in CLUSTER replies: cluster id and node id.</summary>
     public string NameOf(int nodeId) => $"{ClusterId}{nodeId:x8}";

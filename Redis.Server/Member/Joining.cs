@@ -10,7 +10,9 @@ namespace Redis.Server.Member;
 /// RAFT.CLUSTER JOIN: asks the given members, and those they point to, in turn for a place in their cluster, until one
 /// gives it, none of them can, or raft.join-timeout is over.
 /// </summary>
-internal sealed class Joining(RaftHost host, ServerOptions options, ILogger logger)
+internal sealed class Joining(
+    Consensus consensus, Admission admission, NodeIdentity self, NodeClient nodeClient, NodeStates states,
+    ServerOptions options, ILogger logger)
 {
     private const string Failure = "failed to connect to cluster for join operation, please check logs";
 
@@ -44,8 +46,8 @@ internal sealed class Joining(RaftHost host, ServerOptions options, ILogger logg
     /// <param name="cancellation">Nobody waits any more. Who was just asked has a moment left to answer.</param>
     public async Task<string?> RunAsync(IReadOnlyList<string> addresses, CancellationToken cancellation = default)
     {
-        NodeState before = host.Admission.State;
-        host.Admission.State = NodeState.Joining;
+        NodeState before = admission.State;
+        admission.State = NodeState.Joining;
         using CancellationTokenSource limit = new(options.Raft.JoinTimeout);
         using CancellationTokenRegistration leaving =
             cancellation.Register(() => limit.CancelAfter(options.Raft.ResponseTimeout));
@@ -60,7 +62,7 @@ internal sealed class Joining(RaftHost host, ServerOptions options, ILogger logg
             if (answer.Prospect == Prospect.Place)
             {
                 _said.Clear();
-                host.States.BecomeMember(answer.ClusterId, answer.NodeId);
+                states.BecomeMember(answer.ClusterId, answer.NodeId);
                 logger.LogInformation(
                     "Joined cluster {ClusterId} as node {NodeId} through {Address}",
                     answer.ClusterId,
@@ -73,7 +75,7 @@ internal sealed class Joining(RaftHost host, ServerOptions options, ILogger logg
         while (answer.Prospect == Prospect.Later
             && await MayGoOnAsync(limit.Token, cancellation).ConfigureAwait(false));
 
-        host.Admission.State = before;
+        admission.State = before;
         return $"{Failure}: {answer.From}: {answer.Refusal}{AdviceOn(answer.Refusal)}";
     }
 
@@ -83,7 +85,7 @@ internal sealed class Joining(RaftHost host, ServerOptions options, ILogger logg
     /// </summary>
     private async Task HearAsync(CancellationToken limit)
     {
-        while (!host.Consensus.Read((server, _) => server.Leader != 0, false))
+        while (!consensus.Read((server, _) => server.Leader != 0, false))
         {
             if (limit.IsCancellationRequested)
             {
@@ -147,12 +149,12 @@ internal sealed class Joining(RaftHost host, ServerOptions options, ILogger logg
         string id = options.Raft.Id.ToString(CultureInfo.InvariantCulture);
         try
         {
-            string[] request = ["RAFT.NODE", "ADD", id, options.AdvertisedAddress, host.Instance];
-            RespReply reply = await host.NodeClient.AskAsync(address, request, limit.Token).ConfigureAwait(false);
+            string[] request = ["RAFT.NODE", "ADD", id, options.AdvertisedAddress, self.Instance];
+            RespReply reply = await nodeClient.AskAsync(address, request, limit.Token).ConfigureAwait(false);
             if (reply.IsError && reply.ToString().StartsWith("ERR wrong number of arguments", StringComparison.Ordinal))
             {
                 // A leader of version 0.1.0 does not check the address.
-                reply = await host.NodeClient.AskAsync(address, request[..^1], limit.Token).ConfigureAwait(false);
+                reply = await nodeClient.AskAsync(address, request[..^1], limit.Token).ConfigureAwait(false);
             }
 
             return JoinAnswer.Of(address, reply);

@@ -1,4 +1,5 @@
 using Raft.Core;
+using Raft.Storage;
 
 namespace Redis.Server.Member;
 
@@ -6,7 +7,7 @@ namespace Redis.Server.Member;
 /// Whether a cluster can do without a voter: those that are left have to have a majority that answers, or nothing could
 /// be agreed on any more, not even to take the change back.
 /// </summary>
-internal sealed class LivingMajority(RaftHost host)
+internal sealed class LivingMajority(Consensus consensus, PeerMesh mesh)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
 
@@ -14,7 +15,7 @@ internal sealed class LivingMajority(RaftHost host)
     private long _round;
 
     /// <summary>Why a cluster cannot be without a member, whatever an operator may wish; null when it can.</summary>
-    public static string? LastVoice(RaftHost host, int nodeId) => host.Consensus.Read(
+    public static string? LastVoice(Consensus consensus, int nodeId) => consensus.Read(
         (server, _) => Rest(server.Configuration, nodeId).Any()
             ? null
             : $"node {nodeId} is the last member that votes: there would be no cluster without it",
@@ -26,10 +27,10 @@ internal sealed class LivingMajority(RaftHost host)
     /// </summary>
     public async Task<string?> ObjectionAsync(int nodeId)
     {
-        host.Consensus.Step(server => _round = server.BeginRound());
+        consensus.Step(server => _round = server.BeginRound());
         while (_round > 0)
         {
-            (bool isSettled, string? objection) = host.Consensus.Read(
+            (bool isSettled, string? objection) = consensus.Read(
                 (server, _) => Judge(server, nodeId), (true, null));
             if (isSettled)
                 return objection;
@@ -64,5 +65,5 @@ internal sealed class LivingMajority(RaftHost host)
     private bool HasAnswered(PeerStatus peer) =>
         !peer.IsWiped && IsConnected(peer.Id) && peer.AnsweredRound >= _round;
 
-    private bool IsConnected(int nodeId) => host.Mesh.LinkTo(nodeId) is { IsConnected: true };
+    private bool IsConnected(int nodeId) => mesh.LinkTo(nodeId) is { IsConnected: true };
 }

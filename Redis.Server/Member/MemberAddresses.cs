@@ -11,7 +11,8 @@ namespace Redis.Server.Member;
 /// Keeps the addresses of the members up to date. A member with a new address tells it when it connects; the leader
 /// checks whether the member answers there, and changes the configuration.
 /// </summary>
-internal sealed class MemberAddresses(RaftHost host, ServerOptions options, ILogger logger)
+internal sealed class MemberAddresses(
+    Consensus consensus, PeerMesh mesh, NodeIdentity self, NodeClient nodeClient, ServerOptions options, ILogger logger)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromSeconds(10);
@@ -22,13 +23,13 @@ internal sealed class MemberAddresses(RaftHost host, ServerOptions options, ILog
     /// <summary>Says at the start that this node is not where the others know it.</summary>
     public void Announce(ClusterConfiguration configuration)
     {
-        if (configuration.Members.Count > 1 && configuration.Find(host.NodeId) is { } self
-            && Elsewhere(self, host.Mesh.OwnAddress) is { } moved)
+        if (configuration.Members.Count > 1 && configuration.Find(self.NodeId) is { } own
+            && Elsewhere(own, mesh.OwnAddress) is { } moved)
         {
             logger.LogWarning(
                 "This node has moved from {Former} to {Present} and tells the other members. If they have new "
                 + "addresses, too, they find each other through raft.bootstrap, or host names in raft.addr",
-                self.Address,
+                own.Address,
                 moved.Address);
         }
     }
@@ -41,7 +42,7 @@ internal sealed class MemberAddresses(RaftHost host, ServerOptions options, ILog
             return;
 
         Interlocked.Exchange(ref _nextLook, now + (long)Interval.TotalMilliseconds);
-        if (host.Consensus.Read((server, _) => Moved(server), null) is { } moved)
+        if (consensus.Read((server, _) => Moved(server), null) is { } moved)
         {
             Interlocked.Exchange(ref _nextLook, long.MaxValue);
             _ = NoteAsync(moved);
@@ -54,7 +55,7 @@ internal sealed class MemberAddresses(RaftHost host, ServerOptions options, ILog
         using CancellationTokenSource limit = new(options.Raft.ConnectionTimeout);
         try
         {
-            RespReply answer = await host.NodeClient.AskAsync(
+            RespReply answer = await nodeClient.AskAsync(
                 address, ["RAFT.NODE", "INSTANCE"], limit.Token).ConfigureAwait(false);
             return answer.Text == instance || IsReserved(answer) ? null
                 : LoginRefusal.Is(answer.Text) ? $"address {address} refuses the leader: {LoginRefusal.Explain(answer.Text)}"
@@ -70,17 +71,17 @@ internal sealed class MemberAddresses(RaftHost host, ServerOptions options, ILog
     /// <summary>Null when a member is at an address; otherwise what is wrong.</summary>
     public async Task<string?> FindMemberAsync(int nodeId, string address)
     {
-        if (nodeId == host.NodeId)
+        if (nodeId == self.NodeId)
         {
-            return host.Mesh.OwnAddress is { } own && HostPort.AreSame(address, own)
+            return mesh.OwnAddress is { } own && HostPort.AreSame(address, own)
                 ? null // the member has checked the address, which another node cannot always do
-                : await FindStrangerAsync(address, host.Instance).ConfigureAwait(false);
+                : await FindStrangerAsync(address, self.Instance).ConfigureAwait(false);
         }
 
         using CancellationTokenSource limit = new(options.Raft.ConnectionTimeout);
         try
         {
-            await host.NodeClient.MeetAsync(host.Identity, nodeId, address, limit.Token).ConfigureAwait(false);
+            await nodeClient.MeetAsync(self.ForPeers, nodeId, address, limit.Token).ConfigureAwait(false);
             return null;
         }
         catch (IOException exception)
@@ -102,12 +103,12 @@ internal sealed class MemberAddresses(RaftHost host, ServerOptions options, ILog
         IReadOnlyList<Raft.Core.Member> members = server.Configuration.Members;
         bool leads = server.Role == RaftRole.Leader;
         if (leads && members.Count == 1)
-            return Elsewhere(members[0], host.Mesh.OwnAddress); // there is no other node that could check it
+            return Elsewhere(members[0], mesh.OwnAddress); // there is no other node that could check it
 
         foreach (Raft.Core.Member member in members)
         {
             bool isToSee = leads || member.Id == server.Leader;
-            if (isToSee && Elsewhere(member, host.Mesh.AnnouncedBy(member.Id)) is { } moved)
+            if (isToSee && Elsewhere(member, mesh.AnnouncedBy(member.Id)) is { } moved)
                 return moved;
         }
 
@@ -145,9 +146,9 @@ internal sealed class MemberAddresses(RaftHost host, ServerOptions options, ILog
     /// <summary>Null when it is done or under way.</summary>
     private async Task<string?> ChangeAsync(Raft.Core.Member moved)
     {
-        if (host.Consensus.State.Role == RaftRole.Leader)
+        if (consensus.State.Role == RaftRole.Leader)
         {
-            ProposeResult result = host.Consensus.Propose(
+            ProposeResult result = consensus.Propose(
                 (RaftServer server, out EntryId id) => server.MoveMember(moved.Id, moved.Address, out id),
                 fate =>
                 {
@@ -161,7 +162,7 @@ internal sealed class MemberAddresses(RaftHost host, ServerOptions options, ILog
         string id = moved.Id.ToString(CultureInfo.InvariantCulture);
         try
         {
-            RespReply reply = await host.NodeClient.AskAsync(
+            RespReply reply = await nodeClient.AskAsync(
                 moved.Address, ["RAFT.NODE", "MOVE", id, moved.Address], limit.Token).ConfigureAwait(false);
             return reply.IsError && !IsPassing(reply) ? reply.Text : null;
         }

@@ -15,7 +15,8 @@ internal sealed class NodeHealth : IDisposable
     // What takes longer to apply than this was a backlog, and there may be more of it by then.
     private static readonly TimeSpan Prompt = TimeSpan.FromSeconds(1);
 
-    private readonly RaftHost _host;
+    private readonly Consensus _consensus;
+    private readonly Admission _admission;
     private readonly Bootstrapping _bootstrapping;
     private readonly CancellationTokenSource _ended = new();
     private readonly SemaphoreSlim _changed = new(0);
@@ -23,10 +24,12 @@ internal sealed class NodeHealth : IDisposable
     private long _changes;
     private long _caughtUpAfter = -1;
 
-    public NodeHealth(RaftHost host, Bootstrapping bootstrapping)
+    public NodeHealth(Consensus consensus, Admission admission, Bootstrapping bootstrapping)
     {
-        (_host, _bootstrapping) = (host, bootstrapping);
-        host.Consensus.StateChanged += _ =>
+        _consensus = consensus;
+        _admission = admission;
+        _bootstrapping = bootstrapping;
+        consensus.StateChanged += _ =>
         {
             Interlocked.Increment(ref _changes);
             _changed.Release();
@@ -41,8 +44,8 @@ internal sealed class NodeHealth : IDisposable
     {
         get
         {
-            string role = _host.Admission.State is NodeState.Uninitialized or NodeState.Joining ? "none"
-                : _host.Consensus.State.Role == RaftRole.Leader ? "leader"
+            string role = _admission.State is NodeState.Uninitialized or NodeState.Joining ? "none"
+                : _consensus.State.Role == RaftRole.Leader ? "leader"
                 : "follower";
             string lack = Lack;
             return lack.Length == 0 ? $"{role} ready" : $"{role} {(_wasReady ? "unready" : "starting")} {lack}";
@@ -52,12 +55,12 @@ internal sealed class NodeHealth : IDisposable
     /// <summary>The same as a reply.</summary>
     public byte[] Reply => Encoding.ASCII.GetBytes($"+{Words}\r\n");
 
-    private string Lack => _host.Admission.State switch
+    private string Lack => _admission.State switch
     {
         NodeState.Uninitialized => "uninitialized",
         NodeState.Joining => "joining",
         NodeState.Loading => "loading",
-        _ when _host.Consensus.State.Leader == 0 => "electing",
+        _ when _consensus.State.Leader == 0 => "electing",
         _ when !_bootstrapping.HasEnded => "joining",
         _ => Volatile.Read(ref _caughtUpAfter) == Volatile.Read(ref _changes) ? "" : "behind",
     };
@@ -78,7 +81,7 @@ internal sealed class NodeHealth : IDisposable
             while (true)
             {
                 long changes = Volatile.Read(ref _changes);
-                if (_host.Admission.State != NodeState.Up)
+                if (_admission.State != NodeState.Up)
                     Volatile.Write(ref _caughtUpAfter, -1); // a snapshot is loaded, and there is more behind it
                 else if (_caughtUpAfter != changes && IsVoter && await IsPromptAsync(ended).ConfigureAwait(false))
                     Volatile.Write(ref _caughtUpAfter, changes);
@@ -95,12 +98,12 @@ internal sealed class NodeHealth : IDisposable
     }
 
     private bool IsVoter =>
-        _host.Consensus.Read((server, _) => server.Configuration.Find(server.NodeId) is { IsVoter: true }, false);
+        _consensus.Read((server, _) => server.Configuration.Find(server.NodeId) is { IsVoter: true }, false);
 
     private async Task<bool> IsPromptAsync(CancellationToken ended)
     {
         TaskCompletionSource<bool> reached = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        if (!_host.Consensus.CatchUp(reached.SetResult))
+        if (!_consensus.CatchUp(reached.SetResult))
             return false;
 
         long asked = Environment.TickCount64;

@@ -112,7 +112,8 @@ internal sealed class NodeStates(
                 || (mayMoveIn && files.Identity.IsFounding && _loading.HasData(files.Snapshots));
             RaftSnapshot? snapshot = hasData ? _loading.Load(files.Snapshots, host.ClusterId, movesIn: mayMoveIn) : null;
             StartServer(snapshot);
-            await new TwinCheck(host, options).EnsureAloneAsync().ConfigureAwait(false);
+            await new TwinCheck(host.Consensus, host.Mesh, host.Self, host.NodeClient, options)
+                .EnsureAloneAsync().ConfigureAwait(false);
             bool movesIn = hasData && snapshot is null;
             if (files.Identity.IsFounding || movesIn)
                 await FoundAsync(movesIn).ConfigureAwait(false); // an interrupted INIT goes on
@@ -191,7 +192,8 @@ internal sealed class NodeStates(
 
         upgrade.Offer();
         host.SharedOptions.Offer(); // so that they are in effect for the first command of a client
-        await ShardFounding.RunAsync(host, context.Shards, options.Raft).ConfigureAwait(false);
+        await ShardFounding.RunAsync(host.Self, host.ShardProposals, context.Shards, options.Raft)
+            .ConfigureAwait(false);
         if (movesIn && await host.Snapshots.RunAsync(Files!.Snapshots, keepsTail: false).ConfigureAwait(false)
             is { } failure)
         {

@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
@@ -50,6 +49,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         _coreOptions = new CoreOptions(options);
         options.Table.OnApply(
             option => option.Name is "raft.quorum-reads" or "raft.election-timeout", _coreOptions.CheckLease);
+        Self = new NodeIdentity(options, () => States!.Files, () => GroupVersion);
         Meter = new CommandMeter(options);
         TimeProvider time = BootClock.Instance;
         Clocks = new PeerClocks(() => RaftClock.Now + options.Raft.Failures.ClockOffset, time.Milliseconds);
@@ -58,11 +58,10 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
         ILogger proxyLogger = loggers.CreateLogger<FollowerProxy>();
-        Proxy = new FollowerProxy(new ProxyDialer(dial, proxyLogger), Identity, options, context.Shards, Application,
-            tracing, proxyLogger);
+        Proxy = new FollowerProxy(new ProxyDialer(dial, proxyLogger), Self.ForPeers, options, context.Shards,
+            Application, tracing, proxyLogger);
         _redirections = new Redirections(Proxy.Groups, context.Shards, context.Table, options.Raft, Application,
             LeaderAddress);
-        Messengers = new GroupMessengers(this, context.Shards, options.Raft, loggers.CreateLogger<GroupMessengers>());
         _room = new DiskRoom(() => Snapshots!.MostLog, () => context.Databases.UsedMemory / 4 * 5, time, _logger);
         Consensus = new Consensus(
             Application,
@@ -82,16 +81,24 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         _following = context.Following;
         _upgrade = new GroupUpgrade(context, Consensus, Mesh);
         NodeClient = new NodeClient(options, dial);
-        MemberAddresses = new MemberAddresses(this, options, _logger);
-        _dead = new DeadMembers(this, options, _logger);
-        _orphans = new OrphanedWaits(this, context);
-        Retirement = new Retirement(options, NodeClient, _logger);
-        Snapshots = new SnapshotTaking(this, context, options, _logger);
+        Transfer = new LeadershipTransfer(Consensus, Mesh, Self, options.Raft);
+        ShardProposals = new ShardProposals(Consensus, Self, context.Shards);
+        ILogger groupLogger = loggers.CreateLogger<GroupMessengers>();
+        Messengers = new GroupMessengers(Application, Consensus, Self, ShardProposals, context.Shards, options.Raft,
+            group => new GroupMessenger(
+                group, Application, Self, NodeClient, ShardProposals, context.Shards, options.Raft, groupLogger));
+        MemberAddresses = new MemberAddresses(Consensus, Mesh, Self, NodeClient, options, _logger);
+        _dead = new DeadMembers(Consensus, Mesh, Self, options, _logger);
+        _orphans = new OrphanedWaits(Application, Consensus, Self, context);
+        Retirement = new Retirement(Consensus, Self, options, NodeClient, _logger);
+        Snapshots = new SnapshotTaking(Application, Consensus, Self, _room, context, options, _logger);
         States = new NodeStates(this, options, context, _coreOptions, _room, _upgrade, _logger);
         _health = new HealthLog(options, Consensus, Clocks, _logger);
         Application.ApplyDelay = options.Raft.Failures.LogDelayApply;
         options.Table.Changed += _ => ApplyOptions();
     }
+
+    public NodeIdentity Self { get; }
 
     public CommandMeter Meter { get; }
 
@@ -131,8 +138,9 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     public MemberAddresses MemberAddresses { get; }
     public Retirement Retirement { get; }
 
-    /// <summary>Random for each process: tells two nodes apart, and a node before and after a restart.</summary>
-    public string Instance { get; } = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(16));
+    public LeadershipTransfer Transfer { get; }
+
+    public ShardProposals ShardProposals { get; }
 
     public FollowerProxy Proxy { get; }
 
@@ -166,19 +174,19 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     /// <summary>Ends when the node was removed from its cluster; faulted when it cannot go on.</summary>
     public Task Ended => _ended.Task;
 
-    /// <summary>The cluster's 32 characters; empty outside of a cluster.</summary>
-    public string ClusterId => States.Files?.Identity.ClusterId ?? "";
+    /// <inheritdoc cref="NodeIdentity.ClusterId"/>
+    public string ClusterId => Self.ClusterId;
 
     /// <summary>
     /// What Redis calls a replica: a member that does not lead, also while it loads its data, or is about to become one.
     /// </summary>
     public bool IsFollower => Admission.State != NodeState.Uninitialized && Consensus.State.Role != RaftRole.Leader;
 
-    /// <summary>Own id; before INIT or JOIN the configured one, or 0.</summary>
-    public int NodeId => States.Files?.Identity.NodeId is > 0 and int id ? id : _options.Raft.Id;
+    /// <inheritdoc cref="NodeIdentity.NodeId"/>
+    public int NodeId => Self.NodeId;
 
-    /// <summary>How long a hand-over of leadership may take.</summary>
-    public TimeSpan TransferTimeout => _options.Raft.ElectionTimeout;
+    /// <summary>The group as this node sees it now.</summary>
+    public GroupView Group => GroupView.Of(Consensus, Self);
 
     /// <summary>
     /// Opens the data directory (<see cref="NodeStates.Open"/>), and lets time pass from here on.
@@ -190,15 +198,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         _clock = new RaftClock(UntilNextTick, Tick);
     }
 
-    public PeerIdentity Identity() => new(
-        ClusterId, NodeId, _options.AdvertisedAddress, _options.NodeLogin, _options.Raft.ResponseTimeout, GroupVersion);
-
     /// <summary>Tells the other nodes the present address of this one.</summary>
     public void IntroduceAnew() => Consensus.Step(server => Mesh.IntroduceAnew(server.Configuration, NodeId));
-
-    /// <summary>Null when this node leads; otherwise the ready reply that says where to go.</summary>
-    public byte[]? RefusalUnlessLeader() =>
-        Consensus.Read((server, _) => Admission.Refusal(server), Admission.Refusal(null));
 
     /// <summary>Completes when more requests may be taken from clients. Any thread.</summary>
     public Task RoomAsync()
@@ -236,15 +237,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     /// <summary>
     /// Whether a node was a member, and the group has decided to go on without it: what is applied stays so.
     /// </summary>
-    public bool WasRemoved(int nodeId) => ConfigurationAt(Application.AppliedIndex).HasRemoved(nodeId);
-
-    /// <summary>The members as of an applied entry.</summary>
-    public ClusterConfiguration ConfigurationAt(long index) =>
-        Consensus.Read((server, _) => server.ConfigurationAt(index), ClusterConfiguration.Empty);
-
-    /// <summary>A snapshot is durable: Raft may drop the log behind it.</summary>
-    public void SnapshotTaken(SnapshotId id, bool keepsTail) =>
-        Consensus.Step(server => _room.SnapshotTaken(server, id, keepsTail));
+    public bool WasRemoved(int nodeId) => Consensus.ConfigurationAt(Application.AppliedIndex).HasRemoved(nodeId);
 
     /// <summary>The cluster goes on without this node: the process ends, and its files are put aside.</summary>
     public void Retire()
@@ -309,7 +302,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     Task<PeerConnection> IPeerHost.ConnectAsync(
         int nodeId, string address, PeerLane lane, CancellationToken cancellation) =>
-        PeerHandshake.ConnectAsync(_dial, address, Identity, nodeId, PeerPurpose.Raft, cancellation);
+        PeerHandshake.ConnectAsync(_dial, address, Self.ForPeers, nodeId, PeerPurpose.Raft, cancellation);
 
     bool IPeerHost.HasLanes(int version) => true;
 
@@ -348,7 +341,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     void IApplicationHost.ConfigurationApplied(ClusterConfiguration configuration)
     {
-        Retirement.Applied(ConfigurationAt(Application.AppliedIndex), configuration,
+        Retirement.Applied(Consensus.ConfigurationAt(Application.AppliedIndex), configuration,
             Consensus.State.Role == RaftRole.Leader);
         if (configuration.HasRemoved(NodeId))
             Retire();
@@ -378,7 +371,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         {
             log.LookForRoom();
             Consensus.Step(server => _room.Look(server, Snapshots.LastSucceeded));
-            if (Snapshots.IsDue(log.FileSize, _room.LogLimit))
+            if (Snapshots.IsDue(log.FileSize, _room.LogLimit, LatestSnapshot))
                 _ = TakeSnapshotAsync(keepsTail: true);
         }
 

@@ -10,7 +10,8 @@ namespace Redis.Server.Member;
 /// <summary>
 /// Tells nodes that they were removed from the cluster; a removed node stops and moves its files aside.
 /// </summary>
-internal sealed class Retirement(ServerOptions options, NodeClient nodeClient, ILogger logger)
+internal sealed class Retirement(
+    Consensus consensus, NodeIdentity self, ServerOptions options, NodeClient nodeClient, ILogger logger)
 {
     /// <summary>Prefix of the folder for the files of a removed node; its id follows.</summary>
     public const string FolderPrefix = "removed-node-";
@@ -27,10 +28,10 @@ internal sealed class Retirement(ServerOptions options, NodeClient nodeClient, I
     /// Null when the cluster goes on without this node; otherwise why it has to stay. Who says that it was removed may
     /// be wrong: its own log knows, or another member does.
     /// </summary>
-    public async Task<string?> ObjectionAsync(RaftHost host)
+    public async Task<string?> ObjectionAsync()
     {
-        IReadOnlyList<Raft.Core.Member> members = host.Consensus.Read((server, _) => server.Configuration.Members, []);
-        Raft.Core.Member[] others = [.. members.Where(member => member.Id != host.NodeId)];
+        IReadOnlyList<Raft.Core.Member> members = consensus.Read((server, _) => server.Configuration.Members, []);
+        Raft.Core.Member[] others = [.. members.Where(member => member.Id != self.NodeId)];
         if (others.Length == members.Count)
             return null;
 
@@ -41,7 +42,8 @@ internal sealed class Retirement(ServerOptions options, NodeClient nodeClient, I
             {
                 try
                 {
-                    await nodeClient.MeetAsync(host.Identity, other.Id, other.Address, limit.Token).ConfigureAwait(false);
+                    await nodeClient.MeetAsync(self.ForPeers, other.Id, other.Address, limit.Token)
+                        .ConfigureAwait(false);
                 }
                 catch (RemovedException)
                 {
@@ -57,8 +59,8 @@ internal sealed class Retirement(ServerOptions options, NodeClient nodeClient, I
         }
 
         return others.Length == 0
-            ? $"node {host.NodeId} is the only member of its cluster: there would be none without it"
-            : $"node {host.NodeId} is a member of its cluster: RAFT.NODE REMOVE {host.NodeId} takes it out";
+            ? $"node {self.NodeId} is the only member of its cluster: there would be none without it"
+            : $"node {self.NodeId} is a member of its cluster: RAFT.NODE REMOVE {self.NodeId} takes it out";
     }
 
     /// <summary>

@@ -12,7 +12,9 @@ namespace Redis.Server.Member;
 /// Takes snapshots while the node keeps serving: the keyspace is serialised in slices on the application's turn, a
 /// thread of its own writes and syncs the file, and only then Raft may drop the log behind it.
 /// </summary>
-internal sealed class SnapshotTaking(RaftHost host, CommandContext context, ServerOptions options, ILogger logger)
+internal sealed class SnapshotTaking(
+    Application application, Consensus consensus, NodeIdentity self, DiskRoom room, CommandContext context,
+    ServerOptions options, ILogger logger)
 {
     // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
     private const int SliceBytes = 64 * 1024;
@@ -74,12 +76,12 @@ internal sealed class SnapshotTaking(RaftHost host, CommandContext context, Serv
     /// </summary>
     /// <param name="size">Of the log.</param>
     /// <param name="limit">What it may be: <see cref="MostLog"/>, or less on a disk with little room.</param>
-    public bool IsDue(long size, long limit)
+    public bool IsDue(long size, long limit, SnapshotId latest)
     {
         const int patience = 4;
         long most = limit < MostLog ? limit + (limit / 4) : patience * limit;
-        return size > limit && IsReady && host.Application.AppliedIndex > host.LatestSnapshot.Last.Index
-            && (size > most || !host.Consensus.Read((server, _) => server.IsSendingSnapshot, false));
+        return size > limit && IsReady && application.AppliedIndex > latest.Last.Index
+            && (size > most || !consensus.Read((server, _) => server.IsSendingSnapshot, false));
     }
 
     /// <summary>
@@ -92,7 +94,7 @@ internal sealed class SnapshotTaking(RaftHost host, CommandContext context, Serv
         if (options.Raft.Failures.SnapshotDisable)
             return Task.FromResult<string?>("snapshots are disabled");
 
-        if (host.Application.AppliedIndex == 0)
+        if (application.AppliedIndex == 0)
             return Task.FromResult<string?>("nothing has been applied yet");
 
         if (context.Following.Copy is not null)
@@ -167,7 +169,7 @@ internal sealed class SnapshotTaking(RaftHost host, CommandContext context, Serv
     private string? Take(SnapshotStore store, bool keepsTail)
     {
         SnapshotSink sink = new();
-        host.Application.RunOnTurn(() => Begin(sink));
+        application.RunOnTurn(() => Begin(sink));
         if (_view is null)
             return IsCopying;
 
@@ -184,7 +186,7 @@ internal sealed class SnapshotTaking(RaftHost host, CommandContext context, Serv
 
             if (stream.Commit(checksum.Value) is { } id)
             {
-                host.SnapshotTaken(id, keepsTail);
+                consensus.Step(server => room.SnapshotTaken(server, id, keepsTail));
                 logger.LogInformation("Snapshot up to entry {Last}: {Bytes} bytes in {File}", id.Last, id.Size,
                     store.Path);
             }
@@ -193,7 +195,7 @@ internal sealed class SnapshotTaking(RaftHost host, CommandContext context, Serv
         }
         finally
         {
-            host.Application.RunOnTurn(EndView);
+            application.RunOnTurn(EndView);
         }
     }
 
@@ -219,18 +221,17 @@ internal sealed class SnapshotTaking(RaftHost host, CommandContext context, Serv
             return;
 
         _keys = context.Databases.Count;
-        InProgress = host.Application.LastApplied;
+        InProgress = application.LastApplied;
         bool isForOldVersions = context.Version == GroupVersion.Oldest;
         _view = SnapshotView.Begin(context.Databases, Extras(), sink, compress: true, isForOldVersions);
     }
 
     private RdbExtras Extras()
     {
-        Application application = host.Application;
         EntryId last = application.LastApplied;
         RdbExtras extras = [];
-        new SnapshotFields(last, application.ClusterTime, host.ClusterId,
-            host.ConfigurationAt(last.Index)).AddTo(extras);
+        new SnapshotFields(last, application.ClusterTime, self.ClusterId,
+            consensus.ConfigurationAt(last.Index)).AddTo(extras);
         foreach (ISnapshotPart part in context.SnapshotParts)
             part.Save(extras);
 
@@ -255,7 +256,7 @@ internal sealed class SnapshotTaking(RaftHost host, CommandContext context, Serv
         sink.WriteTo(file);
         file.Position = 0;
         RdbReader reader = new(file, context.Options);
-        Databases loaded = new() { Now = host.Application.ClusterTime };
+        Databases loaded = new() { Now = application.ClusterTime };
         reader.Load(loaded);
         context.Databases.TakeOver(loaded);
         foreach (ISnapshotPart part in context.SnapshotParts)
@@ -268,7 +269,6 @@ internal sealed class SnapshotTaking(RaftHost host, CommandContext context, Serv
     /// </summary>
     private void Serialise(SnapshotSink sink)
     {
-        Application application = host.Application;
         bool isDone = false;
         long before = 0;
         while (!isDone)

@@ -9,22 +9,23 @@ namespace Redis.Server.Member;
 /// protects the directory itself. A node that starts at another address than its cluster knows asks first whether it
 /// also runs at the old one.
 /// </summary>
-internal sealed class TwinCheck(RaftHost host, ServerOptions options)
+internal sealed class TwinCheck(
+    Consensus consensus, PeerMesh mesh, NodeIdentity self, NodeClient nodeClient, ServerOptions options)
 {
     /// <exception cref="StorageException">The node runs where it was.</exception>
     public async Task EnsureAloneAsync()
     {
-        string? known = host.Consensus.Read((server, _) => server.Configuration.Find(host.NodeId)?.Address, null);
-        if (string.IsNullOrEmpty(known) || host.Mesh.OwnAddress is not { } own || HostPort.AreSame(known, own))
+        string? known = consensus.Read((server, _) => server.Configuration.Find(self.NodeId)?.Address, null);
+        if (string.IsNullOrEmpty(known) || mesh.OwnAddress is not { } own || HostPort.AreSame(known, own))
             return;
 
         using CancellationTokenSource limit = new(options.Raft.ConnectionTimeout);
         try
         {
-            await host.NodeClient.MeetAsync(host.Identity, host.NodeId, known, limit.Token).ConfigureAwait(false);
-            RespReply answer = await host.NodeClient.AskAsync(known, ["RAFT.NODE", "INSTANCE"], limit.Token)
+            await nodeClient.MeetAsync(self.ForPeers, self.NodeId, known, limit.Token).ConfigureAwait(false);
+            RespReply answer = await nodeClient.AskAsync(known, ["RAFT.NODE", "INSTANCE"], limit.Token)
                 .ConfigureAwait(false);
-            if (answer.IsError || answer.Text == host.Instance)
+            if (answer.IsError || answer.Text == self.Instance)
                 return; // probably this process itself, under another name
         }
         catch (IOException)
@@ -33,7 +34,7 @@ internal sealed class TwinCheck(RaftHost host, ServerOptions options)
         }
 
         throw new StorageException(
-            $"Node {host.NodeId} of this cluster runs at {known} already: '{options.Directory}' is a copy of its data directory. "
+            $"Node {self.NodeId} of this cluster runs at {known} already: '{options.Directory}' is a copy of its data directory. "
             + "Start this node with an empty directory and let it join, or stop the other one for good.");
     }
 }

@@ -13,6 +13,7 @@ internal static class ServerParts
 
         /// <summary>The cluster as a Redis Sentinel describes it.</summary>
         public SentinelView Sentinel => services.Parts.Get(
-            static own => new SentinelView(own.Host, own.Options, own.Channels, own.SentinelChannels));
+            static own => new SentinelView(
+                own.Host.Consensus, own.Host.Mesh, own.Host.Self, own.Options, own.Channels, own.SentinelChannels));
     }
 }

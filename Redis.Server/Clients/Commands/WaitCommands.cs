@@ -112,7 +112,7 @@ internal static class WaitCommands
     {
         RaftHost host = client.Services.Host;
         wanted = default;
-        if (!host.AnswersClients && host.RefusalUnlessLeader() is { } refusal)
+        if (!host.AnswersClients && host.Consensus.RefusalUnlessLeader() is { } refusal)
         {
             reply.Raw(refusal);
             return false;

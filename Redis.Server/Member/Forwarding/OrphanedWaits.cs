@@ -8,7 +8,8 @@ namespace Redis.Server.Member;
 /// Ends the waits of clients whose node is gone, or has started again: what they were given would be lost. That a
 /// connection ends tells the leader at once; this finds what nobody could tell, such as a machine that lost its power.
 /// </summary>
-internal sealed class OrphanedWaits(RaftHost host, CommandContext context)
+internal sealed class OrphanedWaits(
+    Application application, Consensus consensus, NodeIdentity self, CommandContext context)
 {
     // Milliseconds.
     private const int Interval = 500;
@@ -23,30 +24,30 @@ internal sealed class OrphanedWaits(RaftHost host, CommandContext context)
             return;
 
         _nextLook = now + Interval;
-        host.Application.Post(EndThem);
+        application.Post(EndThem);
     }
 
     private void EndThem()
     {
-        long run = host.Consensus.Run;
+        long run = consensus.Run;
         HashSet<int> nodes = [];
         bool isOwnOld = false;
         foreach (BlockedClient waiter in context.Databases.Blocked.InOrderOfArrival)
         {
-            if (waiter.Node != host.NodeId)
+            if (waiter.Node != self.NodeId)
                 nodes.Add(waiter.Node);
             else
                 isOwnOld |= waiter.Run != run;
         }
 
         if (isOwnOld)
-            host.Consensus.ProposeAnywhere(RunOverPayload.Build(host.NodeId, run), static _ => { });
+            consensus.ProposeAnywhere(RunOverPayload.Build(self.NodeId, run), static _ => { });
 
-        if (nodes.Count > 0 && host.Consensus.State.Role == RaftRole.Leader)
+        if (nodes.Count > 0 && consensus.State.Role == RaftRole.Leader)
         {
-            nodes.ExceptWith(host.Consensus.Read(static (server, _) => Answering(server), []));
+            nodes.ExceptWith(consensus.Read(static (server, _) => Answering(server), []));
             foreach (int node in nodes)
-                host.Consensus.ProposePayload(RunOverPayload.Build(node, except: 0), static _ => { });
+                consensus.ProposePayload(RunOverPayload.Build(node, except: 0), static _ => { });
         }
     }
 

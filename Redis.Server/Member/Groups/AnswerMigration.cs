@@ -1,5 +1,6 @@
 using Redis.Server.Configuration;
 using Redis.Server.Data;
+using Redis.Server.Links;
 using Redis.Server.Protocol;
 using Redis.Server.Shards;
 
@@ -9,7 +10,8 @@ namespace Redis.Server.Member;
 /// Tells the group that takes slots over what requests with a token (RAFT.ONCE) were answered there. Once all keys have
 /// gone, when this group gives no new answers. It keeps its own: clients may ask it until they know better.
 /// </summary>
-internal sealed class AnswerMigration(RaftHost host, OnceAnswers answers, ServerOptions options)
+internal sealed class AnswerMigration(
+    Application application, NodeClient nodeClient, OnceAnswers answers, ServerOptions options)
 {
     private const int MostBytes = 256 * 1024;
 
@@ -18,8 +20,8 @@ internal sealed class AnswerMigration(RaftHost host, OnceAnswers answers, Server
     {
         TaskCompletionSource<Queue<ReadOnlyMemory<byte>>> blocks =
             new(TaskCreationOptions.RunContinuationsAsynchronously);
-        host.Application.Post(() => blocks.SetResult(answers.Blocks()));
-        using ImportLink link = new(host.NodeClient, login: null, options.Raft.ConnectionTimeout);
+        application.Post(() => blocks.SetResult(answers.Blocks()));
+        using ImportLink link = new(nodeClient, login: null, options.Raft.ConnectionTimeout);
         using MemoryStream found = new();
         Queue<ReadOnlyMemory<byte>> left = await blocks.Task.ConfigureAwait(false);
         while (left.TryDequeue(out ReadOnlyMemory<byte> block))

@@ -23,7 +23,10 @@ internal sealed class GroupMessenger : IDisposable
     private static readonly TimeSpan ReturnInterval = TimeSpan.FromMilliseconds(200);
     private static readonly byte[] KnownQuestion = RespClient.Request("RAFT.SHARDGROUP", "KNOWN");
 
-    private readonly RaftHost _host;
+    private readonly Application _application;
+    private readonly NodeIdentity _self;
+    private readonly NodeClient _nodeClient;
+    private readonly ShardProposals _proposals;
     private readonly ShardState _state;
     private readonly RaftSection _options;
     private readonly ILogger _logger;
@@ -42,10 +45,19 @@ internal sealed class GroupMessenger : IDisposable
     private bool _isOlder;
     private bool _isFresh;
 
-    public GroupMessenger(string group, RaftHost host, ShardState state, RaftSection options, ILogger logger)
+    public GroupMessenger(
+        string group, Application application, NodeIdentity self, NodeClient nodeClient, ShardProposals proposals,
+        ShardState state, RaftSection options, ILogger logger)
     {
-        (Group, _host, _state, _options, _logger) = (group, host, state, options, logger);
-        _search = new GroupSearch(host.NodeClient, options);
+        Group = group;
+        _application = application;
+        _self = self;
+        _nodeClient = nodeClient;
+        _proposals = proposals;
+        _state = state;
+        _options = options;
+        _logger = logger;
+        _search = new GroupSearch(nodeClient, options);
         _theirs = Knowledge.None(group);
         _ = RunAsync();
     }
@@ -144,7 +156,7 @@ internal sealed class GroupMessenger : IDisposable
     private Task<(News? News, Task More)> NextAsync()
     {
         TaskCompletionSource<(News?, Task)> found = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        _host.Application.Post(() =>
+        _application.Post(() =>
         {
             News? news = Look();
             _idle = news is null ? new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously) : null;
@@ -160,7 +172,7 @@ internal sealed class GroupMessenger : IDisposable
         IReadOnlyList<Announcement> published = _state.Announcements.After(ref after, MostBytes);
         if (published.Count > 0)
         {
-            ShardWriter entry = new ShardWriter(ShardAction.Published).Text(_host.ClusterId).Number(after)
+            ShardWriter entry = new ShardWriter(ShardAction.Published).Text(_self.ClusterId).Number(after)
                 .Count(published.Count);
             foreach (Announcement one in published)
                 entry.Bytes(one.Channel).Bytes(one.Message);
@@ -194,7 +206,7 @@ internal sealed class GroupMessenger : IDisposable
     private async Task<RespClient> ConnectAsync()
     {
         (RespClient client, RespReply reply) = await _search.AskAsync(AddressesOf(Group),
-            NewsRequest.Ask(_host.ClusterId), _stop.Token).ConfigureAwait(false);
+            NewsRequest.Ask(_self.ClusterId), _stop.Token).ConfigureAwait(false);
         if (reply.Items is not [{ Text: { } announced }, _])
         {
             client.Dispose();
@@ -206,9 +218,9 @@ internal sealed class GroupMessenger : IDisposable
         lock (_waiting)
             _common = -1;
 
-        if (_announced > _state.Announcements.Latest && _host.GroupVersion >= GroupVersion.ShardAgreement)
+        if (_announced > _state.Announcements.Latest && _self.GroupVersion >= GroupVersion.ShardAgreement)
         {
-            await ShardProposal.RunAsync(_host, _state, new ShardWriter(ShardAction.Published).Text(_host.ClusterId)
+            await _proposals.RunAsync(new ShardWriter(ShardAction.Published).Text(_self.ClusterId)
                 .Number(_announced).Count(0)).ConfigureAwait(false);
         }
 
@@ -226,7 +238,7 @@ internal sealed class GroupMessenger : IDisposable
 
         RespReply reply = await CallAsync(client, KnownQuestion).ConfigureAwait(false);
         _isFresh |= !reply.IsError;
-        _isOlder = reply.IsError || _host.GroupVersion < GroupVersion.ShardAgreement;
+        _isOlder = reply.IsError || _self.GroupVersion < GroupVersion.ShardAgreement;
         if (!_isOlder)
         {
             _theirs = Knowledge.Read(reply.Text);
@@ -237,7 +249,7 @@ internal sealed class GroupMessenger : IDisposable
             if (_state is { IsReturning: true, Table: { } table } && _theirs.Nodes.ContainsKey(table.Own.Id)
                 && !ShardAgreement.IsBehind(table, _theirs))
             {
-                await ShardProposal.RunAsync(_host, _state, new ShardWriter(ShardAction.Table).Table(table))
+                await _proposals.RunAsync(new ShardWriter(ShardAction.Table).Table(table))
                     .ConfigureAwait(false);
             }
 
@@ -249,7 +261,7 @@ internal sealed class GroupMessenger : IDisposable
             && _state.Table?.Find(Group) is { } known
             && (itself.Version > known.Version || !itself.Nodes.SequenceEqual(known.Nodes)))
         {
-            await ShardProposal.RunAsync(_host, _state, new ShardWriter(ShardAction.Nodes).Text(Group)
+            await _proposals.RunAsync(new ShardWriter(ShardAction.Nodes).Text(Group)
                 .Nodes(itself.Nodes).Entry(itself.Version)).ConfigureAwait(false);
         }
     }
@@ -263,9 +275,9 @@ internal sealed class GroupMessenger : IDisposable
         string failure = $"its nodes belong to shard group {met.Group}";
         if (met.Heirs.GetValueOrDefault(Group) == met.Group && _state.Table?.Find(Group) is { } old)
         {
-            failure = await new ShardInquiry(_host.NodeClient, _options).FindAsync(old).ConfigureAwait(false) is { } address
+            failure = await new ShardInquiry(_nodeClient, _options).FindAsync(old).ConfigureAwait(false) is { } address
                 ? $"{failure}, a copy of it, and to itself at {address}"
-                : await ShardProposal.RunAsync(_host, _state, new ShardWriter(ShardAction.Succeed).Text(Group)
+                : await _proposals.RunAsync(new ShardWriter(ShardAction.Succeed).Text(Group)
                     .Text(met.Group)).ConfigureAwait(false) ?? failure;
         }
 

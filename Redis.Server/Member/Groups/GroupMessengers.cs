@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Redis.Server.Configuration;
 using Redis.Server.Protocol;
@@ -17,18 +16,29 @@ internal sealed class GroupMessengers : IDisposable
     /// <summary>Where there are no other groups.</summary>
     private static readonly TimeSpan IdleInterval = TimeSpan.FromSeconds(1);
 
-    private readonly RaftHost _host;
+    private readonly Application _application;
+    private readonly Consensus _consensus;
+    private readonly NodeIdentity _self;
+    private readonly ShardProposals _proposals;
     private readonly ShardState _state;
     private readonly RaftSection _options;
-    private readonly ILogger _logger;
+    private readonly Func<string, GroupMessenger> _create;
     private readonly CancellationTokenSource _stop = new();
     private readonly Lock _lock = new();
     private volatile GroupMessenger[] _messengers = [];
     private Task _noting = Task.CompletedTask;
 
-    public GroupMessengers(RaftHost host, ShardState state, RaftSection options, ILogger logger)
+    public GroupMessengers(
+        Application application, Consensus consensus, NodeIdentity self, ShardProposals proposals, ShardState state,
+        RaftSection options, Func<string, GroupMessenger> create)
     {
-        (_host, _state, _options, _logger) = (host, state, options, logger);
+        _application = application;
+        _consensus = consensus;
+        _self = self;
+        _proposals = proposals;
+        _state = state;
+        _options = options;
+        _create = create;
         state.Announcements.Added = Wake;
         state.Common.Added = Wake;
     }
@@ -63,13 +73,13 @@ internal sealed class GroupMessengers : IDisposable
         {
             Adjust();
             if (_state.HasIdleIndex(Environment.TickCount64))
-                _host.Application.Post(_state.DropIdleIndex);
+                _application.Post(_state.DropIdleIndex);
 
             if (_state.Table is { } table)
             {
-                _host.Application.Post(() => _state.Announcements.Forget(_host.Application.ClusterTime));
+                _application.Post(() => _state.Announcements.Forget(_application.ClusterTime));
                 if (_state.IsIndexing)
-                    _host.Application.Post(_state.ExtendIndex);
+                    _application.Post(_state.ExtendIndex);
 
                 if (_messengers.Length > 0 && _noting.IsCompleted)
                     _noting = NoteNodesAsync(table.Own);
@@ -83,11 +93,11 @@ internal sealed class GroupMessengers : IDisposable
     /// <summary>Notes the own group's nodes where they have changed: others send clients to the first one.</summary>
     private async Task NoteNodesAsync(ShardGroup own)
     {
-        List<ShardNode> nodes = GroupView.Of(_host).Nodes;
+        List<ShardNode> nodes = GroupView.Of(_consensus, _self).Nodes;
         if (_options.Sharding && !_options.ExternalSharding && nodes.Count > 0
             && (own.Version == EntryId.None || !nodes.SequenceEqual(own.Nodes)))
         {
-            await ShardProposal.RunAsync(_host, _state, new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes)
+            await _proposals.RunAsync(new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes)
                 .Entry(EntryId.None)).ConfigureAwait(false);
             Wake();
         }
@@ -99,7 +109,7 @@ internal sealed class GroupMessengers : IDisposable
         string?[] objections = await Task.WhenAll(messengers.Select(one => one.ToldAsync(change))).ConfigureAwait(false);
         string missing = string.Join(", ", messengers.Zip(objections).Where(pair => pair.Second is not null)
             .Select(pair => $"{pair.First.Group} ({pair.Second})"));
-        _host.Application.Complete(stream, writer =>
+        _application.Complete(stream, writer =>
         {
             if (missing.Length == 0)
                 writer.Raw(reply);
@@ -113,7 +123,7 @@ internal sealed class GroupMessengers : IDisposable
     {
         lock (_lock)
         {
-            bool isWanted = !_stop.IsCancellationRequested && _host.Consensus.State.Role == RaftRole.Leader;
+            bool isWanted = !_stop.IsCancellationRequested && _consensus.State.Role == RaftRole.Leader;
             string[] others = !isWanted || _state.Table is not { } table ? []
                 : [.. table.Groups.Select(group => group.Id).Where(id => id != table.Own.Id)];
             if (others.SequenceEqual(_messengers.Select(one => one.Group)))
@@ -123,7 +133,7 @@ internal sealed class GroupMessengers : IDisposable
             _messengers =
             [
                 .. others.Select(id => Array.Find(before, one => one.Group == id)
-                    ?? new GroupMessenger(id, _host, _state, _options, _logger)),
+                    ?? _create(id)),
             ];
             foreach (GroupMessenger gone in before.Except(_messengers))
                 gone.Dispose();

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Redis.Server.Configuration;
 using Redis.Server.Data;
+using Redis.Server.Links;
 using Redis.Server.Shards;
 
 namespace Redis.Server.Member;
@@ -18,8 +19,9 @@ internal readonly record struct KeyPortion(List<byte[]> Keys, bool IsLarge);
 /// unlocks them: they are served here until the next attempt. Of a large value a copy goes first (<see
 /// cref="LiveCopy"/>).
 /// </summary>
-internal sealed class KeyMigration(RaftHost host, ShardState state, Keyspace keyspace, ServerOptions options,
-    ILogger logger)
+internal sealed class KeyMigration(
+    Application application, NodeClient nodeClient, ShardProposals proposals, ShardState state, Keyspace keyspace,
+    ServerOptions options, ILogger logger)
 {
     public const string Busy = "ERR RedisRaft only supports one concurrent migration currently";
 
@@ -111,7 +113,7 @@ internal sealed class KeyMigration(RaftHost host, ShardState state, Keyspace key
     /// <param name="login">As whom to import; null: as nodes come.</param>
     public async Task<string?> RunAsync(List<KeyPortion> portions, (string User, string Password)? login)
     {
-        using ImportLink link = new(host.NodeClient, login, options.Raft.ConnectionTimeout);
+        using ImportLink link = new(nodeClient, login, options.Raft.ConnectionTimeout);
         foreach (KeyPortion portion in portions)
         {
             int slot = KeySlot.Of(portion.Keys[0]);
@@ -188,7 +190,7 @@ internal sealed class KeyMigration(RaftHost host, ShardState state, Keyspace key
         }
         finally
         {
-            host.Application.Post(copy.Dispose);
+            application.Post(copy.Dispose);
         }
 
         void Begin(EntryId entry)
@@ -305,12 +307,12 @@ internal sealed class KeyMigration(RaftHost host, ShardState state, Keyspace key
     }
 
     private Task<string?> ProposeAsync(ShardWriter entry, Action<EntryId> applied) =>
-        ShardProposal.RunAsync(host, state, entry, applied);
+        proposals.RunAsync(entry, applied);
 
     private async Task OnTurnAsync(Action action)
     {
         TaskCompletionSource done = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        host.Application.Post(() =>
+        application.Post(() =>
         {
             action();
             done.SetResult();

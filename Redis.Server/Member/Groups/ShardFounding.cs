@@ -12,28 +12,29 @@ namespace Redis.Server.Member;
 internal static class ShardFounding
 {
     /// <exception cref="StorageException">The entry could not be made.</exception>
-    public static async Task RunAsync(RaftHost host, ShardState state, RaftSection options)
+    public static async Task RunAsync(
+        NodeIdentity self, ShardProposals proposals, ShardState state, RaftSection options)
     {
         ShardWriter entry;
         if (state.Table is { } known)
         {
-            if (known.Own.Id == host.ClusterId)
+            if (known.Own.Id == self.ClusterId)
                 return;
 
-            entry = new ShardWriter(ShardAction.Succeed).Text(known.Own.Id).Text(host.ClusterId);
+            entry = new ShardWriter(ShardAction.Succeed).Text(known.Own.Id).Text(self.ClusterId);
         }
         else
         {
             _ = SlotRanges.TryParse(options.SlotConfig, out List<(int First, int Last)> slots);
-            ShardTable wanted = ShardTable.Of(host.ClusterId,
+            ShardTable wanted = ShardTable.Of(self.ClusterId,
                 [.. slots.Select(range => new SlotRange(range.First, range.Last, SlotRole.Stable, 0))]);
             if (wanted.IsTrivial)
                 return;
 
-            entry = new ShardWriter(ShardAction.Found).Text(host.ClusterId).Ranges(wanted.Own.Ranges);
+            entry = new ShardWriter(ShardAction.Found).Text(self.ClusterId).Ranges(wanted.Own.Ranges);
         }
 
-        if (await ShardProposal.RunAsync(host, state, entry).ConfigureAwait(false) is { } failure)
+        if (await proposals.RunAsync(entry).ConfigureAwait(false) is { } failure)
             throw new StorageException($"The cluster could not be given its slots: {failure}");
     }
 }

@@ -16,7 +16,8 @@ internal sealed class SourceFollower : IDisposable
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
-    private readonly RaftHost _host;
+    private readonly Consensus _consensus;
+    private readonly NodeIdentity _self;
     private readonly CommandContext _context;
     private readonly ServerOptions _options;
     private readonly TransportDialer _dial;
@@ -25,16 +26,18 @@ internal sealed class SourceFollower : IDisposable
     private long _followed;
     private volatile SourceLink? _link;
 
-    public SourceFollower(RaftHost host, CommandContext context, ServerOptions options, TransportDialer dial,
+    public SourceFollower(
+        Consensus consensus, NodeIdentity self, CommandContext context, ServerOptions options, TransportDialer dial,
         ILogger logger)
     {
-        _host = host;
+        _consensus = consensus;
+        _self = self;
         _context = context;
         _options = options;
         _dial = dial;
         _logger = logger;
         context.Following.Changed += SourceChanged;
-        host.Consensus.StateChanged += _ => Look();
+        consensus.StateChanged += _ => Look();
     }
 
     /// <summary>The connection, or null. Any thread.</summary>
@@ -59,7 +62,7 @@ internal sealed class SourceFollower : IDisposable
     /// <summary>Begins or ends following where there is reason to. Any thread, at any time.</summary>
     private void Look()
     {
-        long wanted = _host.Consensus.State.Role == RaftRole.Leader
+        long wanted = _consensus.State.Role == RaftRole.Leader
             && _context.Following.Source is { Refusal: "" } source ? source.Number : 0;
         lock (_lock)
         {
@@ -99,7 +102,7 @@ internal sealed class SourceFollower : IDisposable
     /// <summary>Follows until something is in the way, and answers what.</summary>
     private async Task<string> TryFollowAsync(long number, CancellationToken stop)
     {
-        SourceIntake intake = new(_host.Consensus, number);
+        SourceIntake intake = new(_consensus, number);
         try
         {
             // Everything that came before, also by way of another leader, is applied first: it tells where to go on.
@@ -113,7 +116,7 @@ internal sealed class SourceFollower : IDisposable
                 await intake.AddAsync(SourceStep.CopyBreaksOff, 0, default).ConfigureAwait(false);
 
             Transport transport = await _dial($"{source.Host}:{source.Port}", stop).ConfigureAwait(false);
-            using SourceLink link = new(source, _host.ClusterId, _context, intake, transport, _options, _logger);
+            using SourceLink link = new(source, _self.ClusterId, _context, intake, transport, _options, _logger);
             using CancellationTokenRegistration closing = stop.Register(transport.Shutdown);
             _link = link;
             await link.RunAsync().ConfigureAwait(false);
@@ -135,6 +138,6 @@ internal sealed class SourceFollower : IDisposable
     private Task<bool> AppliedAsync()
     {
         TaskCompletionSource<bool> applied = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        return _host.Consensus.CatchUp(applied.SetResult) ? applied.Task : Task.FromResult(false);
+        return _consensus.CatchUp(applied.SetResult) ? applied.Task : Task.FromResult(false);
     }
 }

@@ -139,7 +139,7 @@ internal sealed partial class ScheduledBackups : IDisposable
     }
 
     private bool MayBackUp(LeaderLink leader) => leader.Call("RAFT.BACKUP", "BEGIN",
-        GroupView.Of(_host).NameOf(_host.NodeId), ((long)Every.TotalMilliseconds).ToString()) switch
+        _host.Group.NameOf(_host.NodeId), ((long)Every.TotalMilliseconds).ToString()) switch
     {
         { IsError: true } refusal => throw new IOException(refusal.Text),
         var reply => reply.Text == "1",

@@ -64,14 +64,14 @@ internal static class ClusterCommands
     private static LocalReplyHandler Member(GroupHandler handler) => (client, args, reply) =>
     {
         if (!IsRefused(client.Services, reply))
-            handler(client, GroupView.Of(client.Services.Host), args, reply);
+            handler(client, client.Services.Host.Group, args, reply);
     };
 
     /// <summary>For those that tell all clients the same, and scripts too.</summary>
     private static NodeReplyHandler Alike(AlikeHandler handler) => (services, args, reply) =>
     {
         if (!IsRefused(services, reply))
-            handler(services, GroupView.Of(services.Host), args, reply);
+            handler(services, services.Host.Group, args, reply);
     };
 
     /// <summary>For those that tell, without arguments, who has which slots.</summary>
@@ -88,7 +88,7 @@ internal static class ClusterCommands
 
         bool Ask(ClientConnection client, CommandArgs args, RespWriter reply) =>
             IsRefused(client.Services, reply) || client.Services.SlotQuestions.Answer(
-                client, reply, answer => handler(client, GroupView.Of(client.Services.Host), default, answer));
+                client, reply, answer => handler(client, client.Services.Host.Group, default, answer));
     }
 
     /// <summary>

@@ -45,14 +45,14 @@ internal static class MemberCommands
 
     /// <summary>Why the cluster cannot do without the vote of a member; null if it can.</summary>
     public static Task<string?> MajorityWithout(ClientConnection client, int id) =>
-        new LivingMajority(client.Services.Host).ObjectionAsync(id);
+        new LivingMajority(client.Services.Host.Consensus, client.Services.Host.Mesh).ObjectionAsync(id);
 
     private static bool Node(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         RaftHost host = client.Services.Host;
         if (args.Is(1, "instance"u8) && args.Count == 2)
         {
-            reply.BulkString(host.Instance);
+            reply.BulkString(host.Self.Instance);
             return true;
         }
 
@@ -62,7 +62,7 @@ internal static class MemberCommands
             return false;
         }
 
-        if (host.RefusalUnlessLeader() is { } refusal)
+        if (host.Consensus.RefusalUnlessLeader() is { } refusal)
         {
             reply.Raw(refusal);
             return true;
@@ -216,7 +216,7 @@ internal static class MemberCommands
         if (!isLearner)
             return Change(client, reply, propose, done => done.Ok());
 
-        if (LivingMajority.LastVoice(host, id) is { } reason)
+        if (LivingMajority.LastVoice(host.Consensus, id) is { } reason)
         {
             reply.Error($"ERR {reason}");
             return true;
@@ -286,7 +286,7 @@ internal static class MemberCommands
         if (!TryFindMember(host, args, place: 2, reply, out int id))
             return true;
 
-        if (LivingMajority.LastVoice(host, id) is { } reason)
+        if (LivingMajority.LastVoice(host.Consensus, id) is { } reason)
         {
             reply.Error($"ERR {reason}");
             return true;

@@ -200,7 +200,7 @@ internal static class RaftCommands
     private static async Task TransferAsync(ClientConnection client, int target)
     {
         RaftHost host = client.Services.Host;
-        string? failure = await new LeadershipTransfer(host).RunAsync(target).ConfigureAwait(false);
+        string? failure = await host.Transfer.RunAsync(target).ConfigureAwait(false);
         host.Application.Complete(client.Requests, reply =>
         {
             if (failure is null)

@@ -34,7 +34,7 @@ internal static class RaftVoteCommands
             return true;
         }
 
-        if (host.RefusalUnlessLeader() is { } refusal)
+        if (host.Consensus.RefusalUnlessLeader() is { } refusal)
         {
             reply.Raw(refusal);
             return true;
@@ -52,7 +52,7 @@ internal static class RaftVoteCommands
             case "-voting" when !member.IsVoter:
                 reply.Ok();
                 return true;
-            case "-voting" when LivingMajority.LastVoice(host, member.Id) is { } objection:
+            case "-voting" when LivingMajority.LastVoice(host.Consensus, member.Id) is { } objection:
                 reply.Error($"ERR {objection}");
                 return true;
             case "-voting":

@@ -142,7 +142,7 @@ internal static class RaftDebugCommands
         {
             reply.Error("ERR node does not exist"u8);
         }
-        else if (host.RefusalUnlessLeader() is { } refusal)
+        else if (host.Consensus.RefusalUnlessLeader() is { } refusal)
         {
             reply.Raw(refusal);
         }
@@ -229,7 +229,7 @@ internal static class RaftDebugCommands
     private static async Task RetireAsync(ClientConnection client)
     {
         RaftHost host = client.Services.Host;
-        string? objection = await host.Retirement.ObjectionAsync(host).ConfigureAwait(false);
+        string? objection = await host.Retirement.ObjectionAsync().ConfigureAwait(false);
         host.Application.Complete(client.Requests, reply =>
         {
             if (objection is null)

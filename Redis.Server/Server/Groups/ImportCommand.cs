@@ -15,7 +15,7 @@ internal static class ImportCommand
     private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         RaftHost host = client.Services.Host;
-        byte[]? refusal = host.RefusalUnlessLeader();
+        byte[]? refusal = host.Consensus.RefusalUnlessLeader();
         if (refusal is not null && !host.Consensus.IsStarted)
         {
             reply.Raw(refusal);

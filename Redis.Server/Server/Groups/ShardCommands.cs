@@ -30,7 +30,7 @@ internal static class ShardCommands
         async Task AnswerAsync()
         {
             long edition = 0;
-            string? error = await ShardProposal.RunAsync(client.Services.Host, client.Services.Shards, entry,
+            string? error = await client.Services.Host.ShardProposals.RunAsync(entry,
                 _ => edition = client.Services.Shards.Edition).ConfigureAwait(false);
             Answer(client, error, reply => answer(edition, reply));
         }
@@ -48,7 +48,7 @@ internal static class ShardCommands
     /// <summary>Whether this node leads; if not, the reply says who does.</summary>
     public static bool Leads(ClientConnection client, RespWriter reply)
     {
-        if (client.Services.Host.RefusalUnlessLeader() is not { } refusal)
+        if (client.Services.Host.Consensus.RefusalUnlessLeader() is not { } refusal)
             return true;
 
         reply.Raw(refusal);

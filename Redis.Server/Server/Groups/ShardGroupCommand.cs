@@ -87,7 +87,7 @@ internal static class ShardGroupCommand
     /// </summary>
     private static void Get(ClientServices services, RespWriter reply)
     {
-        GroupView group = GroupView.Of(services.Host);
+        GroupView group = services.Host.Group;
         IReadOnlyList<SlotRange> ranges = ShardView.RangesOf(services.Shards.Table);
         reply.ArrayHeader(3);
         reply.BulkString(group.ClusterId);
@@ -170,7 +170,7 @@ internal static class ShardGroupCommand
     {
         ShardGroup own = services.Shards.Table?.Own ?? new ShardGroup(services.Host.ClusterId, [], []);
         ShardNewsReply.Write(own.Version != EntryId.None
-            ? own : own with { Nodes = GroupView.Of(services.Host).Nodes }, reply);
+            ? own : own with { Nodes = services.Host.Group.Nodes }, reply);
     }
 
     /// <summary>
@@ -280,6 +280,6 @@ internal static class ShardGroupCommand
 
         ShardCommands.Answer(client, failure is null ? null : $"{LinkFailure}: {failure}");
 
-        Task<string?> ProposeAsync(ShardWriter entry) => ShardProposal.RunAsync(host, state, entry);
+        Task<string?> ProposeAsync(ShardWriter entry) => host.ShardProposals.RunAsync(entry);
     }
 }

@@ -49,7 +49,7 @@ internal sealed class Heard(ClientServices services)
     private async Task<ClusterReport> AskAsync()
     {
         RaftHost host = services.Host;
-        GroupView group = GroupView.Of(host);
+        GroupView group = host.Group;
         IReadOnlyList<Raft.Core.Member> members = group.LeaderFirst.Count > 0 ? group.LeaderFirst
             : [new Raft.Core.Member(host.NodeId, IsVoter: false, $"port {services.Options.AdvertisedPort}")];
         MemberReport[] reports = await Task.WhenAll(members.OrderBy(member => member.Id).Select(AskAsync))

@@ -42,7 +42,7 @@ internal static class SubscribeCommands
         if (client.Services.Host.Admission.State is (NodeState.Uninitialized or NodeState.Joining)
             && !client.Session.IsOnSentinelPort)
         {
-            reply.Raw(client.Services.Host.RefusalUnlessLeader()!);
+            reply.Raw(client.Services.Host.Consensus.RefusalUnlessLeader()!);
             return true;
         }
 

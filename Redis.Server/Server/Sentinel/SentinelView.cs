@@ -12,7 +12,8 @@ namespace Redis.Server.Server;
 /// and it is down. There are no processes that watch it, because each node knows who leads. Application's turn only.
 /// </summary>
 internal sealed class SentinelView(
-    RaftHost host, ServerOptions options, Channels channels, Channels subscribers)
+    Consensus consensus, PeerMesh mesh, NodeIdentity self, ServerOptions options, Channels channels,
+    Channels subscribers)
 {
     private const string UsualName = "mymaster";
     private const int MostNames = 16;
@@ -32,7 +33,7 @@ internal sealed class SentinelView(
     /// <summary>The names of the cluster.</summary>
     public IReadOnlyList<string> Names => options.SentinelName.Length > 0 ? [options.SentinelName] : _names;
 
-    public GroupView Group => GroupView.Of(host);
+    public GroupView Group => GroupView.Of(consensus, self);
 
     /// <summary>The leader, or the last one; null before there was any.</summary>
     public Raft.Core.Member? Master => Group.Leader ?? Last;
@@ -55,7 +56,7 @@ internal sealed class SentinelView(
 
     /// <summary>Whether this node has a connection to a member.</summary>
     public bool Reaches(Raft.Core.Member member) =>
-        member.Id == host.NodeId || host.Mesh.LinkTo(member.Id) is { IsConnected: true };
+        member.Id == self.NodeId || mesh.LinkTo(member.Id) is { IsConnected: true };
 
     /// <summary>
     /// A member's sentinel-port, which is as far from its port as this node's is. As a Sentinel it answers on every

@@ -5,22 +5,18 @@ using Redis.Server.Shards;
 
 namespace Redis.Server.Member;
 
-/// <summary>Proposes an entry about groups and tells what came of it.</summary>
-internal static class ShardProposal
+/// <summary>Proposes entries about groups and tells what came of them.</summary>
+internal sealed class ShardProposals(Consensus consensus, NodeIdentity self, ShardState state)
 {
     /// <summary>Null once it is applied; otherwise the error reply.</summary>
-    public static Task<string?> RunAsync(RaftHost host, ShardState state, ShardWriter entry) =>
-        RunAsync(host, state, entry, static _ => { });
+    public Task<string?> RunAsync(ShardWriter entry) => RunAsync(entry, static _ => { });
 
     /// <summary>The same.</summary>
-    /// <param name="host">This node.</param>
-    /// <param name="state">What the entry changes.</param>
     /// <param name="entry">The entry.</param>
     /// <param name="applied">Called with its id when it was applied and not refused, before anything else is.</param>
-    public static async Task<string?> RunAsync(RaftHost host, ShardState state, ShardWriter entry,
-        Action<EntryId> applied)
+    public async Task<string?> RunAsync(ShardWriter entry, Action<EntryId> applied)
     {
-        if (host.GroupVersion < GroupVersion.Shards)
+        if (self.GroupVersion < GroupVersion.Shards)
         {
             return "ERR several groups can be used once all nodes of the cluster run a release that knows them: INFO raft shows their versions";
         }
@@ -28,7 +24,7 @@ internal static class ShardProposal
         byte[] payload = entry.ToArray();
         EntryId id = default;
         TaskCompletionSource<string?> done = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        ProposeResult result = host.Consensus.Propose((RaftServer server, out EntryId proposed) =>
+        ProposeResult result = consensus.Propose((RaftServer server, out EntryId proposed) =>
         {
             ProposeResult accepted = server.Propose(payload, out proposed);
             id = proposed;
