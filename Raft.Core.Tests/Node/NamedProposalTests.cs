@@ -52,6 +52,21 @@ internal sealed class NamedProposalTests
         Assert.That(sent, Is.EqualTo(new[] { (1, 3L), (2, 4L) }));
     }
 
+    [Test]
+    public void TheEntryOfAProposalThatWasGivenUp_AnswersNobodyElse()
+    {
+        NamedProposals<string> named = new();
+        named.Add(new byte[] { 0 }, "first");
+        long late = named.Send(term: 5);
+        named.TryAbandon(out _, out _);
+        named.Add(new byte[] { 0 }, "second");
+        long number = named.Send(term: 5);
+
+        Assert.That(named.TryResolve(new EntryId(5, 10), late, out _), Is.False);
+        Assert.That(named.TryResolve(new EntryId(5, 11), number, out string waiter));
+        Assert.That(waiter, Is.EqualTo("second"));
+    }
+
     private sealed record Entry(EntryId Id, int Member, long Number, int Value);
 
     private sealed record Message(long Term, long Oldest, bool IsFirst, List<(long Number, int Value)> Proposals);

@@ -1,5 +1,7 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Simulation;
+using Raft.Core.Tests.Storage;
+using Raft.Storage;
 
 namespace Raft.Core.Tests.Node.Simulated;
 
@@ -27,6 +29,21 @@ public sealed class NodeSimulationTests
     [Test]
     public void WithoutFaultsNobodyWaits() =>
         Assert.That(NodeWorld.Play(new NodeWorldSettings(1) { FaultInterval = 0 }), Is.Null);
+
+    [Test]
+    public void ARead_OutlivesTheLeaderThatWasAsked()
+    {
+        using NodeWorld world = new(new NodeWorldSettings(1) { FaultInterval = 0 });
+        world.Run(2000);
+        SimulatedProcess leader = world.Nodes.First(node => node.Leads);
+        ReadRequest<long> request = new(static () => 0);
+        world.Nodes.First(node => node != leader).Do(member => member.Read(request));
+        leader.Crash(CrashKind.Killed);
+        world.Run(3000);
+
+        Assert.That(request.Answered.IsCompleted);
+        Assert.That(request.Answered.Result.Verdict, Is.EqualTo(Verdict.Done));
+    }
 
     /// <summary>Connections that end again and again, as behind a device that drops them, cost leaders but not service.</summary>
     [Test]

@@ -58,17 +58,26 @@ internal sealed class NodeWorld : IDisposable
     /// <returns>What was wrong, or null.</returns>
     public static Exception? Play(NodeWorldSettings settings, TextWriter? trace = null)
     {
+        Exception? first = null;
         try
         {
             using NodeWorld world = new(settings, trace);
-            world.Run(8000);
-            world.Finish();
-            return null;
+            try
+            {
+                world.Run(8000);
+                world.Finish();
+            }
+            catch (Exception exception)
+            {
+                first = exception; // to close a world in the middle of its faults may fail, too
+            }
         }
         catch (Exception exception)
         {
-            return exception;
+            first ??= exception;
         }
+
+        return first;
     }
 
     public void After(long delay, Action happens) => _events.Enqueue(happens, (Now + delay, _sequence++));
