@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
+using System.Text.RegularExpressions;
 using Redis.Server.Operations;
 
 namespace Redis.Server.Tests.Cluster;
@@ -105,10 +106,10 @@ internal sealed class ServerProcess : IDisposable
         return new ServerProcess(Process.Start(start)!);
     }
 
-    /// <summary>Waits for a line that has all of these parts.</summary>
+    /// <summary>Waits for a line that has these parts, in this order.</summary>
     public Task PrintedAsync(params string[] parts) =>
         Eventually.TrueAsync($"a line with '{string.Join(" … ", parts)}'", () => Task.FromResult(
-            Output.Split('\n').Any(line => parts.All(part => line.Contains(part, StringComparison.Ordinal)))));
+            Regex.IsMatch(Output, string.Join(".*", parts.Select(Regex.Escape)))));
 
     /// <summary>kill -9.</summary>
     public void Kill()
