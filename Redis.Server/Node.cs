@@ -62,7 +62,8 @@ internal sealed class Node : INode
         _host.Consensus.StateChanged += change => sink.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
         Joining joining = new(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, _host.States,
             options, loggers.CreateLogger<Joining>());
-        _bootstrapping = new Bootstrapping(_host, options, joining, loggers.CreateLogger<Bootstrapping>());
+        _bootstrapping = new Bootstrapping(_host.Consensus, _host.Admission, _host.Self, _host.Mesh, _host.NodeClient,
+            _host.States, joining, _host.Fail, options, loggers.CreateLogger<Bootstrapping>());
         _health = new NodeHealth(_host.Consensus, _host.Admission, _bootstrapping);
         _logger = loggers.CreateLogger<Node>();
         if (users is { UsesFile: true, LetsAnyoneIn: true } && options.Security.RequirePass.Length > 0)
@@ -71,13 +72,15 @@ internal sealed class Node : INode
                 "requirepass has no effect beside aclfile {File}, where the default user has no password", options.Security.AclFile);
         }
 
-        _access = new AccessComparison(_host, users, options, loggers.CreateLogger<AccessComparison>());
+        _access = new AccessComparison(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, users,
+            isOpen => _host.IsOpenDoor = isOpen, options, loggers.CreateLogger<AccessComparison>());
         _certificates = new CertificateWatch(() => tls.Terms, loggers.CreateLogger<CertificateWatch>());
         TransportDialer dialSource = (address, cancellation) =>
             tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation);
         _sourceFollower = new SourceFollower(_host.Consensus, _host.Self, context, options, dialSource,
             loggers.CreateLogger<SourceFollower>());
-        _backups = new ScheduledBackups(_host, context, options, loggers.CreateLogger<ScheduledBackups>());
+        _backups = new ScheduledBackups(_host.Consensus, _host.Admission, _host.Self, () => _host.Time,
+            context.BackupTimes, options, loggers.CreateLogger<ScheduledBackups>());
         _replicas = new Replicas(_host, context, options, loggers.CreateLogger<Replicas>());
         CommandTable commands = RenamedCommands.Of(state.Table, options.Security.RenamedCommands);
         ClientServices services = new()
@@ -109,9 +112,9 @@ internal sealed class Node : INode
             ? (args, reply) => answer(services, args, reply) : null;
         users.Deleted += user => _host.Application.Post(() => EndClientsOf(user, services));
         users.Changed += (user, _) => _host.Application.Post(() => EndSubscribersOf(user, services));
-        services.Sample = services.Sampler.Sample;
         _listener = new Listener(services);
-        _upkeep = new ClientUpkeep(services);
+        _upkeep = new ClientUpkeep(
+            services.Clients, services.SubscriptionStarts, services.Sampler.Sample, options, services.Logger);
         context.Invalidations.Find = id => services.Clients.Find(id)?.Local;
         context.Invalidations.KeepWithin(options.TrackingTableMaxKeys);
         options.Table.Changed += _ =>

@@ -27,6 +27,9 @@ internal sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logg
 
     IPeerLink? IPeerLinks.LinkTo(int nodeId) => LinkTo(nodeId);
 
+    /// <summary>Whether this node holds a connection to another.</summary>
+    public bool IsConnected(int nodeId) => LinkTo(nodeId) is { IsConnected: true };
+
     /// <summary>Where a node says that it is; null while it holds no connection to this one, or does not say.</summary>
     public string? AnnouncedBy(int nodeId) => _guests.GetValueOrDefault(nodeId)?.Address;
 

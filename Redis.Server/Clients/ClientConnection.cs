@@ -101,7 +101,8 @@ internal sealed class ClientConnection : IGroupClient
     public CommandTable Commands => Session.IsOnSentinelPort ? _services.SentinelTable : _services.Commands;
 
     /// <summary>Where its requests go while there are several groups (raft.follower-proxy).</summary>
-    private ClientRoute Route => field ??= new ClientRoute(_services, this);
+    private ClientRoute Route =>
+        field ??= new ClientRoute(_services.Commands, _services.Shards, _services.Host.Proxy.Groups, this);
 
     /// <summary>Whether its latest request goes to another group.</summary>
     public bool IsElsewhere => _isRouted && Route.Place is not null;

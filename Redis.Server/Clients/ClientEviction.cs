@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Redis.Server.Configuration;
 
 namespace Redis.Server.Clients;
 
@@ -6,12 +7,12 @@ namespace Redis.Server.Clients;
 /// maxmemory-clients: when all clients' buffers together take more, those that take most are disconnected until the
 /// rest fits. https://redis.io/docs/latest/develop/reference/clients/#client-eviction
 /// </summary>
-internal sealed class ClientEviction(ClientServices services)
+internal sealed class ClientEviction(ClientRegistry registry, ServerOptions options, ILogger logger)
 {
     /// <summary>Bytes for all clients; 0: no limit. A percentage is one of maxmemory.</summary>
-    private long Limit => services.Options.MaxMemoryClients switch
+    private long Limit => options.MaxMemoryClients switch
     {
-        < 0 and long percent => services.Options.Data.MaxMemory / 100 * -percent,
+        < 0 and long percent => options.Data.MaxMemory / 100 * -percent,
         long bytes => bytes,
     };
 
@@ -21,7 +22,7 @@ internal sealed class ClientEviction(ClientServices services)
             return;
 
         List<(ClientConnection Client, long Bytes)> all =
-            [.. services.Clients.InAnyOrder.Select(client => (client, client.MemoryBytes))];
+            [.. registry.InAnyOrder.Select(client => (client, client.MemoryBytes))];
         long total = all.Sum(one => one.Bytes);
         foreach ((ClientConnection client, long bytes) in all.Where(one => !one.Client.Session.IsExemptFromEviction)
             .OrderByDescending(one => one.Bytes))
@@ -29,10 +30,10 @@ internal sealed class ClientEviction(ClientServices services)
             if (total <= limit)
                 return;
 
-            services.Logger.LogWarning(
+            logger.LogWarning(
                 "Client {Id} at {Address} closed: its buffers take {Bytes} bytes, and those of all clients exceed maxmemory-clients",
                 client.Session.Id, client.Session.Address, bytes);
-            services.Clients.CountEvicted();
+            registry.CountEvicted();
             client.Kill();
             total -= bytes;
         }

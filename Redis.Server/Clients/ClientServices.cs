@@ -60,7 +60,8 @@ internal sealed class ClientServices
     /// <summary>When the cluster was last backed up.</summary>
     public required BackupTimes BackupTimes { get; init; }
 
-    public SourceOrders SourceOrders => field ??= new SourceOrders(this);
+    public SourceOrders SourceOrders =>
+        field ??= new SourceOrders(Host.Consensus, Host.Self, Host.NodeClient, Options, Logger);
 
     /// <summary>The plain replicas that this node feeds.</summary>
     public required Replicas Replicas { get; init; }
@@ -87,9 +88,6 @@ internal sealed class ClientServices
 
     /// <summary>What the folders above keep for this node.</summary>
     public PartsOf<ClientServices> Parts => field ??= new PartsOf<ClientServices>(this);
-
-    /// <summary>Called several times a second.</summary>
-    public Action Sample { get; set; } = static () => { };
 
     public CommandMeter Meter => Host.Meter;
 

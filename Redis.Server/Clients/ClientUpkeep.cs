@@ -1,4 +1,6 @@
+using Microsoft.Extensions.Logging;
 using Raft.Storage;
+using Redis.Server.Configuration;
 
 namespace Redis.Server.Clients;
 
@@ -8,14 +10,16 @@ namespace Redis.Server.Clients;
 /// been idle for longer than `timeout`, and those whose output has been beyond its soft limit for too long although
 /// nothing new came for them; takes the buffers of those that are quiet.
 /// </summary>
-internal sealed class ClientUpkeep(ClientServices services) : IDisposable
+internal sealed class ClientUpkeep(
+    ClientRegistry clients, SubscriptionStarts subscriptions, Action sample, ServerOptions options, ILogger logger)
+    : IDisposable
 {
     private const int RoundsASecond = 10;
     private const int QuietMilliseconds = 2000;
 
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
 
-    private readonly ClientEviction _eviction = new(services);
+    private readonly ClientEviction _eviction = new(clients, options, logger);
     private RaftClock? _clock;
     private int _ticks;
 
@@ -25,18 +29,18 @@ internal sealed class ClientUpkeep(ClientServices services) : IDisposable
 
     private void LookAfterAll()
     {
-        services.Sample();
+        sample();
         _eviction.Run();
-        services.SubscriptionStarts.LookAgain();
+        subscriptions.LookAgain();
         if (++_ticks % RoundsASecond == 0)
             EndIdleAndSlow();
     }
 
     private void EndIdleAndSlow()
     {
-        long idle = (long)services.Options.ClientTimeout.TotalMilliseconds;
+        long idle = (long)options.ClientTimeout.TotalMilliseconds;
         long now = Environment.TickCount64;
-        foreach (ClientConnection client in services.Clients.InAnyOrder)
+        foreach (ClientConnection client in clients.InAnyOrder)
         {
             if (idle > 0 && now - client.Session.LastActiveAt > idle && client.MayTimeOut)
                 client.Kill();

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using Raft.Storage;
 using Redis.Server.Configuration;
 using Redis.Server.Data;
+using Redis.Server.Links;
 using Redis.Server.Member;
 using Redis.Server.Protocol;
 using Redis.Server.Replication;
@@ -12,7 +13,8 @@ namespace Redis.Server.Clients;
 /// Whose REPLICAOF counts. Sentinels watch a Redis, and take the cluster that has followed it for one of its replicas:
 /// they may make it a master, but the data are not theirs to replace. Network threads.
 /// </summary>
-internal sealed class SourceOrders(ClientServices services)
+internal sealed class SourceOrders(
+    Consensus consensus, NodeIdentity identity, NodeClient nodes, ServerOptions options, ILogger logger)
 {
     // They ask again every ten seconds.
     private const long Silence = 3600_000;
@@ -49,7 +51,7 @@ internal sealed class SourceOrders(ClientServices services)
         if (now - Interlocked.Read(ref _toldAt) >= Silence)
         {
             Interlocked.Exchange(ref _toldAt, now);
-            services.Logger.LogWarning(
+            logger.LogWarning(
                 "The Sentinel at {Address} takes this cluster for a replica of {Wanted}, and was refused: remove that master from the Sentinels (SENTINEL REMOVE)",
                 client.Session.Address, wanted);
         }
@@ -60,17 +62,17 @@ internal sealed class SourceOrders(ClientServices services)
     /// <summary>A Sentinel has chosen this node as the master: if another one leads, it hands over.</summary>
     private void TakeOffice()
     {
-        GroupView group = services.Host.Group;
+        GroupView group = GroupView.Of(consensus, identity);
         if (group.Leader is { } leader && leader.Id != group.Self)
             _ = AskForOfficeAsync(leader.Address, group.Self);
     }
 
     private async Task AskForOfficeAsync(string leader, int self)
     {
-        using CancellationTokenSource limit = new(services.Options.Raft.ProxyResponseTimeout);
+        using CancellationTokenSource limit = new(options.Raft.ProxyResponseTimeout);
         try
         {
-            await services.Host.NodeClient.AskAsync(leader, ["RAFT.TRANSFER_LEADER", $"{self}"], limit.Token)
+            await nodes.AskAsync(leader, ["RAFT.TRANSFER_LEADER", $"{self}"], limit.Token)
                 .ConfigureAwait(false);
         }
         catch (IOException)
@@ -83,7 +85,7 @@ internal sealed class SourceOrders(ClientServices services)
     /// Whether it is plain to see. What else leads back to this cluster shows when the connection is there.
     /// </summary>
     private bool IsMember(string address) =>
-        services.Host.Group.LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
+        GroupView.Of(consensus, identity).LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
         || (HostPort.TryParse(address, out string host, out int port) && OwnAddresses.IsLoopback(host)
-            && (port == services.Options.Port || port == services.Options.Tls.Port));
+            && (port == options.Port || port == options.Tls.Port));
 }

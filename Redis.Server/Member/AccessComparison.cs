@@ -9,7 +9,9 @@ namespace Redis.Server.Member;
 /// Compares what the nodes demand of clients. A password on one node alone protects nothing, because the others have
 /// the same data. Each node asks the others now and then, and reports differences in the log and in INFO.
 /// </summary>
-internal sealed class AccessComparison(RaftHost host, UserDirectory users, ServerOptions options, ILogger logger)
+internal sealed class AccessComparison(
+    Consensus consensus, Admission admission, NodeIdentity self, NodeClient client, UserDirectory users,
+    Action<bool> noteOpenDoor, ServerOptions options, ILogger logger)
     : IDisposable
 {
     private const string Advice =
@@ -26,7 +28,7 @@ internal sealed class AccessComparison(RaftHost host, UserDirectory users, Serve
     public string Warning { get; private set; } = "";
 
     /// <summary>What this node asks of clients.</summary>
-    public AccessDemand Own => AccessDemand.Of(users, options.Raft, host.ClusterId);
+    public AccessDemand Own => AccessDemand.Of(users, options.Raft, self.ClusterId);
 
     public void Start() => _ = RunAsync();
 
@@ -40,8 +42,8 @@ internal sealed class AccessComparison(RaftHost host, UserDirectory users, Serve
             {
                 await Task.Delay(_found.Count == _said.Count ? Interval : WhenInDoubt, _stop.Token)
                     .ConfigureAwait(false);
-                GroupView group = host.Group;
-                if (host.Admission.State == NodeState.Up && group.Leader is not null)
+                GroupView group = GroupView.Of(consensus, self);
+                if (admission.State == NodeState.Up && group.Leader is not null)
                 {
                     await LookAsync([.. group.LeaderFirst.Where(member => member.Id != group.Self)])
                         .ConfigureAwait(false);
@@ -58,7 +60,7 @@ internal sealed class AccessComparison(RaftHost host, UserDirectory users, Serve
     {
         AccessDemand?[] demands = await Task.WhenAll(members.Select(AskAsync)).ConfigureAwait(false);
         AccessDemand own = Own;
-        host.IsOpenDoor = !own.Password && demands.Any(static demand => demand is { Password: true });
+        noteOpenDoor(!own.Password && demands.Any(static demand => demand is { Password: true }));
         Dictionary<int, string> found = [];
         for (int i = 0; i < members.Count; i++)
         {
@@ -96,7 +98,7 @@ internal sealed class AccessComparison(RaftHost host, UserDirectory users, Serve
         limit.CancelAfter(options.Raft.ResponseTimeout);
         try
         {
-            RespReply reply = await host.NodeClient.AskAsync(member.Address, ["RAFT.ACCESS"], limit.Token)
+            RespReply reply = await client.AskAsync(member.Address, ["RAFT.ACCESS"], limit.Token)
                 .ConfigureAwait(false);
             return AccessDemand.Parse([.. reply.Items.Select(item => item.Text)]);
         }

@@ -15,7 +15,13 @@ internal sealed class Bootstrapping : IDisposable
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
 
-    private readonly RaftHost _host;
+    private readonly Consensus _consensus;
+    private readonly Admission _admission;
+    private readonly NodeIdentity _self;
+    private readonly PeerMesh _mesh;
+    private readonly NodeClient _client;
+    private readonly NodeStates _states;
+    private readonly Action<Exception> _fail;
     private readonly ServerOptions _options;
     private readonly Joining _joining;
     private readonly ILogger _logger;
@@ -26,23 +32,26 @@ internal sealed class Bootstrapping : IDisposable
     private volatile bool _hasEnded;
     private string _said = "";
 
-    public Bootstrapping(RaftHost host, ServerOptions options, Joining joining, ILogger logger)
+    public Bootstrapping(
+        Consensus consensus, Admission admission, NodeIdentity self, PeerMesh mesh, NodeClient client,
+        NodeStates states, Joining joining, Action<Exception> fail, ServerOptions options, ILogger logger)
     {
-        (_host, _options, _joining, _logger) = (host, options, joining, logger);
+        (_consensus, _admission, _self, _mesh, _client, _states) = (consensus, admission, self, mesh, client, states);
+        (_joining, _fail, _options, _logger) = (joining, fail, options, logger);
         _plan = options.Raft.BootstrapName is { } name
-            ? new NodesBehindName(name, host.Self.Instance, name.ResolveAsync)
-            : options.Raft.Bootstrap.Count > 0 ? new ListedNodes(options, host.Self.Instance)
+            ? new NodesBehindName(name, self.Instance, name.ResolveAsync)
+            : options.Raft.Bootstrap.Count > 0 ? new ListedNodes(options, self.Instance)
             : null;
     }
 
     /// <summary>How far this node has come. Any thread.</summary>
-    public BootstrapState State => new(_host.Self.Instance, Phase, _host.ClusterId, _plan?.Text ?? "");
+    public BootstrapState State => new(_self.Instance, Phase, _self.ClusterId, _plan?.Text ?? "");
 
     /// <summary>Whether nothing is left to do: this node votes, and who it was before does not. Any thread.</summary>
     public bool HasEnded => !_takesPart || _hasEnded;
 
     private string Phase =>
-        _host.ClusterId.Length > 0 ? BootstrapState.Member
+        _self.ClusterId.Length > 0 ? BootstrapState.Member
         : _asksToJoin ? BootstrapState.Joining
         : _takesPart ? BootstrapState.Waiting
         : BootstrapState.Manual;
@@ -56,7 +65,7 @@ internal sealed class Bootstrapping : IDisposable
         if (_plan is null)
             return;
 
-        if (_host.Admission.State != NodeState.Uninitialized)
+        if (_admission.State != NodeState.Uninitialized)
         {
             _takesPart = true;
         }
@@ -68,7 +77,7 @@ internal sealed class Bootstrapping : IDisposable
         else
         {
             _takesPart = true;
-            _host.Admission.State = NodeState.Joining;
+            _admission.State = NodeState.Joining;
         }
     }
 
@@ -88,13 +97,13 @@ internal sealed class Bootstrapping : IDisposable
     private async Task RunAsync(IBootstrapPlan plan)
     {
         CancellationToken ended = _ended.Token;
-        bool joins = _host.ClusterId.Length == 0;
+        bool joins = _self.ClusterId.Length == 0;
         try
         {
-            while (_host.ClusterId.Length == 0)
+            while (_self.ClusterId.Length == 0)
             {
                 await AdvanceAsync(plan, ended).ConfigureAwait(false);
-                if (_host.ClusterId.Length == 0)
+                if (_self.ClusterId.Length == 0)
                     await Task.Delay(Pause, ended).ConfigureAwait(false);
             }
 
@@ -112,7 +121,7 @@ internal sealed class Bootstrapping : IDisposable
         }
         catch (Exception exception)
         {
-            _host.Fail(exception);
+            _fail(exception);
         }
     }
 
@@ -142,7 +151,7 @@ internal sealed class Bootstrapping : IDisposable
         }
         else
         {
-            string id = await _host.States.InitAsync(null).ConfigureAwait(false);
+            string id = await _states.InitAsync(null).ConfigureAwait(false);
             _logger.LogInformation("All {Count} nodes of raft.bootstrap have answered: began cluster {ClusterId}",
                 answers.Length, id);
         }
@@ -154,7 +163,7 @@ internal sealed class Bootstrapping : IDisposable
         limit.CancelAfter(_options.Raft.ConnectionTimeout);
         try
         {
-            RespReply reply = await _host.NodeClient.AskAsync(address, ["RAFT.BOOTSTRAP"], limit.Token)
+            RespReply reply = await _client.AskAsync(address, ["RAFT.BOOTSTRAP"], limit.Token)
                 .ConfigureAwait(false);
             return BootstrapState.Of(reply) is { } state
                 ? new BootstrapAnswer(address, state, "") : new BootstrapAnswer(address, null, LoginRefusal.Explain(reply.ToString()));
@@ -171,10 +180,10 @@ internal sealed class Bootstrapping : IDisposable
     /// </summary>
     private async Task IntroduceAsync(IBootstrapPlan plan, CancellationToken ended)
     {
-        while (_host.Admission.State == NodeState.Loading)
+        while (_admission.State == NodeState.Loading)
             await Task.Delay(Pause, ended).ConfigureAwait(false);
 
-        while (_host.Consensus.Read((server, _) => server.Configuration.UsedIds.Count == 0, true))
+        while (_consensus.Read((server, _) => server.Configuration.UsedIds.Count == 0, true))
         {
             foreach (string address in await plan.FindAsync(ended).ConfigureAwait(false))
                 await TellWhereItIsAsync(address, ended).ConfigureAwait(false);
@@ -189,9 +198,9 @@ internal sealed class Bootstrapping : IDisposable
         limit.CancelAfter(_options.Raft.ProxyResponseTimeout);
         try
         {
-            string id = _host.NodeId.ToString(CultureInfo.InvariantCulture);
+            string id = _self.NodeId.ToString(CultureInfo.InvariantCulture);
             string[] request = ["RAFT.NODE", "MOVE", id, _options.AdvertisedAddress];
-            await _host.NodeClient.AskAsync(address, request, limit.Token).ConfigureAwait(false);
+            await _client.AskAsync(address, request, limit.Token).ConfigureAwait(false);
         }
         catch (IOException)
         {
@@ -207,7 +216,7 @@ internal sealed class Bootstrapping : IDisposable
     {
         while (true)
         {
-            (bool isVoter, int former, string? leader) = _host.Consensus.Read((server, _) => FormerSelf(server),
+            (bool isVoter, int former, string? leader) = _consensus.Read((server, _) => FormerSelf(server),
                 default);
             if (isVoter && former == 0)
                 return;
@@ -226,7 +235,7 @@ internal sealed class Bootstrapping : IDisposable
         try
         {
             string[] request = ["RAFT.NODE", "REMOVE", former.ToString(CultureInfo.InvariantCulture)];
-            RespReply reply = await _host.NodeClient.AskAsync(leader, request, limit.Token).ConfigureAwait(false);
+            RespReply reply = await _client.AskAsync(leader, request, limit.Token).ConfigureAwait(false);
             _logger.LogInformation(
                 "This node was node {Former} before it lost its data. Removing that node from the cluster: {Reply}",
                 former, reply);
@@ -245,11 +254,11 @@ internal sealed class Bootstrapping : IDisposable
         if (configuration.Find(server.NodeId) is not { IsVoter: true } self)
             return default;
 
-        Raft.Core.Member? former = _host.Mesh.OwnAddress is { } own && HostPort.AreSame(self.Address, own)
+        Raft.Core.Member? former = _mesh.OwnAddress is { } own && HostPort.AreSame(self.Address, own)
             ? configuration.Members.FirstOrDefault(
                 member => member.Id < self.Id && HostPort.AreSame(member.Address, self.Address))
             : null;
-        if (former is not null && _host.Mesh.LinkTo(former.Id) is { IsConnected: true })
+        if (former is not null && _mesh.IsConnected(former.Id))
             return default; // it has moved, and the configuration will follow
 
         return former is null ? (true, 0, null) : (true, former.Id, configuration.Find(server.Leader)?.Address);

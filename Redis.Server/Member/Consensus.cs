@@ -315,7 +315,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
 
         foreach (Raft.Core.Member member in server.Configuration.Members)
         {
-            if (member.Id != server.NodeId && _mesh.LinkTo(member.Id) is not { IsConnected: true })
+            if (member.Id != server.NodeId && !_mesh.IsConnected(member.Id))
                 EndWaitsOf(server, member.Id);
         }
     }

@@ -50,7 +50,7 @@ internal sealed class DeadMembers(
             _absences.TryAdd(member.Id, new Absence(now, members.UsedIds[^1]));
     }
 
-    private bool IsHere(int id) => id == self.NodeId || mesh.LinkTo(id) is { IsConnected: true };
+    private bool IsHere(int id) => id == self.NodeId || mesh.IsConnected(id);
 
     private async Task RemoveAsync(int id)
     {

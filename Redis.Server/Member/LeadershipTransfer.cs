@@ -19,7 +19,7 @@ internal sealed class LeadershipTransfer(Consensus consensus, PeerMesh mesh, Nod
         while (Successor() is > 0 and int successor)
         {
             Task transfer = RunAsync(successor);
-            while (!transfer.IsCompleted && Environment.TickCount64 < end && IsConnected(successor))
+            while (!transfer.IsCompleted && Environment.TickCount64 < end && mesh.IsConnected(successor))
                 await Task.WhenAny(transfer, Task.Delay(Pause)).ConfigureAwait(false);
 
             if (transfer.IsCompleted || Environment.TickCount64 >= end)
@@ -73,13 +73,11 @@ internal sealed class LeadershipTransfer(Consensus consensus, PeerMesh mesh, Nod
     private int Successor() => consensus.Read(
         (server, _) => server.Status().Peers
             .Where(peer => peer is { IsVoter: true, IsWiped: false } && peer.Silence < server.Options.ElectionTimeout)
-            .Where(peer => IsConnected(peer.Id))
+            .Where(peer => mesh.IsConnected(peer.Id))
             .MaxBy(peer => peer.Match)?.Id ?? 0,
         0);
 
     /// <summary>This node leads on.</summary>
     private bool IsGivenUp() => consensus.Read(
         (server, _) => server.Role == RaftRole.Leader && !server.Status().IsTransferring, false);
-
-    private bool IsConnected(int nodeId) => mesh.LinkTo(nodeId) is { IsConnected: true };
 }

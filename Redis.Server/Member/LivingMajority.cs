@@ -53,7 +53,7 @@ internal sealed class LivingMajority(Consensus consensus, PeerMesh mesh)
         int[] rest = [.. Rest(server.Configuration, nodeId)];
         PeerStatus[] unheard =
             [.. server.Status().Peers.Where(peer => rest.Contains(peer.Id) && !HasAnswered(peer))];
-        PeerStatus[] lost = [.. unheard.Where(peer => isOver || !IsConnected(peer.Id))];
+        PeerStatus[] lost = [.. unheard.Where(peer => isOver || !mesh.IsConnected(peer.Id))];
         if (2 * (rest.Length - unheard.Length) > rest.Length)
             return (true, null);
 
@@ -63,7 +63,5 @@ internal sealed class LivingMajority(Consensus consensus, PeerMesh mesh)
     }
 
     private bool HasAnswered(PeerStatus peer) =>
-        !peer.IsWiped && IsConnected(peer.Id) && peer.AnsweredRound >= _round;
-
-    private bool IsConnected(int nodeId) => mesh.LinkTo(nodeId) is { IsConnected: true };
+        !peer.IsWiped && mesh.IsConnected(peer.Id) && peer.AnsweredRound >= _round;
 }

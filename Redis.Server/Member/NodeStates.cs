@@ -110,7 +110,8 @@ internal sealed class NodeStates(
             bool mayMoveIn = Founding.MayMoveIn(log);
             bool hasData = files.Snapshots.Exists
                 || (mayMoveIn && files.Identity.IsFounding && _loading.HasData(files.Snapshots));
-            RaftSnapshot? snapshot = hasData ? _loading.Load(files.Snapshots, host.ClusterId, movesIn: mayMoveIn) : null;
+            RaftSnapshot? snapshot =
+                hasData ? _loading.Load(files.Snapshots, host.Self.ClusterId, movesIn: mayMoveIn) : null;
             StartServer(snapshot);
             await new TwinCheck(host.Consensus, host.Mesh, host.Self, host.NodeClient, options)
                 .EnsureAloneAsync().ConfigureAwait(false);
@@ -120,12 +121,14 @@ internal sealed class NodeStates(
 
             host.Admission.State = NodeState.Up;
             _loaded.TrySetResult();
-            logger.LogInformation("Node {NodeId} of cluster {ClusterId} restored: log up to {Last}", host.NodeId, host.ClusterId,
+            logger.LogInformation("Node {NodeId} of cluster {ClusterId} restored: log up to {Last}",
+                host.Self.NodeId, host.Self.ClusterId,
                 log.Last);
             if (log.Last.Index == 0)
             {
                 logger.LogWarning("This node has joined its cluster, and knows no other member yet. "
-                    + "If it was at another address then, tell the leader: RAFT.NODE MOVE {NodeId} HOST:PORT", host.NodeId);
+                    + "If it was at another address then, tell the leader: RAFT.NODE MOVE {NodeId} HOST:PORT",
+                        host.Self.NodeId);
             }
         }
         catch (OperationCanceledException)
@@ -167,7 +170,8 @@ internal sealed class NodeStates(
             host.Application.RunOnTurn(() => host.Application.StartFrom(snapshot));
 
         host.Consensus.Start(
-            files, callbacks => new RaftServer(host.NodeId, core.Current, files.Log!, callbacks, _random, restart));
+            files, callbacks =>
+                new RaftServer(host.Self.NodeId, core.Current, files.Log!, callbacks, _random, restart));
         options.Table.IsMember = true;
         host.MemberAddresses.Announce(host.Consensus.Read((server, _) => server.Configuration, ClusterConfiguration.Empty));
     }
@@ -222,7 +226,7 @@ internal sealed class NodeStates(
             if (options.Raft.Failures.SnapshotDisableLoad)
                 Thread.Sleep(options.Raft.ElectionTimeout); // otherwise the leader would send it again and again
             else
-                installed = _loading.Install(Files!.Snapshots, id, host.ClusterId);
+                installed = _loading.Install(Files!.Snapshots, id, host.Self.ClusterId);
 
             host.Admission.IsInstalling = false;
             host.Application.RunOnTurn(() => host.Consensus.Step(server => SnapshotLoaded(server, id, installed)));

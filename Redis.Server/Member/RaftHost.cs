@@ -174,16 +174,10 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     /// <summary>Ends when the node was removed from its cluster; faulted when it cannot go on.</summary>
     public Task Ended => _ended.Task;
 
-    /// <inheritdoc cref="NodeIdentity.ClusterId"/>
-    public string ClusterId => Self.ClusterId;
-
     /// <summary>
     /// What Redis calls a replica: a member that does not lead, also while it loads its data, or is about to become one.
     /// </summary>
     public bool IsFollower => Admission.State != NodeState.Uninitialized && Consensus.State.Role != RaftRole.Leader;
-
-    /// <inheritdoc cref="NodeIdentity.NodeId"/>
-    public int NodeId => Self.NodeId;
 
     /// <summary>The group as this node sees it now.</summary>
     public GroupView Group => GroupView.Of(Consensus, Self);
@@ -199,7 +193,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     }
 
     /// <summary>Tells the other nodes the present address of this one.</summary>
-    public void IntroduceAnew() => Consensus.Step(server => Mesh.IntroduceAnew(server.Configuration, NodeId));
+    public void IntroduceAnew() => Consensus.Step(server => Mesh.IntroduceAnew(server.Configuration, Self.NodeId));
 
     /// <summary>Completes when more requests may be taken from clients. Any thread.</summary>
     public Task RoomAsync()
@@ -244,14 +238,14 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     {
         if (Interlocked.Exchange(ref _retired, 1) == 0)
         {
-            _logger.LogWarning("This node was removed from cluster {ClusterId}", ClusterId);
+            _logger.LogWarning("This node was removed from cluster {ClusterId}", Self.ClusterId);
             _ended.TrySetResult();
         }
     }
 
     public void Dispose()
     {
-        int nodeId = NodeId;
+        int nodeId = Self.NodeId;
         States.Dispose();
         _clock?.Dispose();
         Messengers.Dispose();
@@ -343,7 +337,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     {
         Retirement.Applied(Consensus.ConfigurationAt(Application.AppliedIndex), configuration,
             Consensus.State.Role == RaftRole.Leader);
-        if (configuration.HasRemoved(NodeId))
+        if (configuration.HasRemoved(Self.NodeId))
             Retire();
     }
 

@@ -76,6 +76,7 @@ internal sealed class SnapshotTaking(
     /// </summary>
     /// <param name="size">Of the log.</param>
     /// <param name="limit">What it may be: <see cref="MostLog"/>, or less on a disk with little room.</param>
+    /// <param name="latest">The snapshot that the node has: without an entry behind it there is no need.</param>
     public bool IsDue(long size, long limit, SnapshotId latest)
     {
         const int patience = 4;

@@ -62,7 +62,8 @@ internal static class ReplicaCommands
             }
             else if (args.Is(i, ClusterIdentity.Option))
             {
-                if (ClusterIdentity.LeadsBack(value, client.Services.Host.ClusterId, client.Services.Following.Source))
+                if (ClusterIdentity.LeadsBack(value, client.Services.Host.Self.ClusterId,
+                    client.Services.Following.Source))
                 {
                     reply.Error(ClusterIdentity.Loop);
                     return;

@@ -11,9 +11,9 @@ namespace Redis.Server.Clients;
 /// and a request for another group waits until they are answered. So they take effect in their order, as in one Redis.
 /// Network thread only.
 /// </summary>
-internal sealed class ClientRoute(ClientServices services, ClientConnection client)
+internal sealed class ClientRoute(CommandTable commands, ShardState shards, GroupProxy groups, ClientConnection client)
 {
-    private readonly PayloadCommands _commands = new(services.Commands);
+    private readonly PayloadCommands _commands = new(commands);
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private ShardTable? _table;
     private int? _watched;
@@ -41,7 +41,7 @@ internal sealed class ClientRoute(ClientServices services, ClientConnection clie
         if (!isIdle && client.Requests.Pursuit is { } pursuit && pursuit.Number > client.Requests.Taken)
             return false;
 
-        if (services.Shards.Table is not { } table)
+        if (shards.Table is not { } table)
         {
             Place = null;
             return true;
@@ -52,7 +52,7 @@ internal sealed class ClientRoute(ClientServices services, ClientConnection clie
             : _commands.FirstSlot(command, args);
         ShardGroup group = GroupOf(slot, table);
         bool isMoving = slot is { } moving && table.Owner(moving, SlotRole.Stable) is null;
-        ProxyLink? place = group == table.Own ? null : services.Host.Proxy.Groups.LinkTo(group);
+        ProxyLink? place = group == table.Own ? null : groups.LinkTo(group);
         bool asks = false;
         bool watches = command.Has(CommandTraits.Watches);
         client.Requests.IsFirstWatch = watches && client.Requests.Watches is null;

@@ -19,7 +19,8 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
     private static readonly byte[] NotHere = "-ERR unknown command on the leader\r\n"u8.ToArray();
 
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private readonly StrangersRequests? _strange = from == GroupProxy.Stranger ? new StrangersRequests(services) : null;
+    private readonly StrangersRequests? _strange =
+        from == GroupProxy.Stranger ? new StrangersRequests(services.Commands, () => services.IsOutOfMemory) : null;
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, ProxiedClient> _clients = [];
     private readonly Dictionary<long, RemoteLogin> _strangers = [];

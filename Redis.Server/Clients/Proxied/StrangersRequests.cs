@@ -8,14 +8,14 @@ namespace Redis.Server.Clients;
 /// <summary>
 /// Requests of another group's clients: their node has judged them by its own memory, and this one's counts.
 /// </summary>
-internal sealed class StrangersRequests(ClientServices services)
+internal sealed class StrangersRequests(CommandTable table, Func<bool> isOutOfMemory)
 {
-    private readonly PayloadCommands _commands = new(services.Commands);
+    private readonly PayloadCommands _commands = new(table);
 
     /// <summary>The request, or its refusal.</summary>
     public StagedRequest Judge(in StagedRequest request)
     {
-        bool isFull = services.IsOutOfMemory;
+        bool isFull = isOutOfMemory();
         if (isFull && _commands.Any(request.Bytes.Span, static command => command.Has(CommandFlags.DenyOom)))
             return new StagedRequest(RequestKind.Reply, null, Gate.OutOfMemory, request.Watches);
 

@@ -154,7 +154,7 @@ internal sealed class KeyMigration(
     {
         EntryId number = default;
         LiveCopy? copy = null;
-        if (await ProposeAsync(new ShardWriter(ShardAction.Copy).Keys([key]), Begin).ConfigureAwait(false)
+        if (await proposals.RunAsync(new ShardWriter(ShardAction.Copy).Keys([key]), Begin).ConfigureAwait(false)
             is { } refusal)
         {
             return ImportOutcome.Refused(refusal);
@@ -243,7 +243,7 @@ internal sealed class KeyMigration(
         EntryId number = default;
         byte[]? request = null;
         long lockedAt = 0;
-        if (await ProposeAsync(new ShardWriter(ShardAction.Lock).Keys(keys), Locked).ConfigureAwait(false)
+        if (await proposals.RunAsync(new ShardWriter(ShardAction.Lock).Keys(keys), Locked).ConfigureAwait(false)
             is { } refusal)
         {
             return ImportOutcome.Refused(refusal);
@@ -265,7 +265,8 @@ internal sealed class KeyMigration(
         ShardWriter end = outcome.HasArrived
             ? new ShardWriter(ShardAction.Moved).Entry(number).Keys(keys)
             : new ShardWriter(ShardAction.Release).Entry(number).Byte(outcome.IsInDoubt ? (byte)1 : (byte)0);
-        bool isNoted = await ProposeAsync(end, _ => Unlocked(outcome.HasArrived ? keys.Count : 0)).ConfigureAwait(false)
+        bool isNoted = await proposals.RunAsync(end, _ => Unlocked(outcome.HasArrived ? keys.Count : 0))
+            .ConfigureAwait(false)
             is null;
         return isNoted || !outcome.HasArrived ? outcome
             // whoever leads has unlocked them
@@ -305,9 +306,6 @@ internal sealed class KeyMigration(
             Math.Max(LockMilliseconds, options.Raft.ConnectionTimeout.TotalMilliseconds)));
         return outcome;
     }
-
-    private Task<string?> ProposeAsync(ShardWriter entry, Action<EntryId> applied) =>
-        proposals.RunAsync(entry, applied);
 
     private async Task OnTurnAsync(Action action)
     {

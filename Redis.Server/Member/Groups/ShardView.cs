@@ -48,7 +48,7 @@ internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IRe
     private static NodeView Of(GroupView group, Raft.Core.Member member, PeerMesh mesh) =>
         new(group.NameOf(member.Id), member.Address, member.Id == group.Leader?.Id)
         {
-            IsDisconnected = member.Id != group.Self && mesh.LinkTo(member.Id) is not { IsConnected: true },
+            IsDisconnected = member.Id != group.Self && !mesh.IsConnected(member.Id),
             HasFailed = group.Leader is not null && mesh.LinkTo(member.Id) is { IsMissed: true },
         };
 

@@ -12,7 +12,9 @@ namespace Redis.Server.Operations;
 /// backup-every: one node of the cluster backs it up when it is time (<see cref="Replication.BackupTimes"/> decides
 /// which), on a thread that runs only when the others leave it time.
 /// </summary>
-internal sealed partial class ScheduledBackups : IDisposable
+internal sealed partial class ScheduledBackups(
+    Consensus consensus, Admission admission, NodeIdentity self, Func<long> now, BackupTimes times,
+    ServerOptions options, ILogger logger) : IDisposable
 {
     private const int Niceness = 10;
 
@@ -22,26 +24,19 @@ internal sealed partial class ScheduledBackups : IDisposable
     private static readonly TimeSpan TimeToEnd = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan ProgramPatience = TimeSpan.FromMinutes(5);
 
-    private readonly RaftHost _host;
-    private readonly CommandContext _context;
-    private readonly ServerOptions _options;
-    private readonly ILogger _logger;
     private readonly CancellationTokenSource _stop = new();
     private readonly Lock _gate = new();
     private Thread? _thread;
 
-    public ScheduledBackups(RaftHost host, CommandContext context, ServerOptions options, ILogger logger) =>
-        (_host, _context, _options, _logger) = (host, context, options, logger);
+    private TimeSpan Every => options.Backups.Every;
 
-    private TimeSpan Every => _options.Backups.Every;
-
-    private bool IsDue => Every > TimeSpan.Zero && _host.Admission.State == NodeState.Up
-        && _host.Time - _context.BackupTimes.LastAt >= Every.TotalMilliseconds;
+    private bool IsDue => Every > TimeSpan.Zero && admission.State == NodeState.Up
+        && now() - times.LastAt >= Every.TotalMilliseconds;
 
     /// <summary>Begins to look whether it is time, as soon as backup-every is set.</summary>
     public void Start()
     {
-        _options.Table.Changed += _ => Look();
+        options.Table.Changed += _ => Look();
         Look();
     }
 
@@ -91,7 +86,7 @@ internal sealed partial class ScheduledBackups : IDisposable
             {
                 string trouble = TryBackUp();
                 if (trouble.Length > 0 && trouble != before)
-                    _logger.LogWarning("The cluster could not be backed up: {Reason}", trouble);
+                    logger.LogWarning("The cluster could not be backed up: {Reason}", trouble);
 
                 pause = trouble.Length > 0 ? Least(LongestPause, Every / 4) : pause;
                 before = trouble;
@@ -107,16 +102,16 @@ internal sealed partial class ScheduledBackups : IDisposable
         try
         {
             NodeAccess access = Access();
-            IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(access, [_options.AdvertisedAddress]);
+            IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(access, [options.AdvertisedAddress]);
             using LeaderLink leader = new(access, groups[0].Addresses);
             if (!MayBackUp(leader))
                 return "";
 
-            IBackupStore store = BackupStores.Open(_options.PathOf(_options.Backups.To), ProgramPatience, _stop.Token);
+            IBackupStore store = BackupStores.Open(options.PathOf(options.Backups.To), ProgramPatience, _stop.Token);
             using Timer renewing = new(_ => Renew(leader), null, RenewInterval, RenewInterval);
             (string name, BackupContents contents) = new BackupRun(access, groups[0].Addresses, store,
-                line => _logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(_options.Backups.Keep);
-            _logger.LogInformation("The cluster is backed up: {Name}, {Bytes} bytes", name,
+                line => logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(options.Backups.Keep);
+            logger.LogInformation("The cluster is backed up: {Name}, {Bytes} bytes", name,
                 contents.Groups.Sum(group => group.Size));
             return "";
         }
@@ -126,7 +121,7 @@ internal sealed partial class ScheduledBackups : IDisposable
         }
         catch (Exception exception)
         {
-            _logger.LogError(exception, "A backup failed because of a bug. Please report the following");
+            logger.LogError(exception, "A backup failed because of a bug. Please report the following");
             return exception.Message; // no reason for the node to end
         }
     }
@@ -134,12 +129,12 @@ internal sealed partial class ScheduledBackups : IDisposable
     /// <summary>As nodes log in to each other.</summary>
     private NodeAccess Access()
     {
-        (string user, string password) = _options.NodeLogin ?? ("", "");
-        return new NodeAccess(user, password, _options.PeersUseTls ? TlsSettings.Load(_options).ClientTo : null);
+        (string user, string password) = options.NodeLogin ?? ("", "");
+        return new NodeAccess(user, password, options.PeersUseTls ? TlsSettings.Load(options).ClientTo : null);
     }
 
     private bool MayBackUp(LeaderLink leader) => leader.Call("RAFT.BACKUP", "BEGIN",
-        _host.Group.NameOf(_host.NodeId), ((long)Every.TotalMilliseconds).ToString()) switch
+        GroupView.Of(consensus, self).NameOf(self.NodeId), ((long)Every.TotalMilliseconds).ToString()) switch
     {
         { IsError: true } refusal => throw new IOException(refusal.Text),
         var reply => reply.Text == "1",

@@ -149,7 +149,7 @@ internal static class MemberCommands
         {
             done.ArrayHeader(2);
             done.Integer(id);
-            done.BulkString(host.ClusterId);
+            done.BulkString(host.Self.ClusterId);
         }
 
         if (instance is null)
@@ -168,7 +168,7 @@ internal static class MemberCommands
     private static int PlaceKept(RaftHost host, RaftServer server, int wanted, string address) =>
         server.Configuration.Members.FirstOrDefault(member =>
             !member.IsVoter && (wanted == 0 || member.Id == wanted) && HostPort.AreSame(member.Address, address)
-            && host.Mesh.LinkTo(member.Id) is not { IsConnected: true })?.Id ?? 0;
+            && !host.Mesh.IsConnected(member.Id))?.Id ?? 0;
 
     /// <summary>MOVE id host:port: the member has another address.</summary>
     private static bool Move(ClientConnection client, CommandArgs args, RespWriter reply)

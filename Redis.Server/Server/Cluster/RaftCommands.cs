@@ -187,7 +187,7 @@ internal static class RaftCommands
             return true;
         }
 
-        if (target == host.NodeId || isUnderWay)
+        if (target == host.Self.NodeId || isUnderWay)
         {
             reply.Error(isUnderWay ? "ERR transfer already in progress"u8 : "ERR invalid node id"u8);
             return true;

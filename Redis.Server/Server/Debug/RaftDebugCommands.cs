@@ -134,7 +134,7 @@ internal static class RaftDebugCommands
         {
             reply.Error("ERR invalid node id"u8);
         }
-        else if (id == host.NodeId)
+        else if (id == host.Self.NodeId)
         {
             reply.Error("ERR cannot send snapshot itself"u8);
         }
@@ -216,7 +216,7 @@ internal static class RaftDebugCommands
             return true;
         }
 
-        if (!Numbers.TryParseInteger(args[1], out long id) || id != host.NodeId)
+        if (!Numbers.TryParseInteger(args[1], out long id) || id != host.Self.NodeId)
         {
             reply.Error("ERR invalid node id"u8);
             return true;

@@ -156,7 +156,7 @@ internal static class ShardGroupCommand
         if (new ShardGroupWords(words, 2, 0).Read(out string error) is { } group)
         {
             return ShardCommands.Propose(client,
-                new ShardWriter(ShardAction.Add).Text(client.Services.Host.ClusterId).Group(group));
+                new ShardWriter(ShardAction.Add).Text(client.Services.Host.Self.ClusterId).Group(group));
         }
 
         reply.Error(error);
@@ -168,7 +168,7 @@ internal static class ShardGroupCommand
     /// </summary>
     private static void TellNodes(ClientServices services, RespWriter reply)
     {
-        ShardGroup own = services.Shards.Table?.Own ?? new ShardGroup(services.Host.ClusterId, [], []);
+        ShardGroup own = services.Shards.Table?.Own ?? new ShardGroup(services.Host.Self.ClusterId, [], []);
         ShardNewsReply.Write(own.Version != EntryId.None
             ? own : own with { Nodes = services.Host.Group.Nodes }, reply);
     }
@@ -216,7 +216,7 @@ internal static class ShardGroupCommand
         while (groups.Count < count && given.Read(out error) is { } group)
             groups.Add(group);
 
-        string ownId = client.Services.Host.ClusterId;
+        string ownId = client.Services.Host.Self.ClusterId;
         error = error.Length == 0 && (count == 0 || !given.IsAtEnd)
             ? "ERR invalid shard group message (extra arguments)" : error;
         if (error.Length == 0 && ShardTable.TryMake(ownId, groups, out error) is not null)
@@ -263,7 +263,8 @@ internal static class ShardGroupCommand
             ShardGroup? old = state.Table?.Groups.FirstOrDefault(
                 one => known?.Heirs.GetValueOrDefault(one.Id) == group.Id);
             failure = old is null
-                ? await ProposeAsync(new ShardWriter(ShardAction.Add).Text(host.ClusterId).Group(group)).ConfigureAwait(false)
+                ? await ProposeAsync(new ShardWriter(ShardAction.Add).Text(host.Self.ClusterId).Group(group))
+                    .ConfigureAwait(false)
                 : await inquiry.FindAsync(old).ConfigureAwait(false) is { } place
                     ? $"it is a copy of shard group {old.Id}, which answers at {place}"
                 : await ProposeAsync(new ShardWriter(ShardAction.Succeed).Text(old.Id).Text(group.Id)).ConfigureAwait(false)

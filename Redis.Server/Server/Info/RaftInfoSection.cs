@@ -70,12 +70,12 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, KeyM
     {
         IReadOnlyList<Raft.Core.Member> members = server.Configuration.Members;
         Section(text, "general");
-        Field(text, "dbid", host.ClusterId);
-        Field(text, "node_id", host.NodeId);
+        Field(text, "dbid", host.Self.ClusterId);
+        Field(text, "node_id", host.Self.NodeId);
         Field(text, "state", NameOf(host.Admission.State));
         Field(text, "role", NameOf(server.Role));
-        Field(text, "is_voting", server.Configuration.Find(host.NodeId) is { IsVoter: true } ? "yes" : "no");
-        if (server.Configuration.Find(host.NodeId) is { Role: MemberRole.Learner })
+        Field(text, "is_voting", server.Configuration.Find(host.Self.NodeId) is { IsVoter: true } ? "yes" : "no");
+        if (server.Configuration.Find(host.Self.NodeId) is { Role: MemberRole.Learner })
             Field(text, "is_learner", "yes");
 
         Field(text, "voted_for", server.VotedFor == 0 ? -1 : server.VotedFor);
@@ -85,7 +85,7 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, KeyM
         Field(text, "num_voting_nodes", members.Count(m => m.IsVoter));
         Field(text, "group_version", host.GroupVersion);
         int number = 0; // of the line, not of the node
-        foreach (Raft.Core.Member member in members.Where(m => m.Id != host.NodeId))
+        foreach (Raft.Core.Member member in members.Where(m => m.Id != host.Self.NodeId))
             WritePeer(text, ++number, member);
 
         Section(text, "log");
@@ -140,8 +140,8 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, KeyM
     private void WriteStranger(StringBuilder text)
     {
         Section(text, "general");
-        Field(text, "dbid", host.ClusterId);
-        Field(text, "node_id", host.NodeId);
+        Field(text, "dbid", host.Self.ClusterId);
+        Field(text, "node_id", host.Self.NodeId);
         Field(text, "state", NameOf(host.Admission.State));
         Field(text, "role", "(none)");
         Field(text, "is_voting", "-");

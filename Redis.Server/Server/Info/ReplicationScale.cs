@@ -14,7 +14,7 @@ internal sealed class ReplicationScale(Replicas replicas, RaftStatus? status, Ra
     private readonly Backlog _backlog = replicas.Backlog;
 
     /// <summary>The replication id.</summary>
-    public string History => IsFeeding ? _backlog.History : host.ClusterId.PadRight(40, '0');
+    public string History => IsFeeding ? _backlog.History : host.Self.ClusterId.PadRight(40, '0');
 
     /// <summary>The newest offset.</summary>
     public long Last => IsFeeding ? _backlog.End : status?.Cursors.Last ?? 0;

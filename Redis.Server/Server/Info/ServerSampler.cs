@@ -1,11 +1,13 @@
 using System.Diagnostics;
 using Raft.Storage;
 using Redis.Server.Clients;
+using Redis.Server.Member;
 
 namespace Redis.Server.Server;
 
 /// <summary>Samples of the node, for the rates and peaks of INFO and the history of the cluster's page.</summary>
-internal sealed class ServerSampler(ClientServices services)
+internal sealed class ServerSampler(
+    ClientRegistry clients, CommandMeter meter, ReplyTimes replyTimes, Func<long> usedMemory)
 {
     private long _sampledAt = Stopwatch.GetTimestamp();
 
@@ -18,7 +20,7 @@ internal sealed class ServerSampler(ClientServices services)
     /// <summary>Answers to clients.</summary>
     public Rate Requests { get; } = new();
 
-    public ActivityHistory History { get; } = new(services.ReplyTimes);
+    public ActivityHistory History { get; } = new(replyTimes);
 
     /// <summary>Turns of the threads that serve sockets.</summary>
     public Rate Turns { get; } = new();
@@ -34,16 +36,16 @@ internal sealed class ServerSampler(ClientServices services)
     {
         TimeSpan elapsed = Stopwatch.GetElapsedTime(_sampledAt);
         _sampledAt = Stopwatch.GetTimestamp();
-        Traffic traffic = services.Clients.Traffic;
-        Commands.Sample(services.Meter.Statistics.Processed, elapsed);
+        Traffic traffic = clients.Traffic;
+        Commands.Sample(meter.Statistics.Processed, elapsed);
         BytesIn.Sample(traffic.BytesIn, elapsed);
         BytesOut.Sample(traffic.BytesOut, elapsed);
         Requests.Sample(traffic.Requests, elapsed);
         History.Note(Environment.TickCount64, traffic.Requests);
-        services.ReplyTimes.Ask();
+        replyTimes.Ask();
         (long turns, TimeSpan busy) = SocketLoop.Work;
         Turns.Sample(turns, elapsed);
         BusyTime.Sample((long)busy.TotalMicroseconds, elapsed);
-        PeakMemory = Math.Max(PeakMemory, services.UsedMemory);
+        PeakMemory = Math.Max(PeakMemory, usedMemory());
     }
 }

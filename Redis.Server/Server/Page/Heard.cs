@@ -51,17 +51,18 @@ internal sealed class Heard(ClientServices services)
         RaftHost host = services.Host;
         GroupView group = host.Group;
         IReadOnlyList<Raft.Core.Member> members = group.LeaderFirst.Count > 0 ? group.LeaderFirst
-            : [new Raft.Core.Member(host.NodeId, IsVoter: false, $"port {services.Options.AdvertisedPort}")];
+            : [new Raft.Core.Member(host.Self.NodeId, IsVoter: false, $"port {services.Options.AdvertisedPort}")];
         MemberReport[] reports = await Task.WhenAll(members.OrderBy(member => member.Id).Select(AskAsync))
             .ConfigureAwait(false);
-        return ClusterReport.Of(host.NodeId, host.ClusterId, reports, host.ClusterId.Length == 0 ? []
-            : ClusterReport.GroupsOf(services.Shards.Table, host.ClusterId, [.. members.Select(member => member.Address)]));
+        return ClusterReport.Of(host.Self.NodeId, host.Self.ClusterId, reports, host.Self.ClusterId.Length == 0 ? []
+            : ClusterReport.GroupsOf(services.Shards.Table, host.Self.ClusterId,
+                [.. members.Select(member => member.Address)]));
     }
 
     private async Task<MemberReport> AskAsync(Raft.Core.Member member)
     {
         long asked = Environment.TickCount64;
-        (NodeReport? report, string trouble) = member.Id == services.Host.NodeId
+        (NodeReport? report, string trouble) = member.Id == services.Host.Self.NodeId
             ? await AskSelfAsync().ConfigureAwait(false) : await AskOtherAsync(member).ConfigureAwait(false);
         long now = Environment.TickCount64;
         lock (_lock)
@@ -105,7 +106,7 @@ internal sealed class Heard(ClientServices services)
                 return (null, $"answers: {reply.Text}");
 
             NodeReport report = JsonSerializer.Deserialize(reply.Text, ReportJson.Default.NodeReport)!;
-            return report.Id == member.Id && report.Cluster == services.Host.ClusterId
+            return report.Id == member.Id && report.Cluster == services.Host.Self.ClusterId
                 ? (report, "") : (null, "is not the one that answers at its address");
         }
         catch (IOException)

@@ -109,8 +109,8 @@ internal sealed record NodeReport
         (long median, long slowest) = services.ReplyTimes.Sum();
         return new NodeReport
         {
-            Cluster = host.ClusterId,
-            Id = host.NodeId,
+            Cluster = host.Self.ClusterId,
+            Id = host.Self.NodeId,
             Release = ServerVersion.Text,
             Time = RaftClock.Now + services.Options.Raft.Failures.ClockOffset,
             Uptime = (RaftClock.Now - services.StartedAt) / 1000,

@@ -38,7 +38,7 @@ internal static class SentinelCommands
             Row("sentinels", 3, OfKnown(Sentinels)),
             Row("ckquorum", 3, OfKnown(CheckQuorum)),
             Row("myid", 2, (client, _, reply) =>
-                reply.BulkString(client.Services.Sentinel.Group.NameOf(client.Services.Host.NodeId))),
+                reply.BulkString(client.Services.Sentinel.Group.NameOf(client.Services.Host.Self.NodeId))),
             HelpRow.Of("SENTINEL"),
         ]),
     ];

@@ -56,7 +56,7 @@ internal sealed class SentinelView(
 
     /// <summary>Whether this node has a connection to a member.</summary>
     public bool Reaches(Raft.Core.Member member) =>
-        member.Id == self.NodeId || mesh.LinkTo(member.Id) is { IsConnected: true };
+        member.Id == self.NodeId || mesh.IsConnected(member.Id);
 
     /// <summary>
     /// A member's sentinel-port, which is as far from its port as this node's is. As a Sentinel it answers on every
