@@ -55,7 +55,7 @@ public class PeerFrames
         long bytes = 0;
         for (int i = 0; i < Operations; i += Batch)
         {
-            FrameReader reader = new(_frame);
+            ByteReader reader = PeerCodec.Open(_frame);
             foreach (ref readonly LogEntry entry in PeerCodec.ReadAppendRequest(ref reader, ref _scratch).Entries.Span)
                 bytes += entry.Payload.Length;
         }

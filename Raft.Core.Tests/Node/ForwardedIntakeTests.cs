@@ -101,11 +101,11 @@ internal sealed class ForwardedIntakeTests
             }
 
             ForwardingCodec.Write(this, new ForwardingHead(_node.Server.Term, Run, oldest, isFirst), entries);
-            FrameReader request = new(_frames[0]);
+            ByteReader request = PeerCodec.Open(_frames[0]);
             _intake.Take(_node.Server, log: null!, from: 2, ref request, mayKeep: true); // only rules look at the log
             foreach (byte[] frame in _frames.Skip(1))
             {
-                FrameReader answer = new(frame);
+                ByteReader answer = PeerCodec.Open(frame);
                 (_, long number, ProposalRefusal reason) = ForwardingCodec.ReadRefusal(ref answer);
                 Refusals.Add((number, reason));
             }
@@ -131,7 +131,7 @@ internal sealed class ForwardedIntakeTests
         bool IProposalRules<int>.TryDescribe(in int waiter, bool wasSent, out IFrameField? condition) =>
             throw new NotSupportedException();
 
-        IFrameField IProposalRules<int>.ReadCondition(ref FrameReader reader) => throw new NotSupportedException();
+        IFrameField IProposalRules<int>.ReadCondition(ref ByteReader reader) => throw new NotSupportedException();
 
         void IPeerLinks.Adjust(ClusterConfiguration configuration, int self) => throw new NotSupportedException();
 

@@ -158,14 +158,17 @@ internal static class PeerCodec
 
     public static PeerFrame Kind(ReadOnlySpan<byte> frame) => (PeerFrame)frame[4];
 
-    public static VoteRequest ReadVoteRequest(ref FrameReader reader)
+    /// <summary>A reader that stands at a frame's first field.</summary>
+    public static ByteReader Open(ReadOnlyMemory<byte> frame) => new(frame, HeaderSize);
+
+    public static VoteRequest ReadVoteRequest(ref ByteReader reader)
     {
         (long term, int candidate, EntryId last, byte flags) =
             (reader.Long(), reader.Int(), reader.Id(), reader.Byte());
         return new VoteRequest(term, candidate, last, (flags & 1) != 0, (flags & 2) != 0);
     }
 
-    public static VoteReply ReadVoteReply(ref FrameReader reader)
+    public static VoteReply ReadVoteReply(ref ByteReader reader)
     {
         (long term, byte flags, long storeId) = (reader.Long(), reader.Byte(), reader.Long());
         return new VoteReply(term, (flags & 1) != 0, (flags & 2) != 0, storeId);
@@ -174,7 +177,7 @@ internal static class PeerCodec
     /// <summary>
     /// The entries' payloads are views of the frame; <paramref name="entries"/> is reused storage for them.
     /// </summary>
-    public static AppendRequest ReadAppendRequest(ref FrameReader reader, ref LogEntry[] entries)
+    public static AppendRequest ReadAppendRequest(ref ByteReader reader, ref LogEntry[] entries)
     {
         (long term, int leader, EntryId previous, long committed, long round) =
             (reader.Long(), reader.Int(), reader.Id(), reader.Long(), reader.Long());
@@ -195,7 +198,7 @@ internal static class PeerCodec
         { Acknowledged = acknowledged, QuietFor = new TimeSpan(reader.LongBehind(sizeof(long))) };
     }
 
-    public static AppendReply ReadAppendReply(ref FrameReader reader)
+    public static AppendReply ReadAppendReply(ref ByteReader reader)
     {
         (long term, byte flags) = (reader.Long(), reader.Byte());
         return new AppendReply(
@@ -203,30 +206,30 @@ internal static class PeerCodec
         { IsQuiet = (flags & 2) != 0 };
     }
 
-    public static SnapshotRequest ReadSnapshotRequest(ref FrameReader reader) => new(
+    public static SnapshotRequest ReadSnapshotRequest(ref ByteReader reader) => new(
         reader.Long(), reader.Int(), reader.SnapshotId(), reader.Long(), reader.Long(), reader.Long(),
         reader.Bytes(reader.Int()), reader.Rest());
 
-    public static SnapshotReply ReadSnapshotReply(ref FrameReader reader) =>
+    public static SnapshotReply ReadSnapshotReply(ref ByteReader reader) =>
         new(reader.Long(), reader.SnapshotId(), reader.Long(), reader.Byte() != 0, reader.Long(), reader.Long());
 
-    public static TimeoutNow ReadTimeoutNow(ref FrameReader reader) => new(reader.Long(), reader.Int());
+    public static TimeoutNow ReadTimeoutNow(ref ByteReader reader) => new(reader.Long(), reader.Int());
 
-    public static ReadIndexRequest ReadReadIndexRequest(ref FrameReader reader) => new(reader.Long(), reader.Long());
+    public static ReadIndexRequest ReadReadIndexRequest(ref ByteReader reader) => new(reader.Long(), reader.Long());
 
-    public static ReadIndexReply ReadReadIndexReply(ref FrameReader reader) =>
+    public static ReadIndexReply ReadReadIndexReply(ref ByteReader reader) =>
         new(reader.Long(), reader.Long(), reader.Long());
 
     /// <summary>The header of a frame that fills the span.</summary>
-    public static FrameWriter Begin(Span<byte> span, PeerFrame kind) => Begin(span, kind, span.Length);
+    public static ByteWriter Begin(Span<byte> span, PeerFrame kind) => Begin(span, kind, span.Length);
 
     /// <summary>The same where a part of the frame follows by itself.</summary>
-    public static FrameWriter Begin(Span<byte> span, PeerFrame kind, int frameLength) =>
-        new FrameWriter(span).Put(frameLength - 4).Put((byte)kind);
+    public static ByteWriter Begin(Span<byte> span, PeerFrame kind, int frameLength) =>
+        new ByteWriter(span).Put(frameLength - 4).Put((byte)kind);
 
     private static void WriteHead(Span<byte> head, in AppendRequest m, int frameLength)
     {
-        FrameWriter writer = Begin(head, PeerFrame.AppendRequest, frameLength).Put(m.Term).Put(m.Leader).Put(m.Previous)
+        ByteWriter writer = Begin(head, PeerFrame.AppendRequest, frameLength).Put(m.Term).Put(m.Leader).Put(m.Previous)
             .Put(m.Committed).Put(m.Round).Put(m.Entries.Length);
         ReadOnlySpan<LogEntry> entries = m.Entries.Span;
         for (int i = 0; i < entries.Length; i++)
@@ -246,7 +249,7 @@ internal static class PeerCodec
     /// <summary>Older nodes ignore what follows the entries.</summary>
     private static void WriteTail(Span<byte> tail, in AppendRequest m, long saveTurn)
     {
-        FrameWriter writer = new FrameWriter(tail).Put(m.Acknowledged).Put(saveTurn);
+        ByteWriter writer = new ByteWriter(tail).Put(m.Acknowledged).Put(saveTurn);
         (m.QuietFor > TimeSpan.Zero ? writer.Put(m.QuietFor.Ticks) : writer).End();
     }
 

@@ -20,7 +20,7 @@ internal abstract class PeerMessages
     /// <summary>Hands the message in a frame to Raft; the frame's bytes are valid during the call.</summary>
     /// <exception cref="FormatException">It is damaged, or no message of Raft's: Raft has seen nothing of
     /// it.</exception>
-    public static void Hand(RaftServer server, int from, PeerFrame kind, ref FrameReader reader,
+    public static void Hand(RaftServer server, int from, PeerFrame kind, ref ByteReader reader,
         PeerFrameScratch scratch)
     {
         switch (kind)

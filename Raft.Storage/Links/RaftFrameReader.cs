@@ -29,7 +29,7 @@ public sealed class RaftFrameReader
         if (frame.Length < PeerCodec.HeaderSize || PeerCodec.FrameLength(frame.Span) != frame.Length)
             throw new FormatException("Not one whole frame.");
 
-        FrameReader reader = new(frame);
+        ByteReader reader = PeerCodec.Open(frame);
         PeerMessages.Hand(server, from, PeerCodec.Kind(frame.Span), ref reader, _scratch);
     }
 }

@@ -19,7 +19,7 @@ internal sealed class ForwardedIntake<TWaiter>(
     /// <param name="from">Who proposes.</param>
     /// <param name="reader">Behind the frame's header.</param>
     /// <param name="mayKeep">Whether the frame's bytes stay valid.</param>
-    public bool Take(RaftServer server, RaftLog log, int from, ref FrameReader reader, bool mayKeep)
+    public bool Take(RaftServer server, RaftLog log, int from, ref ByteReader reader, bool mayKeep)
     {
         (ForwardingHead head, int count) = ForwardingCodec.ReadHead(ref reader);
         // Who leads no more says nothing: the sender will hear of the new leader, and then of the entry's fate.

@@ -28,7 +28,7 @@ internal static class ForwardingCodec
 
         queue.Append(length, (head, entries), static (span, in f) =>
         {
-            FrameWriter writer = Begin(span, f.head, f.entries.Count, span.Length);
+            ByteWriter writer = Begin(span, f.head, f.entries.Count, span.Length);
             foreach (ref readonly ForwardedEntry entry in CollectionsMarshal.AsSpan(f.entries))
                 writer = Begin(writer, entry).Put(entry.Payload.Span);
 
@@ -49,10 +49,10 @@ internal static class ForwardingCodec
         EntryHeadSize + (entry.Condition?.Length ?? 0) + entry.Payload.Length;
 
     /// <summary>The head, and how many entries follow: <see cref="ReadEntry{TWaiter}"/>.</summary>
-    public static (ForwardingHead Head, int Count) ReadHead(ref FrameReader reader) =>
+    public static (ForwardingHead Head, int Count) ReadHead(ref ByteReader reader) =>
         (new ForwardingHead(reader.Long(), reader.Long(), reader.Long(), reader.Byte() != 0), reader.Count(EntryHeadSize));
 
-    public static ForwardedEntry ReadEntry<TWaiter>(ref FrameReader reader, IProposalRules<TWaiter> rules)
+    public static ForwardedEntry ReadEntry<TWaiter>(ref ByteReader reader, IProposalRules<TWaiter> rules)
     {
         IFrameField? condition = reader.Byte() != 0 ? rules.ReadCondition(ref reader) : null;
         return new ForwardedEntry(reader.Bytes(reader.Int()), condition);
@@ -62,15 +62,15 @@ internal static class ForwardingCodec
         queue.Append(PeerCodec.HeaderSize + 8 + 8 + 1, (run, number, reason), static (span, in r) =>
             PeerCodec.Begin(span, PeerFrame.ProposalRefused).Put(r.run).Put(r.number).Put((byte)r.reason).End());
 
-    public static (long Run, long Number, ProposalRefusal Reason) ReadRefusal(ref FrameReader reader) =>
+    public static (long Run, long Number, ProposalRefusal Reason) ReadRefusal(ref ByteReader reader) =>
         (reader.Long(), reader.Long(), (ProposalRefusal)reader.Byte());
 
-    private static FrameWriter Begin(Span<byte> span, in ForwardingHead head, int entries, int frameLength) =>
+    private static ByteWriter Begin(Span<byte> span, in ForwardingHead head, int entries, int frameLength) =>
         PeerCodec.Begin(span, PeerFrame.NamedProposals, frameLength).Put(head.Term).Put(head.Run).Put(head.Oldest)
             .Put((byte)(head.IsFirst ? 1 : 0)).Put(entries);
 
     /// <summary>All but the payload.</summary>
-    private static FrameWriter Begin(FrameWriter writer, in ForwardedEntry entry)
+    private static ByteWriter Begin(ByteWriter writer, in ForwardedEntry entry)
     {
         writer = writer.Put((byte)(entry.Condition is null ? 0 : 1));
         if (entry.Condition is { } condition)

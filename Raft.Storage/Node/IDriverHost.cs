@@ -62,7 +62,7 @@ internal interface IDriverHost<TWaiter>
 
     /// <summary>Takes a frame that only programs of its kind know; false when it is not known here either.</summary>
     /// <exception cref="FormatException">It is damaged.</exception>
-    bool TryTake(RaftServer server, int from, PeerFrame kind, ref FrameReader reader, PeerFrameScratch scratch);
+    bool TryTake(RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch);
 
     /// <summary>The lock is free again: what was noted may be done.</summary>
     void Deliver();

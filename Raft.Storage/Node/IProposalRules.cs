@@ -7,7 +7,7 @@ internal interface IFrameField
 {
     int Length { get; }
 
-    FrameWriter Write(FrameWriter writer);
+    ByteWriter Write(ByteWriter writer);
 }
 
 /// <summary>
@@ -23,7 +23,7 @@ internal interface IProposalRules<TWaiter>
     bool TryDescribe(in TWaiter waiter, bool wasSent, out IFrameField? condition);
 
     /// <exception cref="FormatException">The frame is damaged.</exception>
-    IFrameField ReadCondition(ref FrameReader reader);
+    IFrameField ReadCondition(ref ByteReader reader);
 
     /// <summary>On the leader: about a proposal of another member.</summary>
     /// <returns><see cref="ProposalRefusal.Unknown"/>: it may enter the log.</returns>

@@ -36,7 +36,7 @@ internal sealed class MemberProgress(IPeerLinks links, TimeProvider time)
             [(server.NodeId, log.Durable.Index), .. server.Status().Peers.Select(peer => (peer.Id, peer.Match))];
         queue.Append(PeerCodec.HeaderSize + 4 + (members.Length * (4 + 8)), members, static (span, in m) =>
         {
-            FrameWriter writer = PeerCodec.Begin(span, PeerFrame.HeldReply).Put(m.Length);
+            ByteWriter writer = PeerCodec.Begin(span, PeerFrame.HeldReply).Put(m.Length);
             foreach ((int node, long match) in m)
                 writer = writer.Put(node).Put(match);
 
@@ -45,7 +45,7 @@ internal sealed class MemberProgress(IPeerLinks links, TimeProvider time)
     }
 
     /// <summary>The leader's answer.</summary>
-    public void Receive(ref FrameReader reader)
+    public void Receive(ref ByteReader reader)
     {
         _askedAt = 0;
         (int Node, long Match)[] members = new (int, long)[reader.Count(4 + 8)];

@@ -97,29 +97,29 @@ internal static class NodeCodec
             PeerCodec.Begin(span, PeerFrame.Place).Put(t).End());
     }
 
-    public static string ReadPlace(ref FrameReader reader) => Text(ref reader);
+    public static string ReadPlace(ref ByteReader reader) => Text(ref reader);
 
-    public static Greeting ReadGreeting(ref FrameReader reader, PeerLane lane)
+    public static Greeting ReadGreeting(ref ByteReader reader, PeerLane lane)
     {
         CheckMark(reader.Long());
         (int from, int to) = (reader.Int(), reader.Int());
         return new Greeting(Text(ref reader), from, to, lane);
     }
 
-    public static MembershipQuestion ReadQuestion(ref FrameReader reader)
+    public static MembershipQuestion ReadQuestion(ref ByteReader reader)
     {
         CheckMark(reader.Long());
         (bool joins, int nodeId) = (reader.Byte() != 0, reader.Int());
         return new MembershipQuestion(joins, Text(ref reader), nodeId);
     }
 
-    public static NodeAnswer ReadAnswer(ref FrameReader reader)
+    public static NodeAnswer ReadAnswer(ref ByteReader reader)
     {
         (NodeReply reply, int number) = ((NodeReply)reader.Byte(), reader.Int());
         return new NodeAnswer(reply, Text(ref reader), number);
     }
 
-    private static string Text(ref FrameReader reader) => Encoding.UTF8.GetString(reader.Rest().Span);
+    private static string Text(ref ByteReader reader) => Encoding.UTF8.GetString(reader.Rest().Span);
 
     private static void CheckMark(long mark)
     {

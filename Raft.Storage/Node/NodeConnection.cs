@@ -41,7 +41,7 @@ internal sealed class NodeConnection : IDisposable
     {
         _queue.Flush();
         byte[] frame = await ReceiveGreetingAsync(cancellation).ConfigureAwait(false);
-        FrameReader reader = new(frame);
+        ByteReader reader = PeerCodec.Open(frame);
         return PeerCodec.Kind(frame) == kind
             ? NodeCodec.ReadAnswer(ref reader)
             : throw new IOException("the other side is not a RaftNode");

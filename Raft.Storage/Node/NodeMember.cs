@@ -275,7 +275,7 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
     }
 
     bool IDriverHost<Request>.TryTake(
-        RaftServer server, int from, PeerFrame kind, ref FrameReader reader, PeerFrameScratch scratch)
+        RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch)
     {
         switch (kind)
         {
@@ -312,7 +312,7 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         return waiter.TryBegin();
     }
 
-    IFrameField IProposalRules<Request>.ReadCondition(ref FrameReader reader) =>
+    IFrameField IProposalRules<Request>.ReadCondition(ref ByteReader reader) =>
         throw new FormatException("A proposal with a condition, of which nodes of this kind know none.");
 
     ProposalRefusal IProposalRules<Request>.Judge(

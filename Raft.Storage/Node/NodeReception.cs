@@ -65,7 +65,7 @@ internal sealed class NodeReception(INodeTransport transport, INodeHost host, IL
     /// <summary>Answers the first frame; gives the greeting of a node that may stay.</summary>
     private Greeting? Answer(NodeConnection connection, byte[] frame)
     {
-        FrameReader reader = new(frame);
+        ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame);
         Greeting? guest = null;
         if (kind is PeerFrame.Greeting or PeerFrame.GreetingForLong)

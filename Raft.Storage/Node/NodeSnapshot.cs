@@ -24,7 +24,7 @@ internal static class NodeSnapshot
     {
         byte[] members = copy.Members.Encode();
         byte[] head = new byte[HeadSize];
-        new FrameWriter(head).Put((long)(FirstMark + ((ulong)copy.Content << DigitShift))).Put(
+        new ByteWriter(head).Put((long)(FirstMark + ((ulong)copy.Content << DigitShift))).Put(
             Encoding.ASCII.GetBytes(clusterId.PadRight(Metadata.MaxClusterIdLength)))
             .Put(copy.Last).Put(copy.Time).Put(members.Length).End();
 

@@ -83,7 +83,7 @@ internal sealed class ProposalForwarding<TWaiter>(
     }
 
     /// <summary>The leader does not append a proposal.</summary>
-    public void Receive(ref FrameReader reader)
+    public void Receive(ref ByteReader reader)
     {
         (long run, long number, ProposalRefusal reason) = ForwardingCodec.ReadRefusal(ref reader);
         if (run != Run)

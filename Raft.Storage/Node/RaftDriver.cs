@@ -362,11 +362,11 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     void IStepHost.Hand(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
     {
-        FrameReader reader = new(frame);
+        ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame.Span);
         _tracing.Write(RaftTrace.RaftLibrary, $"from node {from}: {kind}, {frame.Length} bytes");
         if (server.Role == RaftRole.Leader && kind is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest
-            && new FrameReader(frame).Long() > server.Term)
+            && PeerCodec.Open(frame).Long() > server.Term)
         {
             EndTerm(); // before its entries take the place of this leader's
         }

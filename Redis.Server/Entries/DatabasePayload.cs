@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using Raft.Storage;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Entries;
@@ -43,13 +43,9 @@ internal static class DatabasePayload
     /// <summary>Writes the payload with its database, which is not 0.</summary>
     public static void Write(Span<byte> to, int database, ReadOnlySpan<byte> payload)
     {
-        Begin.CopyTo(to);
-        BinaryPrimitives.WriteInt32LittleEndian(to[Begin.Length..], database);
-        Middle.CopyTo(to[(Begin.Length + sizeof(int))..]);
-        int at = LengthAt + Numbers.FormatInteger(payload.Length, to[LengthAt..]);
-        End.CopyTo(to[at..]);
-        payload.CopyTo(to[(at + End.Length)..]);
-        End.CopyTo(to[(at + End.Length + payload.Length)..]);
+        int digits = Numbers.FormatInteger(payload.Length, to[LengthAt..]);
+        new ByteWriter(to).Put(Begin).Put(database).Put(Middle);
+        new ByteWriter(to[(LengthAt + digits)..]).Put(End).Put(payload).Put(End);
     }
 
     /// <summary>Removes the database from the payload and returns its number.</summary>
@@ -74,8 +70,7 @@ internal static class DatabasePayload
         return database;
     }
 
-    private static int DatabaseOf(ReadOnlySpan<byte> payload) =>
-        BinaryPrimitives.ReadInt32LittleEndian(payload[Begin.Length..]);
+    private static int DatabaseOf(ReadOnlySpan<byte> payload) => new ByteReader(payload, Begin.Length).Int();
 
     private static Range ProperOf(ReadOnlySpan<byte> payload) =>
         (LengthAt + payload[LengthAt..].IndexOf(End) + End.Length)..^End.Length;

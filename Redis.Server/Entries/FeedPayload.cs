@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using Raft.Storage;
 
 namespace Redis.Server.Entries;
 
@@ -14,12 +14,11 @@ internal static class FeedPayload
     public static byte[] Build(long until)
     {
         byte[] payload = new byte[HistoryAt + HistorySize];
-        payload[0] = EntryPayload.Feed;
-        BinaryPrimitives.WriteInt64LittleEndian(payload.AsSpan(1), until);
+        new ByteWriter(payload).Put(EntryPayload.Feed).Put(until);
         System.Security.Cryptography.RandomNumberGenerator.Fill(payload.AsSpan(HistoryAt));
         return payload;
     }
 
     public static (long Until, string History) Read(ReadOnlySpan<byte> payload) =>
-        (BinaryPrimitives.ReadInt64LittleEndian(payload[1..]), Convert.ToHexStringLower(payload[HistoryAt..]));
+        (new ByteReader(payload, 1).Long(), Convert.ToHexStringLower(payload[HistoryAt..]));
 }

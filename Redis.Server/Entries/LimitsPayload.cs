@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using Raft.Storage;
 using Redis.Server.Data;
 
 namespace Redis.Server.Entries;
@@ -19,11 +19,8 @@ internal static class LimitsPayload
             return payload;
 
         byte[] wrapped = new byte[HeaderSize + payload.Length];
-        wrapped[0] = EntryPayload.Limits;
-        wrapped[1] = limits.IsOutOfMemory ? (byte)1 : (byte)0;
-        BinaryPrimitives.WriteInt64LittleEndian(wrapped.AsSpan(2), limits.Instructions);
-        BinaryPrimitives.WriteInt64LittleEndian(wrapped.AsSpan(10), limits.Memory);
-        payload.CopyTo(wrapped.AsMemory(HeaderSize));
+        new ByteWriter(wrapped).Put(EntryPayload.Limits).Put(limits.IsOutOfMemory ? (byte)1 : (byte)0)
+            .Put(limits.Instructions).Put(limits.Memory).Put(payload.Span);
         return wrapped;
     }
 
@@ -36,7 +33,9 @@ internal static class LimitsPayload
             : Wrap(limits with { IsOutOfMemory = isOutOfMemory }, hasLimits ? payload[HeaderSize..] : payload);
     }
 
-    public static ScriptLimits Read(ReadOnlySpan<byte> payload) => new(
-        BinaryPrimitives.ReadInt64LittleEndian(payload[2..]), BinaryPrimitives.ReadInt64LittleEndian(payload[10..]),
-        payload[1] != 0);
+    public static ScriptLimits Read(ReadOnlySpan<byte> payload)
+    {
+        ByteReader reader = new(payload, 2);
+        return new ScriptLimits(reader.Long(), reader.Long(), payload[1] != 0);
+    }
 }

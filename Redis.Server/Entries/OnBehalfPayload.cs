@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using Raft.Storage;
 
 namespace Redis.Server.Entries;
 
@@ -14,19 +14,15 @@ internal static class OnBehalfPayload
     public static byte[] Build(ReadOnlySpan<byte> user, ReadOnlySpan<byte> payload)
     {
         byte[] built = new byte[HeaderSize + user.Length + payload.Length];
-        built[0] = EntryPayload.OnBehalf;
-        BinaryPrimitives.WriteInt32LittleEndian(built.AsSpan(1), user.Length);
-        user.CopyTo(built.AsSpan(HeaderSize));
-        payload.CopyTo(built.AsSpan(HeaderSize + user.Length));
+        new ByteWriter(built).Put(EntryPayload.OnBehalf).Put(user.Length).Put(user).Put(payload);
         return built;
     }
 
     public static ReadOnlySpan<byte> User(ReadOnlySpan<byte> payload) =>
-        payload.Slice(HeaderSize, BinaryPrimitives.ReadInt32LittleEndian(payload[1..]));
+        payload.Slice(HeaderSize, new ByteReader(payload, 1).Int());
 
     public static ReadOnlyMemory<byte> Proper(ReadOnlyMemory<byte> payload) => payload[ProperAt(payload.Span)..];
 
     /// <summary>Where the actual payload begins.</summary>
-    public static int ProperAt(ReadOnlySpan<byte> payload) =>
-        HeaderSize + BinaryPrimitives.ReadInt32LittleEndian(payload[1..]);
+    public static int ProperAt(ReadOnlySpan<byte> payload) => HeaderSize + new ByteReader(payload, 1).Int();
 }

@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using Raft.Storage;
 using Redis.Server.Data;
 using Redis.Server.Protocol;
 
@@ -26,9 +26,7 @@ internal static class ResumedPayload
 
         payload = DatabasePayload.Wrap(waiter.Database, payload);
         byte[] resumed = new byte[HeaderSize + payload.Length];
-        resumed[0] = EntryPayload.Resumed;
-        BinaryPrimitives.WriteInt64LittleEndian(resumed.AsSpan(1), waiter.Deadline);
-        payload.Span.CopyTo(resumed.AsSpan(HeaderSize));
+        new ByteWriter(resumed).Put(EntryPayload.Resumed).Put(waiter.Deadline).Put(payload.Span);
         return resumed;
     }
 
@@ -38,7 +36,7 @@ internal static class ResumedPayload
         if (payload.Span[0] != EntryPayload.Resumed)
             return 0;
 
-        long deadline = BinaryPrimitives.ReadInt64LittleEndian(payload.Span[1..]);
+        long deadline = new ByteReader(payload, 1).Long();
         payload = payload[HeaderSize..];
         return deadline;
     }

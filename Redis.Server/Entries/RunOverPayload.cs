@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using Raft.Storage;
 
 namespace Redis.Server.Entries;
 
@@ -11,13 +11,13 @@ internal static class RunOverPayload
     public static byte[] Build(int node, long except)
     {
         byte[] payload = new byte[1 + sizeof(int) + sizeof(long)];
-        payload[0] = EntryPayload.RunOver;
-        BinaryPrimitives.WriteInt32LittleEndian(payload.AsSpan(1), node);
-        BinaryPrimitives.WriteInt64LittleEndian(payload.AsSpan(1 + sizeof(int)), except);
+        new ByteWriter(payload).Put(EntryPayload.RunOver).Put(node).Put(except);
         return payload;
     }
 
-    public static (int Node, long Except) Read(ReadOnlySpan<byte> payload) => (
-        BinaryPrimitives.ReadInt32LittleEndian(payload[1..]),
-        BinaryPrimitives.ReadInt64LittleEndian(payload[(1 + sizeof(int))..]));
+    public static (int Node, long Except) Read(ReadOnlySpan<byte> payload)
+    {
+        ByteReader reader = new(payload, 1);
+        return (reader.Int(), reader.Long());
+    }
 }

@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using Raft.Storage;
 using Redis.Server.Scripting;
 
 namespace Redis.Server.Entries;
@@ -18,17 +18,16 @@ internal static class ScriptAnswerPayload
     public static byte[] Build(long entry, int number, ScriptVerdict verdict, ReadOnlySpan<byte> reply)
     {
         byte[] payload = new byte[HeaderSize + reply.Length];
-        payload[0] = EntryPayload.ScriptAnswer;
-        BinaryPrimitives.WriteInt64LittleEndian(payload.AsSpan(1), entry);
-        BinaryPrimitives.WriteInt32LittleEndian(payload.AsSpan(9), number);
-        payload[13] = (byte)Verdicts.IndexOf(verdict);
-        reply.CopyTo(payload.AsSpan(HeaderSize));
+        new ByteWriter(payload).Put(EntryPayload.ScriptAnswer).Put(entry).Put(number)
+            .Put((byte)Verdicts.IndexOf(verdict)).Put(reply);
         return payload;
     }
 
-    public static (long Entry, int Number, ScriptVerdict Verdict) Read(ReadOnlySpan<byte> payload) =>
-        (BinaryPrimitives.ReadInt64LittleEndian(payload[1..]), BinaryPrimitives.ReadInt32LittleEndian(payload[9..]),
-            Verdicts[payload[13]]);
+    public static (long Entry, int Number, ScriptVerdict Verdict) Read(ReadOnlySpan<byte> payload)
+    {
+        ByteReader reader = new(payload, 1);
+        return (reader.Long(), reader.Int(), Verdicts[reader.Byte()]);
+    }
 
     public static byte[] Reply(ReadOnlySpan<byte> payload) => payload[HeaderSize..].ToArray();
 }

@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using Raft.Storage;
 
 namespace Redis.Server.Entries;
 
@@ -43,16 +43,15 @@ internal static class SourcePayload
     public static byte[] Build(SourceStep step, long source, long offset, ReadOnlySpan<byte> bytes)
     {
         byte[] payload = GC.AllocateUninitializedArray<byte>(HeaderSize + bytes.Length);
-        payload[0] = EntryPayload.Source;
-        payload[1] = (byte)step;
-        BinaryPrimitives.WriteInt64LittleEndian(payload.AsSpan(2), source);
-        BinaryPrimitives.WriteInt64LittleEndian(payload.AsSpan(10), offset);
-        bytes.CopyTo(payload.AsSpan(HeaderSize));
+        new ByteWriter(payload).Put(EntryPayload.Source).Put((byte)step).Put(source).Put(offset).Put(bytes);
         return payload;
     }
 
     public static SourceStep StepOf(ReadOnlySpan<byte> payload) => (SourceStep)payload[1];
 
-    public static (long Source, long Offset) PlaceOf(ReadOnlySpan<byte> payload) =>
-        (BinaryPrimitives.ReadInt64LittleEndian(payload[2..]), BinaryPrimitives.ReadInt64LittleEndian(payload[10..]));
+    public static (long Source, long Offset) PlaceOf(ReadOnlySpan<byte> payload)
+    {
+        ByteReader reader = new(payload, 2);
+        return (reader.Long(), reader.Long());
+    }
 }

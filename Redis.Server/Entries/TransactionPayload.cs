@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using Raft.Storage;
 
 namespace Redis.Server.Entries;
 
@@ -15,19 +15,13 @@ internal static class TransactionPayload
     public static byte[] Build(IReadOnlyCollection<byte[]> frames, ReadOnlySpan<byte> exec = default)
     {
         byte[] payload = new byte[HeaderSize + exec.Length + frames.Sum(frame => frame.Length)];
-        payload[0] = EntryPayload.Transaction;
-        BinaryPrimitives.WriteInt32LittleEndian(payload.AsSpan(1), frames.Count);
-        exec.CopyTo(payload.AsSpan(HeaderSize));
-        int position = HeaderSize + exec.Length;
+        ByteWriter writer = new ByteWriter(payload).Put(EntryPayload.Transaction).Put(frames.Count).Put(exec);
         foreach (byte[] frame in frames)
-        {
-            frame.CopyTo(payload, position);
-            position += frame.Length;
-        }
+            writer = writer.Put(frame);
 
         return payload;
     }
 
     public static (int Count, int FramesAt) Read(ReadOnlySpan<byte> payload) =>
-        (BinaryPrimitives.ReadInt32LittleEndian(payload[1..]), HeaderSize);
+        (new ByteReader(payload, 1).Int(), HeaderSize);
 }

@@ -1,6 +1,6 @@
-using System.Buffers.Binary;
 using System.Text;
 using Raft.Core;
+using Raft.Storage;
 using Redis.Server.Data;
 
 namespace Redis.Server.Entries;
@@ -26,15 +26,13 @@ internal static class UnblockPayload
     {
         byte[] payload = new byte[Size + error.Length];
         Encoding.Latin1.GetBytes(error, payload.AsSpan(Size));
-        payload[0] = EntryPayload.Unblock;
-        BinaryPrimitives.WriteInt64LittleEndian(payload.AsSpan(1), waiter.Term);
-        BinaryPrimitives.WriteInt64LittleEndian(payload.AsSpan(9), waiter.Index);
-        payload[17] = (byte)reason;
+        new ByteWriter(payload).Put(EntryPayload.Unblock).Put(waiter).Put((byte)reason);
         return payload;
     }
 
-    public static (EntryId Waiter, UnblockReason Reason) Read(ReadOnlySpan<byte> payload) => (
-        new EntryId(BinaryPrimitives.ReadInt64LittleEndian(payload[1..]),
-            BinaryPrimitives.ReadInt64LittleEndian(payload[9..])),
-        (UnblockReason)payload[17]);
+    public static (EntryId Waiter, UnblockReason Reason) Read(ReadOnlySpan<byte> payload)
+    {
+        ByteReader reader = new(payload, 1);
+        return (reader.Id(), (UnblockReason)reader.Byte());
+    }
 }

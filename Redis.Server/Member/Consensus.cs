@@ -324,7 +324,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
         Intake.Look(server.WaitingBytes + _driver.Forwarding.Bytes);
 
     bool IDriverHost<Proposer>.TryTake(
-        RaftServer server, int from, PeerFrame kind, ref FrameReader reader, PeerFrameScratch scratch) => false;
+        RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch) => false;
 
     void IDriverHost<Proposer>.Deliver()
     {

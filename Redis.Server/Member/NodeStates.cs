@@ -122,13 +122,12 @@ internal sealed class NodeStates(
             host.Admission.State = NodeState.Up;
             _loaded.TrySetResult();
             logger.LogInformation("Node {NodeId} of cluster {ClusterId} restored: log up to {Last}",
-                host.Self.NodeId, host.Self.ClusterId,
-                log.Last);
+                host.Self.NodeId, host.Self.ClusterId, log.Last);
             if (log.Last.Index == 0)
             {
                 logger.LogWarning("This node has joined its cluster, and knows no other member yet. "
                     + "If it was at another address then, tell the leader: RAFT.NODE MOVE {NodeId} HOST:PORT",
-                        host.Self.NodeId);
+                    host.Self.NodeId);
             }
         }
         catch (OperationCanceledException)
@@ -169,9 +168,8 @@ internal sealed class NodeStates(
         if (snapshot is not null)
             host.Application.RunOnTurn(() => host.Application.StartFrom(snapshot));
 
-        host.Consensus.Start(
-            files, callbacks =>
-                new RaftServer(host.Self.NodeId, core.Current, files.Log!, callbacks, _random, restart));
+        host.Consensus.Start(files,
+            callbacks => new RaftServer(host.Self.NodeId, core.Current, files.Log!, callbacks, _random, restart));
         options.Table.IsMember = true;
         host.MemberAddresses.Announce(host.Consensus.Read((server, _) => server.Configuration, ClusterConfiguration.Empty));
     }

@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using Raft.Storage;
 using Redis.Server.Data;
 
 namespace Redis.Server.Shards;
@@ -28,9 +28,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
             return bytes.ToArray();
 
         byte[] packed = new byte[ExpiryLength + bytes.Length];
-        packed[0] = ExpiryMark;
-        BinaryPrimitives.WriteInt64LittleEndian(packed.AsSpan(1), expiry);
-        bytes.CopyTo(packed.AsSpan(ExpiryLength));
+        new ByteWriter(packed).Put(ExpiryMark).Put(expiry).Put(bytes);
         return packed;
     }
 
@@ -151,7 +149,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
 
         if (packed[0] == ExpiryMark && packed.Length > ExpiryLength)
         {
-            expiry = BinaryPrimitives.ReadInt64LittleEndian(packed[1..]);
+            expiry = new ByteReader(packed, 1).Long();
             packed = packed[ExpiryLength..];
         }
 

@@ -39,7 +39,8 @@ internal static class NewsRequest
 
             return kind == Entries.EntryPayload.Shards && action is ShardAction.Common or ShardAction.Published;
         }
-        catch (Exception exception) when (exception is ArgumentException or IndexOutOfRangeException)
+        catch (Exception exception)
+            when (exception is FormatException or ArgumentException or IndexOutOfRangeException)
         {
             return false;
         }

@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using Raft.Storage;
 
 namespace Redis.Server.Shards;
 
@@ -8,15 +8,13 @@ internal static class RefusedRequest
     public static byte[] Join(ReadOnlySpan<byte> refusal, ReadOnlySpan<byte> asked)
     {
         byte[] joined = new byte[sizeof(int) + refusal.Length + asked.Length];
-        BinaryPrimitives.WriteInt32LittleEndian(joined, refusal.Length);
-        refusal.CopyTo(joined.AsSpan(sizeof(int)));
-        asked.CopyTo(joined.AsSpan(sizeof(int) + refusal.Length));
+        new ByteWriter(joined).Put(refusal.Length).Put(refusal).Put(asked);
         return joined;
     }
 
     public static (ReadOnlyMemory<byte> Refusal, ReadOnlyMemory<byte> Asked) Split(ReadOnlyMemory<byte> joined)
     {
-        int length = BinaryPrimitives.ReadInt32LittleEndian(joined.Span);
-        return (joined.Slice(sizeof(int), length), joined[(sizeof(int) + length)..]);
+        ByteReader reader = new(joined, 0);
+        return (reader.Bytes(reader.Int()), reader.Rest());
     }
 }

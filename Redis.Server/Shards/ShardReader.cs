@@ -1,6 +1,6 @@
-using System.Buffers.Binary;
 using System.Text;
 using Raft.Core;
+using Raft.Storage;
 using Redis.Server.Data;
 
 namespace Redis.Server.Shards;
@@ -9,11 +9,11 @@ namespace Redis.Server.Shards;
 internal delegate void ShardReading(ref ShardReader reader);
 
 /// <summary>
-/// Reads what <see cref="ShardWriter"/> wrote; an <see cref="ArgumentOutOfRangeException"/> where it ends too early.
+/// Reads what <see cref="ShardWriter"/> wrote; a <see cref="FormatException"/> where it ends too early.
 /// </summary>
 internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
 {
-    private ReadOnlySpan<byte> _left = bytes;
+    private ByteReader _reader = new(bytes, 0);
 
     /// <summary>Reads a part of a snapshot, if it is there.</summary>
     /// <exception cref="FormatException">It is damaged.</exception>
@@ -27,25 +27,25 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
             ShardReader reader = new(bytes);
             read(ref reader);
         }
-        catch (ArgumentException exception)
+        catch (Exception exception) when (exception is FormatException or ArgumentException)
         {
             throw new FormatException($"{field} cannot be read", exception);
         }
     }
 
-    public readonly bool IsAtEnd => _left.IsEmpty;
+    public readonly bool IsAtEnd => _reader.IsAtEnd;
 
-    public byte Byte() => Take(1)[0];
+    public byte Byte() => _reader.Byte();
 
-    public int Count() => BinaryPrimitives.ReadInt32LittleEndian(Take(sizeof(int)));
+    public int Count() => _reader.Int();
 
-    public long Number() => BinaryPrimitives.ReadInt64LittleEndian(Take(sizeof(long)));
+    public long Number() => _reader.Long();
 
-    public EntryId Entry() => new(Number(), Number());
+    public EntryId Entry() => _reader.Id();
 
     public ImportNumber Import() => new(Entry(), Count());
 
-    public ReadOnlySpan<byte> Bytes() => Take(Count());
+    public ReadOnlySpan<byte> Bytes() => _reader.Take(Count());
 
     public string Text() => Encoding.Latin1.GetString(Bytes());
 
@@ -118,12 +118,5 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
         long[] versions = new long[KeySlot.Count];
         Versions(versions);
         return ShardTable.Restore(ownId, groups, versions, Heirs());
-    }
-
-    private ReadOnlySpan<byte> Take(int length)
-    {
-        ReadOnlySpan<byte> taken = _left[..length];
-        _left = _left[length..];
-        return taken;
     }
 }

@@ -222,7 +222,8 @@ internal sealed class ShardState : ISnapshotPart
             _imports.Read(ref reader);
             return reader.IsAtEnd ? (edition, table, false) : (edition, reader.Table(), reader.Byte() != 0);
         }
-        catch (Exception exception) when (exception is ArgumentException or IndexOutOfRangeException)
+        catch (Exception exception)
+            when (exception is FormatException or ArgumentException or IndexOutOfRangeException)
         {
             throw new FormatException("the groups cannot be read", exception);
         }

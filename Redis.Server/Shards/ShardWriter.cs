@@ -1,7 +1,7 @@
 using System.Buffers;
-using System.Buffers.Binary;
 using System.Text;
 using Raft.Core;
+using Raft.Storage;
 using Redis.Server.Data;
 using Redis.Server.Entries;
 
@@ -81,14 +81,14 @@ internal sealed class ShardWriter
 
     public ShardWriter Count(int value)
     {
-        BinaryPrimitives.WriteInt32LittleEndian(_bytes.GetSpan(sizeof(int)), value);
+        new ByteWriter(_bytes.GetSpan(sizeof(int))).Put(value);
         _bytes.Advance(sizeof(int));
         return this;
     }
 
     public ShardWriter Number(long value)
     {
-        BinaryPrimitives.WriteInt64LittleEndian(_bytes.GetSpan(sizeof(long)), value);
+        new ByteWriter(_bytes.GetSpan(sizeof(long))).Put(value);
         _bytes.Advance(sizeof(long));
         return this;
     }

@@ -29,7 +29,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
     {
-        FrameReader reader = new(frame);
+        ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame.Span);
         switch (kind)
         {
@@ -62,7 +62,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         _clients.Clear();
     }
 
-    private void Submit(ref FrameReader reader)
+    private void Submit(ref ByteReader reader)
     {
         (long session, int version, string user) = ProxyCodec.ReadRequests(ref reader, _requests);
         if (!_clients.TryGetValue(session, out ProxiedClient? client))

@@ -17,7 +17,7 @@ internal sealed class ForwardingRules(WatchCheck watchCheck, FullDisk fullDisk, 
         return condition is not null || waiter.Watches is null;
     }
 
-    public IFrameField ReadCondition(ref FrameReader reader) => WatchCondition.Read(ref reader);
+    public IFrameField ReadCondition(ref ByteReader reader) => WatchCondition.Read(ref reader);
 
     public ProposalRefusal Judge(RaftServer server, RaftLog log, IFrameField? condition, ReadOnlySpan<byte> payload) =>
         condition is WatchCondition watched && !watchCheck.IsClean(watched, server, log) ? ProposalRefusal.Aborted

@@ -32,7 +32,7 @@ internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches
         }
     }
 
-    public FrameWriter Write(FrameWriter writer)
+    public ByteWriter Write(ByteWriter writer)
     {
         writer = writer.Put(Applied).Put((byte)(Moves ? 1 : 0)).Put(Watches.EarliestExpiry).Put(Watches.Databases.Count);
         foreach (WatchedKeys keys in Watches.Databases)
@@ -46,7 +46,7 @@ internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches
     }
 
     /// <exception cref="FormatException">The frame is damaged.</exception>
-    public static WatchCondition Read(ref FrameReader reader)
+    public static WatchCondition Read(ref ByteReader reader)
     {
         (long applied, bool moves, long expiry) = (reader.Long(), reader.Byte() != 0, reader.Long());
         WatchSet watches = new();

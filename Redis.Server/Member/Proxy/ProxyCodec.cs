@@ -74,7 +74,7 @@ internal static class ProxyCodec
         Requests frame = new(session, (byte)protocolVersion, user, userLength, requests);
         queue.Append(length, frame, static (span, in f) =>
         {
-            FrameWriter writer = PeerCodec.Begin(span, PeerFrame.ProxyRequests).Put(f.Session).Put(f.ProtocolVersion)
+            ByteWriter writer = PeerCodec.Begin(span, PeerFrame.ProxyRequests).Put(f.Session).Put(f.ProtocolVersion)
                 .Put(f.UserLength)
                 .Put(Encoding.UTF8.GetBytes(f.User)).Put(f.Items.Length);
             foreach (ref readonly ProxiedRequest request in f.Items)
@@ -85,7 +85,7 @@ internal static class ProxyCodec
     }
 
     /// <summary>The views of the frame in <paramref name="requests"/> are valid as long as the frame.</summary>
-    public static (long Session, int ProtocolVersion, string User) ReadRequests(ref FrameReader reader,
+    public static (long Session, int ProtocolVersion, string User) ReadRequests(ref ByteReader reader,
         List<ProxiedRequest> requests)
     {
         (long session, int version) = (reader.Long(), reader.Byte());
@@ -114,7 +114,7 @@ internal static class ProxyCodec
         reply.MoveTo(queue);
     }
 
-    public static (long Session, long Number, ReadOnlyMemory<byte> Reply) ReadReply(ref FrameReader reader) =>
+    public static (long Session, long Number, ReadOnlyMemory<byte> Reply) ReadReply(ref ByteReader reader) =>
         (reader.Long(), reader.Long(), reader.Rest());
 
     public static void WriteNote(SendQueue queue, long session, ProxyNote note) => queue.Append(
@@ -129,7 +129,7 @@ internal static class ProxyCodec
         queue.Append(PeerCodec.HeaderSize + 8 + 1 + 8 + texts.Sum(text => 4 + text.Length), (session, texts),
             static (span, in n) =>
         {
-            FrameWriter writer = PeerCodec.Begin(span, PeerFrame.ProxyNote).Put(0L).Put((byte)ProxyNote.Login)
+            ByteWriter writer = PeerCodec.Begin(span, PeerFrame.ProxyNote).Put(0L).Put((byte)ProxyNote.Login)
                 .Put(n.session);
             foreach (byte[] text in n.texts)
                 writer = writer.Put(text.Length).Put(text);
@@ -139,7 +139,7 @@ internal static class ProxyCodec
     }
 
     /// <summary>What stands behind <see cref="ReadNote"/>.</summary>
-    public static (long Session, RemoteLogin Login) ReadLogin(ref FrameReader reader)
+    public static (long Session, RemoteLogin Login) ReadLogin(ref ByteReader reader)
     {
         long session = reader.Long();
         string user = Encoding.UTF8.GetString(reader.Bytes(reader.Int()).Span);
@@ -147,7 +147,7 @@ internal static class ProxyCodec
         return (session, new RemoteLogin(user, password, Encoding.UTF8.GetString(reader.Bytes(reader.Int()).Span)));
     }
 
-    public static (long Session, ProxyNote Note) ReadNote(ref FrameReader reader) =>
+    public static (long Session, ProxyNote Note) ReadNote(ref ByteReader reader) =>
         (reader.Long(), (ProxyNote)reader.Byte());
 
     private readonly ref struct Requests(long session, byte protocolVersion, string user, int userLength,

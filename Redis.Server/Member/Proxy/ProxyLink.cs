@@ -192,7 +192,7 @@ internal sealed class ProxyLink : IPeerReceiver
         if (kind != PeerFrame.ProxyReply)
             throw new FormatException($"A frame of kind {(byte)kind} from the leader on a proxy connection.");
 
-        FrameReader reader = new(frame);
+        ByteReader reader = PeerCodec.Open(frame);
         (long id, long number, ReadOnlyMemory<byte> reply) = ProxyCodec.ReadReply(ref reader);
         bool isOutOfOffice = reply.Span is [(byte)'-', ..] && _owner.HasLostOffice(this, reply.Span);
         lock (_lock)

@@ -4,20 +4,27 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Takes a frame's fields one after the other; a frame that is too short throws <see cref="FormatException"/>.
+/// Takes the fields of a frame or an entry one after the other, as <see cref="ByteWriter"/> put them. Where they end
+/// too early it throws <see cref="FormatException"/>.
 /// </summary>
-internal ref struct FrameReader
+internal ref struct ByteReader
 {
     private readonly ReadOnlyMemory<byte> _memory;
     private readonly ReadOnlySpan<byte> _span;
     private int _position;
 
-    public FrameReader(ReadOnlyMemory<byte> frame)
+    /// <summary>For bytes of which parts are kept (<see cref="Bytes"/>, <see cref="Rest"/>).</summary>
+    public ByteReader(ReadOnlyMemory<byte> bytes, int from)
+        : this(bytes.Span, from) => _memory = bytes;
+
+    /// <summary>For bytes that are only looked at (<see cref="Take"/>).</summary>
+    public ByteReader(ReadOnlySpan<byte> bytes, int from)
     {
-        _memory = frame;
-        _span = frame.Span;
-        _position = PeerCodec.HeaderSize;
+        _span = bytes;
+        _position = from;
     }
+
+    public readonly bool IsAtEnd => _position == _span.Length;
 
     public byte Byte() => _span[Advance(1)];
 
@@ -38,6 +45,8 @@ internal ref struct FrameReader
 
     public SnapshotId SnapshotId() => new(Id(), Long(), (ulong)Long());
 
+    public ReadOnlySpan<byte> Take(int length) => _span.Slice(Advance(length), length);
+
     public ReadOnlyMemory<byte> Bytes(int length) => _memory.Slice(Advance(length), length);
 
     public ReadOnlyMemory<byte> Rest() => Bytes(_span.Length - _position);
@@ -50,13 +59,13 @@ internal ref struct FrameReader
         int count = Int();
         return count >= 0 && (long)count * itemSize <= _span.Length - _position
             ? count
-            : throw new FormatException($"A peer frame that claims {count} items.");
+            : throw new FormatException($"A frame or entry that claims {count} items.");
     }
 
     private int Advance(int length)
     {
         if (length < 0 || length > _span.Length - _position)
-            throw new FormatException("A peer frame that ends too early.");
+            throw new FormatException("A frame or entry that ends too early.");
 
         int start = _position;
         _position += length;

@@ -1,0 +1,45 @@
+using System.Buffers.Binary;
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>Puts fields one after the other into a span that has room for them; numbers are little-endian.</summary>
+internal readonly ref struct ByteWriter(Span<byte> rest)
+{
+    private readonly Span<byte> _rest = rest;
+
+    public ByteWriter Put(byte value)
+    {
+        _rest[0] = value;
+        return new ByteWriter(_rest[1..]);
+    }
+
+    public ByteWriter Put(int value)
+    {
+        BinaryPrimitives.WriteInt32LittleEndian(_rest, value);
+        return new ByteWriter(_rest[4..]);
+    }
+
+    public ByteWriter Put(long value)
+    {
+        BinaryPrimitives.WriteInt64LittleEndian(_rest, value);
+        return new ByteWriter(_rest[8..]);
+    }
+
+    public ByteWriter Put(EntryId id) => Put(id.Term).Put(id.Index);
+
+    public ByteWriter Put(SnapshotId id) => Put(id.Last).Put(id.Size).Put((long)id.Checksum);
+
+    public ByteWriter Put(ReadOnlySpan<byte> bytes)
+    {
+        bytes.CopyTo(_rest);
+        return new ByteWriter(_rest[bytes.Length..]);
+    }
+
+    /// <summary>The frame is complete: its length was computed right.</summary>
+    public void End()
+    {
+        if (!_rest.IsEmpty)
+            throw new InvalidOperationException("A peer frame's length was computed wrong.");
+    }
+}
