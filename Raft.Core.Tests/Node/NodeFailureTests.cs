@@ -57,6 +57,26 @@ public sealed class NodeFailureTests
         Assert.That(await cluster[follower].ReadAsync(() => cluster.CountersOf(follower)[1]), Is.EqualTo(proposals + 1));
     }
 
+    /// <summary>A member of an earlier release would hand the name to its state machine with the payload.</summary>
+    [Test]
+    public async Task Names_are_not_used_before_the_last_member_knows_them()
+    {
+        await using TestCluster cluster = new(3);
+        RaftNodeOptions current = cluster.Options;
+        cluster.Options = current with { Version = 0 };
+        await cluster.StartAsync(0);
+        cluster.Options = current;
+        await cluster.StartAsync(1, 2);
+        for (int node = 0; node < 3; node++)
+            await cluster[node].ProposeAsync(TestCounters.Add(1, 1));
+
+        Assert.That(cluster[1].Member.KnowNames || cluster[2].Member.KnowNames, Is.False);
+
+        await cluster.StopAsync(0);
+        await cluster.StartAsync(0);
+        await TestCluster.UntilAsync(() => cluster[1].Member.KnowNames && cluster[2].Member.KnowNames);
+    }
+
     /// <summary>Its majority is away for a good part of the time that a caller waits, and comes back.</summary>
     [Test]
     public async Task A_proposal_that_takes_long_is_not_made_again()
