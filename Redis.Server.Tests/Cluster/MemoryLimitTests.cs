@@ -55,6 +55,23 @@ internal sealed class MemoryLimitTests
         }
     }
 
+    [Test]
+    public async Task AFullLeader_RefusesTheWritesOfAFollowersClient_InEveryDatabase()
+    {
+        using TestCluster cluster = await TestCluster.FormAsync(2);
+        using TestClient client = await (await cluster.FollowerAsync()).ConnectAsync();
+        await Eventually.TrueAsync("databases", async () => await client.AskAsync("SELECT", "3") == "+OK");
+        Assert.That(await client.AskAsync("SET", "large", new string('x', 10_000)), Is.EqualTo("+OK"));
+        Assert.That(await (await cluster.LeaderAsync()).AskAsync("CONFIG", "SET", "maxmemory", "1000"), Is.EqualTo("+OK"));
+        foreach (string database in new[] { "0", "3" })
+        {
+            await client.AskAsync("SELECT", database);
+            Assert.That(await client.AskAsync("SET", "one", "more"), Does.StartWith("-OOM "), $"in database {database}");
+        }
+
+        Assert.That(await client.AskAsync("DEL", "large"), Is.EqualTo(":1"));
+    }
+
     [Category("Long")]
     [Test]
     public async Task WhereTheProcessHasNoMemoryForThem_ALongRequestOrReplyEndsItsClient_AndTheLogSaysWhy()

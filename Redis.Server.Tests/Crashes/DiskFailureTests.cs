@@ -63,6 +63,9 @@ internal sealed class DiskFailureTests
         await client.AskAsync("MULTI");
         await client.AskAsync("SET", "small", "1");
         Assert.That(await client.AskAsync("EXEC"), Does.StartWith("-EXECABORT Transaction discarded because of: MISCONF"));
+        await client.AskAsync("SELECT", "3");
+        Assert.That(await client.AskAsync("SET", "large", new string('x', 1 << 20)), Does.StartWith("-MISCONF"));
+        await client.AskAsync("SELECT", "0");
         Assert.That(await client.AskAsync("STRLEN", "key:0"), Is.EqualTo($":{Value.Length}"));
         await AssertHeldAsync(node, acknowledged);
 

@@ -311,7 +311,7 @@ internal sealed class ClientConnection : IGroupClient
             return bytes;
 
         IsAsking = false;
-        return _services.Shards.Table is null ? bytes : (byte[])[EntryPayload.Asking, .. bytes.Span];
+        return _services.Shards.Table is null ? bytes : AskingPayload.Wrap(bytes.Span);
     }
 
     /// <summary>A request was answered. Application's turn.</summary>

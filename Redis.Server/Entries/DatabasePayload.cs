@@ -5,7 +5,7 @@ namespace Redis.Server.Entries;
 
 /// <summary>
 /// A payload about another database than 0: <c>SELECT number payload</c> as a request, the number in 4 bytes,
-/// little-endian. Outermost; what is about database 0 goes without. Release 0.1.0 takes it for a SELECT with too many
+/// little-endian. What is about database 0 goes without. Release 0.1.0 takes it for a SELECT with too many
 /// arguments, which does nothing: so where such an entry stands in the log decides whether it counts
 /// (<see cref="Data.GroupVersion.Databases"/>), and nobody has to know beforehand.
 /// </summary>
@@ -49,29 +49,13 @@ internal static class DatabasePayload
     }
 
     /// <summary>Removes the database from the payload and returns its number.</summary>
-    public static int Take(ref ReadOnlyMemory<byte> payload)
-    {
-        ReadOnlySpan<byte> span = payload.Span;
-        if (!Is(span))
-            return 0;
-
-        payload = payload[ProperOf(span)];
-        return DatabaseOf(span);
-    }
-
-    /// <summary>Removes the database from the payload and returns its number.</summary>
     public static int Take(ref ReadOnlySpan<byte> payload)
     {
         if (!Is(payload))
             return 0;
 
-        int database = DatabaseOf(payload);
-        payload = payload[ProperOf(payload)];
+        int database = new ByteReader(payload, Begin.Length).Int();
+        payload = payload[(LengthAt + payload[LengthAt..].IndexOf(End) + End.Length)..^End.Length];
         return database;
     }
-
-    private static int DatabaseOf(ReadOnlySpan<byte> payload) => new ByteReader(payload, Begin.Length).Int();
-
-    private static Range ProperOf(ReadOnlySpan<byte> payload) =>
-        (LengthAt + payload[LengthAt..].IndexOf(End) + End.Length)..^End.Length;
 }

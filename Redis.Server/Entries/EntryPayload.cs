@@ -52,7 +52,7 @@ internal static class EntryPayload
     /// </summary>
     public const byte Shards = 24;
 
-    /// <summary>Another payload, of a client that has sent ASKING before.</summary>
+    /// <summary>Another payload, of a client that has sent ASKING before (<see cref="AskingPayload"/>).</summary>
     public const byte Asking = 25;
 
     /// <summary>Another payload, and which node's client asked for it (<see cref="NamedPayload"/>).</summary>

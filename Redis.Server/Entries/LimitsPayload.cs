@@ -10,7 +10,7 @@ namespace Redis.Server.Entries;
 /// </summary>
 internal static class LimitsPayload
 {
-    public const int HeaderSize = 18;
+    private const int HeaderSize = 18;
 
     /// <summary>The payload, with limits before it if they are not the usual.</summary>
     public static ReadOnlyMemory<byte> Wrap(in ScriptLimits limits, ReadOnlyMemory<byte> payload)
@@ -24,18 +24,15 @@ internal static class LimitsPayload
         return wrapped;
     }
 
-    /// <summary>The payload as it would be if memory were full, or not, where it was taken.</summary>
-    public static ReadOnlyMemory<byte> Judge(ReadOnlyMemory<byte> payload, bool isOutOfMemory)
+    /// <summary>Removes the limits from the payload and returns them.</summary>
+    public static ScriptLimits Take(ref ReadOnlySpan<byte> payload)
     {
-        bool hasLimits = payload.Span[0] == EntryPayload.Limits;
-        ScriptLimits limits = hasLimits ? Read(payload.Span) : ScriptLimits.Default;
-        return limits.IsOutOfMemory == isOutOfMemory ? payload
-            : Wrap(limits with { IsOutOfMemory = isOutOfMemory }, hasLimits ? payload[HeaderSize..] : payload);
-    }
+        if (payload[0] != EntryPayload.Limits)
+            return ScriptLimits.Default;
 
-    public static ScriptLimits Read(ReadOnlySpan<byte> payload)
-    {
         ByteReader reader = new(payload, 2);
-        return new ScriptLimits(reader.Long(), reader.Long(), payload[1] != 0);
+        ScriptLimits limits = new(reader.Long(), reader.Long(), payload[1] != 0);
+        payload = payload[HeaderSize..];
+        return limits;
     }
 }

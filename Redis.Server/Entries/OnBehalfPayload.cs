@@ -18,11 +18,15 @@ internal static class OnBehalfPayload
         return built;
     }
 
-    public static ReadOnlySpan<byte> User(ReadOnlySpan<byte> payload) =>
-        payload.Slice(HeaderSize, new ByteReader(payload, 1).Int());
+    /// <summary>Removes the user's text from the payload, and returns whether there was one.</summary>
+    public static bool Take(scoped ref ReadOnlySpan<byte> payload, out ReadOnlySpan<byte> user)
+    {
+        user = default;
+        if (payload[0] != EntryPayload.OnBehalf)
+            return false;
 
-    public static ReadOnlyMemory<byte> Proper(ReadOnlyMemory<byte> payload) => payload[ProperAt(payload.Span)..];
-
-    /// <summary>Where the actual payload begins.</summary>
-    public static int ProperAt(ReadOnlySpan<byte> payload) => HeaderSize + new ByteReader(payload, 1).Int();
+        user = payload.Slice(HeaderSize, new ByteReader(payload, 1).Int());
+        payload = payload[(HeaderSize + user.Length)..];
+        return true;
+    }
 }

@@ -6,7 +6,7 @@ namespace Redis.Server.Entries;
 
 /// <summary>
 /// A request with a token and the version of RESP in which it is answered: <c>RAFT.ANSWER version token payload</c> as
-/// a request. Innermost. A single command says its token itself, so here that is empty, and in RESP2 it goes without
+/// a request. A single command says its token itself, so here that is empty, and in RESP2 it goes without
 /// this. Members of earlier releases take it for an unknown command, which does nothing: so where it stands in the log
 /// decides whether it counts (<see cref="GroupVersion.Once"/>), and nobody has to know beforehand.
 /// </summary>
@@ -27,22 +27,21 @@ internal static class OncePayload
         return [.. head.Written, (byte)'$', .. length, .. "\r\n"u8, .. payload, .. "\r\n"u8];
     }
 
-    /// <summary>The version of RESP in which the payload is answered; 0: it does not say.</summary>
-    public static int VersionOf(ReadOnlySpan<byte> payload) =>
-        payload.StartsWith(Begin) ? payload[Begin.Length] - '0' : 0;
+    public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Begin);
 
-    /// <summary>The token that it names.</summary>
-    public static ReadOnlyMemory<byte> TokenOf(ReadOnlyMemory<byte> payload) =>
-        payload.Span.StartsWith(Begin) ? payload[BulkAt(payload.Span, TokenAt)] : default;
+    /// <summary>Removes version and token from the payload, and returns the version; 0: it does not say.</summary>
+    public static int Take(scoped ref ReadOnlySpan<byte> payload, out ReadOnlySpan<byte> token)
+    {
+        token = default;
+        if (!Is(payload))
+            return 0;
 
-    /// <summary>What is inside, or the payload itself.</summary>
-    public static ReadOnlySpan<byte> Proper(ReadOnlySpan<byte> payload) => payload[ProperOf(payload)];
-
-    /// <inheritdoc cref="Proper(ReadOnlySpan{byte})"/>
-    public static ReadOnlyMemory<byte> Proper(ReadOnlyMemory<byte> payload) => payload[ProperOf(payload.Span)];
-
-    private static Range ProperOf(ReadOnlySpan<byte> payload) => payload.StartsWith(Begin)
-        ? BulkAt(payload, BulkAt(payload, TokenAt).End.Value + "\r\n".Length) : ..;
+        int version = payload[Begin.Length] - '0';
+        Range place = BulkAt(payload, TokenAt);
+        token = payload[place];
+        payload = payload[BulkAt(payload, place.End.Value + "\r\n".Length)];
+        return version;
+    }
 
     /// <summary>The text whose length is said at a place.</summary>
     private static Range BulkAt(ReadOnlySpan<byte> payload, int at)

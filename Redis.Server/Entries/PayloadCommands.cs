@@ -9,10 +9,6 @@ internal sealed class PayloadCommands(CommandTable table)
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly List<KeyPosition> _keys = [];
 
-    /// <summary>The payload of a client that did not say ASKING.</summary>
-    public static ReadOnlySpan<byte> WithoutAsking(ReadOnlySpan<byte> payload) =>
-        payload[0] == EntryPayload.Asking ? payload[1..] : payload;
-
     /// <summary>The slot of the first key; null when there is none.</summary>
     public int? FirstSlot(ReadOnlySpan<byte> payload)
     {
@@ -80,10 +76,7 @@ internal sealed class PayloadCommands(CommandTable table)
 
     private static ReadOnlySpan<byte> FramesIn(ReadOnlySpan<byte> payload)
     {
-        payload = WithoutAsking(payload);
-        payload = payload[0] == EntryPayload.Limits ? payload[LimitsPayload.HeaderSize..] : payload;
-        payload = payload[0] == EntryPayload.OnBehalf ? payload[OnBehalfPayload.ProperAt(payload)..] : payload;
-        payload = OncePayload.Proper(payload);
+        payload = new Envelope(payload).Request;
         return payload[0] == EntryPayload.Transaction ? payload[TransactionPayload.Read(payload).FramesAt..] : payload;
     }
 

@@ -31,9 +31,9 @@ internal static class ResumedPayload
     }
 
     /// <summary>Removes the time and returns it; 0: there is none.</summary>
-    public static long Take(ref ReadOnlyMemory<byte> payload)
+    public static long Take(ref ReadOnlySpan<byte> payload)
     {
-        if (payload.Span[0] != EntryPayload.Resumed)
+        if (payload[0] != EntryPayload.Resumed)
             return 0;
 
         long deadline = new ByteReader(payload, 1).Long();

@@ -101,14 +101,13 @@ internal sealed class BusyReplies(WorkQueue queue, CommandRunner runner, RespWri
     /// </summary>
     private void Run(in InFlightRequest request, WatchSet? watches)
     {
-        ReadOnlySpan<byte> frame = request.Bytes.Span;
-        int requested = DatabasePayload.Take(ref frame);
-        frame = frame[0] == EntryPayload.Asking ? frame[1..] : frame;
+        Envelope envelope = new(request.Bytes.Span);
+        ReadOnlySpan<byte> frame = envelope.Request;
         _parser.Parse(frame, out _);
         CommandContext context = runner.Context;
         Databases databases = context.Databases;
         int database = context.Keyspace.Number;
-        context.Select(requested);
+        context.Select(envelope.Database);
         (RespWriter reply, WatchSet? watched, long leaderClock, bool metDueKey) =
             (context.Reply, context.Watches, databases.LeaderClock, databases.MetDueKey);
         (context.Reply, context.Watches, databases.LeaderClock, databases.MetDueKey) = (output, watches, 0, false);

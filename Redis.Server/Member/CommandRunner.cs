@@ -54,7 +54,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
         _answerVersion = 0;
         int database = 0;
         ReadOnlySpan<byte> bytes = payload.Span;
-        if (bytes[0] != EntryPayload.Command || DatabasePayload.Is(bytes) || OncePayload.VersionOf(bytes) > 0)
+        if (!Envelope.IsBareCommand(bytes))
         {
             payload = Unwrap(payload, out database);
             bytes = payload.Span;
@@ -87,47 +87,35 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
         }
     }
 
-    /// <summary>What a payload says of the one inside of it, in the order in which they were put around it.</summary>
+    /// <summary>Notes what a payload says of the request inside of it, and returns that.</summary>
     private ReadOnlyMemory<byte> Unwrap(ReadOnlyMemory<byte> payload, out int database)
     {
-        context.Waiting.ResumedDeadline = ResumedPayload.Take(ref payload);
-        database = DatabasePayload.Take(ref payload);
+        Envelope envelope = new(payload.Span);
+        context.Waiting.ResumedDeadline = envelope.ResumedDeadline;
+        database = envelope.Database;
         if (database > 0 && (context.Version < GroupVersion.Databases || context.Slots is not null))
         {
             // As an unknown command (see Resolve), which it is to a member of an earlier release. Several groups have
             // one database.
             context.Reply.Error(context.Slots is null ? Errors.OnlyFirstDatabase : Errors.NoSelectInCluster);
             database = 0;
-            payload = EntryPayload.TickBytes;
+            return EntryPayload.TickBytes;
         }
 
-        if (payload.Span[0] == EntryPayload.Asking)
-        {
-            context.IsAsking = true;
-            payload = payload[1..];
-        }
+        context.IsAsking = envelope.IsAsking;
+        context.ScriptLimits = envelope.Limits;
+        if (envelope.HasCaller)
+            context.Caller = context.CallerRights.Parse(envelope.Caller);
 
-        if (payload.Span[0] == EntryPayload.Limits)
-        {
-            context.ScriptLimits = LimitsPayload.Read(payload.Span);
-            payload = payload[LimitsPayload.HeaderSize..];
-        }
-
-        if (payload.Span[0] == EntryPayload.OnBehalf)
-        {
-            context.Caller = context.CallerRights.Parse(OnBehalfPayload.User(payload.Span));
-            payload = OnBehalfPayload.Proper(payload);
-        }
-
-        _answerVersion = OncePayload.VersionOf(payload.Span);
-        if (_answerVersion > 0 && context.Version < GroupVersion.Once)
+        if (envelope.AnswerVersion > 0 && context.Version < GroupVersion.Once)
         {
             context.Reply.Error(Errors.NotKnownToAll(OnceCommand.Row.Name)); // as above
-            (_answerVersion, payload) = (0, EntryPayload.TickBytes);
+            return EntryPayload.TickBytes;
         }
 
-        _token = OncePayload.TokenOf(payload);
-        return OncePayload.Proper(payload);
+        _answerVersion = envelope.AnswerVersion;
+        _token = Envelope.Keep(envelope.Token, payload);
+        return Envelope.Keep(envelope.Request, payload);
     }
 
     /// <summary>

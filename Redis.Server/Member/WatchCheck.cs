@@ -84,8 +84,9 @@ internal sealed class WatchCheck(Application application, CommandTable table)
     private bool MayChange(WatchSet watches, ReadOnlySpan<byte> payload)
     {
         payload = NamedPayload.Names.Proper(payload);
-        int database = DatabasePayload.Take(ref payload);
-        payload = OncePayload.Proper(payload);
+        Envelope envelope = new(payload);
+        int database = envelope.Database;
+        payload = envelope.Request;
         switch (payload[0])
         {
             case EntryPayload.Tick or EntryPayload.Unblock or EntryPayload.ScriptAnswer or EntryPayload.RunOver:

@@ -19,15 +19,17 @@ internal sealed class StrangersRequests(CommandTable table, Func<bool> isOutOfMe
         if (isFull && _commands.Any(request.Bytes.Span, static command => command.Has(CommandFlags.DenyOom)))
             return new StagedRequest(RequestKind.Reply, null, Gate.OutOfMemory, request.Watches);
 
-        int limitsAt = request.Bytes.Span[0] == EntryPayload.Asking ? 1 : 0;
-        ReadOnlyMemory<byte> limited = request.Bytes[limitsAt..];
-        if (limited.Span[0] != EntryPayload.Limits
-            && !(isFull && _commands.Any(limited.Span, static command => command is ScriptCommand)))
+        ReadOnlySpan<byte> rest = request.Bytes.Span;
+        bool isAsking = AskingPayload.Take(ref rest);
+        ScriptLimits limits = LimitsPayload.Take(ref rest);
+        if (limits.IsOutOfMemory == isFull
+            || (limits == ScriptLimits.Default && !_commands.Any(rest, static command => command is ScriptCommand)))
         {
             return request;
         }
 
-        ReadOnlyMemory<byte> judged = LimitsPayload.Judge(limited, isFull);
-        return request with { Bytes = limitsAt == 0 ? judged : (byte[])[EntryPayload.Asking, .. judged.Span] };
+        ReadOnlyMemory<byte> judged =
+            LimitsPayload.Wrap(limits with { IsOutOfMemory = isFull }, Envelope.Keep(rest, request.Bytes));
+        return request with { Bytes = isAsking ? AskingPayload.Wrap(judged.Span) : judged };
     }
 }

@@ -46,8 +46,9 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
         stream.Pursuit = pursuit;
         bool isAsk = SlotRefusal.IsAsk(refusal);
-        byte[] payload = isAsk ? [EntryPayload.Asking, .. PayloadCommands.WithoutAsking(asked.Span)]
-            : PayloadCommands.WithoutAsking(asked.Span).ToArray();
+        ReadOnlySpan<byte> plain = asked.Span;
+        AskingPayload.Take(ref plain);
+        byte[] payload = isAsk ? AskingPayload.Wrap(plain) : plain.ToArray();
         stream.ChangeHead(RequestKind.Proxied, payload);
         if (isQuick)
         {

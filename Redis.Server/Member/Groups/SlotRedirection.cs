@@ -26,7 +26,7 @@ internal sealed class SlotRedirection(ShardState state, CommandTable table)
             return refusal;
 
         ReadOnlySpan<byte> payload = request.Bytes.Span;
-        bool isAsking = state.Table is not null && payload[0] == EntryPayload.Asking;
+        bool isAsking = state.Table is not null && new Envelope(payload).IsAsking;
         if (_commands.FirstSlot(payload) is not { } slot)
             return refusal;
 
