@@ -81,7 +81,8 @@ internal sealed class Node : INode
             loggers.CreateLogger<SourceFollower>());
         _backups = new ScheduledBackups(_host.Consensus, _host.Admission, _host.Self, () => _host.Time,
             context.BackupTimes, options, loggers.CreateLogger<ScheduledBackups>());
-        _replicas = new Replicas(_host, context, options, loggers.CreateLogger<Replicas>());
+        _replicas = new Replicas(_host.Consensus, _host.Self, _host.NodeClient, _host.SnapshotOrders, context.ReplicaFeed,
+            options, loggers.CreateLogger<Replicas>());
         CommandTable commands = RenamedCommands.Of(state.Table, options.Security.RenamedCommands);
         ClientServices services = new()
         {
@@ -128,8 +129,10 @@ internal sealed class Node : INode
         };
         _metrics = new NodeMetrics(services);
         _figures = new PrometheusText();
+        Heard heard = new(_host.Consensus, _host.Application, _host.Self, _host.Mesh, _host.NodeClient, context.Shards,
+            _host.Meter.SlowLog, slow => NodeReport.Of(services, slow), options);
         _endpoint = new MetricsEndpoint(
-            _figures, new ClusterPage(services), services.ProtectedMode, loggers.CreateLogger<MetricsEndpoint>());
+            _figures, new ClusterPage(heard), services.ProtectedMode, loggers.CreateLogger<MetricsEndpoint>());
     }
 
     /// <summary>All rows of the command table.</summary>

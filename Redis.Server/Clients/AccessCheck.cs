@@ -6,7 +6,7 @@ using Redis.Server.Security;
 namespace Redis.Server.Clients;
 
 /// <summary>Checks the rights of a client whose user may not do everything. Network thread only.</summary>
-internal sealed class AccessCheck(ClientServices services, ClientConnection client)
+internal sealed class AccessCheck(AclLog log, ClientConnection client)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 
@@ -54,7 +54,7 @@ internal sealed class AccessCheck(ClientServices services, ClientConnection clie
         }
     }
 
-    private void Log(AclDenial denial, Command command, CommandArgs args, AclContext context) => services.AclLog.Add(
+    private void Log(AclDenial denial, Command command, CommandArgs args, AclContext context) => log.Add(
         new AclLogEntry(denial.Reason, context, denial.Object(command, args), client.Session.User.Name,
             ClientDescription.Of(client)));
 }

@@ -27,7 +27,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
     private static readonly byte[] MonitorMayNot = "-ERR Replica can't interact with the keyspace\r\n"u8.ToArray();
     private static readonly byte[] NotInTransaction = [(byte)'-', .. Errors.NotInTransaction, .. "\r\n"u8];
 
-    private readonly AccessCheck _access = new(services, client);
+    private readonly AccessCheck _access = new(services.AclLog, client);
     private bool _hasToken;
 
     /// <summary>Stages the request, or the reply that refuses it.</summary>

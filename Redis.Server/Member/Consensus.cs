@@ -79,6 +79,9 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     /// <summary>This run of this node (<see cref="NamedPayload"/>).</summary>
     public long Run => _driver.Forwarding.Run;
 
+    /// <summary>Where the leader is; null: none is known.</summary>
+    public string? LeaderAddress => Read(static (server, _) => server.Configuration.Find(server.Leader)?.Address, null);
+
     /// <summary>Puts a server in place; from here on steps happen.</summary>
     public void Start(MemberFiles files, Func<IRaftCallbacks, RaftServer> create)
     {

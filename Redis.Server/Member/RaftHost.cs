@@ -36,6 +36,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     private readonly GroupUpgrade _upgrade;
     private readonly Following _following;
     private readonly Redirections _redirections;
+    private readonly SnapshotInstalling _installing;
     private int _retired;
 
     public RaftHost(
@@ -61,7 +62,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         Proxy = new FollowerProxy(new ProxyDialer(dial, proxyLogger), Self.ForPeers, options, context.Shards,
             Application, tracing, proxyLogger);
         _redirections = new Redirections(Proxy.Groups, context.Shards, context.Table, options.Raft, Application,
-            LeaderAddress);
+            () => Consensus!.LeaderAddress);
         _room = new DiskRoom(() => Snapshots!.MostLog, () => context.Databases.UsedMemory / 4 * 5, time, _logger);
         Consensus = new Consensus(
             Application,
@@ -92,7 +93,16 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         _orphans = new OrphanedWaits(Application, Consensus, Self, context);
         Retirement = new Retirement(Consensus, Self, options, NodeClient, _logger);
         Snapshots = new SnapshotTaking(Application, Consensus, Self, _room, context, options, _logger);
-        States = new NodeStates(this, options, context, _coreOptions, _room, _upgrade, _logger);
+        SnapshotLoading loading = new(context, Application, options, _logger);
+        _installing = new SnapshotInstalling(
+            Consensus, Application, Admission, Self, Proxy, loading, context.Proposals, Fail, options);
+        LogEvents = new LogEvents(Consensus, Application, Meter, Fail, options, _logger);
+        ClusterFounding founding = new(
+            Consensus, Application, Self, _upgrade, SharedOptions, ShardProposals, context.Shards, Snapshots, options);
+        States = new NodeStates(Consensus, Application, Admission, Self, loading, founding,
+            new TwinCheck(Consensus, Mesh, Self, NodeClient, options), MemberAddresses, LogEvents, _room, _coreOptions,
+            Fail, options, _logger);
+        SnapshotOrders = new SnapshotOrders(Snapshots, Admission, States);
         _health = new HealthLog(options, Consensus, Clocks, _logger);
         Application.ApplyDelay = options.Raft.Failures.LogDelayApply;
         options.Table.Changed += _ => ApplyOptions();
@@ -157,13 +167,14 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     public SnapshotTaking Snapshots { get; }
 
+    public SnapshotOrders SnapshotOrders { get; }
+
     public NodeStates States { get; }
 
     /// <summary>How often and how long the log was synced; null outside of a cluster.</summary>
     public SyncStatistics? Syncs => States.Files?.Log?.Statistics;
 
-    /// <summary>Told how long each sync of the log took, on the log's thread.</summary>
-    public Action<TimeSpan> SyncMeasured { get; set; } = static _ => { };
+    public LogEvents LogEvents { get; }
 
     /// <summary>Bytes of snapshots received from leaders since start.</summary>
     public long SnapshotBytesReceived => States.Files?.Snapshots.ReceivedBytes ?? 0;
@@ -214,19 +225,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
         Application.RunOnTurn(_following.DropCopy); // the other half of it is where the rest of the cluster was
         return Ended.IsCompleted ? "the state could not be restored"
-            : await TakeSnapshotAsync(keepsTail: false, waits: true).ConfigureAwait(false);
+            : await SnapshotOrders.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }
-
-    /// <summary>
-    /// Takes a snapshot, if it waits behind one in progress; null when it is done, otherwise why not.
-    /// </summary>
-    public Task<string?> TakeSnapshotAsync(bool keepsTail, bool waits = false) =>
-        Admission.State == NodeState.Loading ? Task.FromResult<string?>("the node is loading its data")
-        : waits ? Snapshots.RunNextAsync(States.Files!.Snapshots, keepsTail)
-            : Snapshots.RunAsync(States.Files!.Snapshots, keepsTail);
-
-    /// <summary>The latest snapshot's file.</summary>
-    public Stream OpenSnapshot() => States.Files!.Snapshots.OpenRead();
 
     /// <summary>
     /// Whether a node was a member, and the group has decided to go on without it: what is applied stays so.
@@ -247,6 +247,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     {
         int nodeId = Self.NodeId;
         States.Dispose();
+        _installing.End();
         _clock?.Dispose();
         Messengers.Dispose();
         Consensus.Dispose();
@@ -303,12 +304,9 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     IReadOnlyList<string> IPeerHost.NamedAddresses =>
         _options.Raft.BootstrapName is { } name ? [name.Address] : _options.Raft.Bootstrap;
 
-    private string? LeaderAddress() =>
-        Consensus.Read((server, _) => server.Configuration.Find(server.Leader)?.Address, null);
-
     bool IConsensusHost.KnowsNames => GroupVersion >= Data.GroupVersion.Names;
 
-    void IConsensusHost.Install(SnapshotId id) => States.Install(id);
+    void IConsensusHost.Install(SnapshotId id) => _installing.Begin(States.Files!.Snapshots, id);
 
     void IConsensusHost.CampaignMoved() => _clock?.Wake();
 
@@ -366,7 +364,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             log.LookForRoom();
             Consensus.Step(server => _room.Look(server, Snapshots.LastSucceeded));
             if (Snapshots.IsDue(log.FileSize, _room.LogLimit, LatestSnapshot))
-                _ = TakeSnapshotAsync(keepsTail: true);
+                _ = SnapshotOrders.TakeAsync(keepsTail: true);
         }
 
         Consensus.Periodic();

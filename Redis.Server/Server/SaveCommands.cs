@@ -51,7 +51,7 @@ internal static class SaveCommands
     private static async Task SaveAsync(ClientConnection client)
     {
         RaftHost host = client.Services.Host;
-        string? failure = await host.TakeSnapshotAsync(keepsTail: true).ConfigureAwait(false);
+        string? failure = await host.SnapshotOrders.TakeAsync(keepsTail: true).ConfigureAwait(false);
         host.Application.Complete(client.Requests, reply =>
         {
             if (failure is null)
@@ -70,7 +70,7 @@ internal static class SaveCommands
         }
         else if (IsReady(client, reply))
         {
-            _ = client.Services.Host.TakeSnapshotAsync(keepsTail: true);
+            _ = client.Services.Host.SnapshotOrders.TakeAsync(keepsTail: true);
             reply.SimpleString(done);
         }
     }
@@ -86,7 +86,7 @@ internal static class SaveCommands
         }
 
         bool waits = host.Snapshots.IsInProgress;
-        _ = host.TakeSnapshotAsync(keepsTail: true, waits);
+        _ = host.SnapshotOrders.TakeAsync(keepsTail: true, waits);
         reply.SimpleString(waits || isInTransaction
             ? "Background append only file rewriting scheduled"u8
             : "Background append only file rewriting started"u8);

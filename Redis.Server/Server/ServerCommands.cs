@@ -118,7 +118,7 @@ internal static class ServerCommands
     {
         ClientServices services = client.Services;
         if (saves && services.Host.Consensus.IsStarted
-            && await services.Host.TakeSnapshotAsync(keepsTail: true, waits: true).ConfigureAwait(false) is not null
+            && await services.Host.SnapshotOrders.TakeAsync(keepsTail: true, waits: true).ConfigureAwait(false) is not null
             && !isForced)
         {
             services.Host.Application.Complete(client.Requests,
@@ -142,7 +142,7 @@ internal static class ServerCommands
 
         RaftHost host = client.Services.Host;
         RaftStatus? status = host.Consensus.Read((server, _) => server.Status(), null);
-        ReplicationScale scale = new(client.Services.Replicas, status, host);
+        ReplicationScale scale = new(client.Services.Replicas, status, host.Self, host.Application, host.Consensus);
         bool follows = host.IsFollower;
         client.Session.TakesNodeForMaster = !follows;
         if (follows)

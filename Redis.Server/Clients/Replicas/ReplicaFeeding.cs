@@ -145,14 +145,14 @@ internal sealed class ReplicaFeeding(ClientConnection client, Replicas replicas,
     /// <summary>A snapshot that is taken now.</summary>
     private async Task<Stream> TakeAsync(Transport transport, CancellationToken gone)
     {
-        Task<string?> taking = replicas.Host.TakeSnapshotAsync(keepsTail: true, waits: true);
+        Task<string?> taking = replicas.Snapshots.TakeAsync(keepsTail: true, waits: true);
         if (await WaitAsync(taking, transport, gone).ConfigureAwait(false) is { } failure)
         {
             await SendAsync(transport, $"-ERR there is no snapshot to copy: {failure}\r\n").ConfigureAwait(false);
             throw new IOException(failure);
         }
 
-        return replicas.Host.OpenSnapshot();
+        return replicas.Snapshots.OpenLatest();
     }
 
     /// <summary>Sends a snapshot; what has happened since it was taken is kept for the reader.</summary>
@@ -174,7 +174,7 @@ internal sealed class ReplicaFeeding(ClientConnection client, Replicas replicas,
         bool hasFieldTimes = hasKeys
             && await WaitAsync(Task.Run(() => FieldTimes.AreIn(snapshot), gone), transport, gone).ConfigureAwait(false);
         bool tellsMore = hasFieldTimes && !_description.IsOnlyFile
-            && replicas.Host.GroupVersion >= GroupVersion.FieldTimesOfReplicas;
+            && replicas.GroupVersion >= GroupVersion.FieldTimesOfReplicas;
         if (history is not null)
         {
             // What is told behind the copy ends where the feed goes on.

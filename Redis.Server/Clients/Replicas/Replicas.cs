@@ -2,8 +2,8 @@ using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Configuration;
-using Redis.Server.Data;
 using Redis.Server.Entries;
+using Redis.Server.Links;
 using Redis.Server.Member;
 using Redis.Server.Replication;
 
@@ -25,6 +25,9 @@ internal sealed class Replicas : IDisposable
     public const string NoLeader = "NOMASTERLINK Can't SYNC while not connected with my master";
 
     private readonly Lock _lock = new();
+    private readonly Consensus _consensus;
+    private readonly NodeIdentity _self;
+    private readonly NodeClient _nodeClient;
     private readonly ServerOptions _options;
     private readonly ILogger _logger;
     private readonly Timer _clock;
@@ -32,18 +35,25 @@ internal sealed class Replicas : IDisposable
     private long _copies;
     private long _resumptions;
 
-    public Replicas(RaftHost host, CommandContext context, ServerOptions options, ILogger logger)
+    public Replicas(Consensus consensus, NodeIdentity self, NodeClient nodeClient, SnapshotOrders snapshots,
+        ReplicaFeed feed, ServerOptions options, ILogger logger)
     {
-        Host = host;
+        _consensus = consensus;
+        _self = self;
+        _nodeClient = nodeClient;
+        Snapshots = snapshots;
         _options = options;
         _logger = logger;
-        Feed = context.ReplicaFeed;
+        Feed = feed;
         Backlog.Size = () => options.Replication.BacklogSize;
         Backlog.MostBehind = () => options.OutputBufferLimits.Replica.Hard;
         _clock = new Timer(_ => Look(), null, AskInterval, AskInterval);
     }
 
-    public RaftHost Host { get; }
+    public SnapshotOrders Snapshots { get; }
+
+    /// <summary>What all members understand.</summary>
+    public int GroupVersion => _self.GroupVersion;
 
     public ReplicaFeed Feed { get; }
 
@@ -65,7 +75,6 @@ internal sealed class Replicas : IDisposable
     {
         lock (_lock)
             Volatile.Write(ref _all, [.. _all, replica]);
-
     }
 
     public void Remove(ReplicaFeeding replica)
@@ -96,13 +105,13 @@ internal sealed class Replicas : IDisposable
     public void Propose()
     {
         byte[] payload = FeedPayload.Build(RaftClock.Now + (long)Lease.TotalMilliseconds);
-        Host.Consensus.ProposePayload(payload, static _ => { });
+        _consensus.ProposePayload(payload, static _ => { });
     }
 
     /// <summary>Completes when there is a feed. Answers null, or the error for who wants it.</summary>
     public async Task<string?> BeginAsync(CancellationToken gone)
     {
-        if (Host.GroupVersion < GroupVersion.Replication)
+        if (GroupVersion < Data.GroupVersion.Replication)
             return "ERR upgrade all nodes of the cluster before you connect a replica";
 
         for (TimeSpan waited = default; waited < Patience; waited += PollInterval)
@@ -127,7 +136,7 @@ internal sealed class Replicas : IDisposable
         for (long begun = Environment.TickCount64; Environment.TickCount64 - begun < Patience.TotalMilliseconds;)
         {
             TaskCompletionSource<bool> done = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            if (Host.Consensus.CatchUp(done.SetResult) && await done.Task.WaitAsync(gone).ConfigureAwait(false))
+            if (_consensus.CatchUp(done.SetResult) && await done.Task.WaitAsync(gone).ConfigureAwait(false))
                 return true;
 
             await Task.Delay(PollInterval, gone).ConfigureAwait(false);
@@ -166,18 +175,18 @@ internal sealed class Replicas : IDisposable
     /// <summary>Has the leader go on with the feed. If it cannot, it is asked again.</summary>
     private async Task AskAsync()
     {
-        if (Host.Consensus.State.Role == RaftRole.Leader)
+        if (_consensus.State.Role == RaftRole.Leader)
         {
             Propose();
             return;
         }
 
-        if (Host.Consensus.Read((server, _) => server.Configuration.Find(server.Leader)?.Address, null) is { } leader)
+        if (_consensus.LeaderAddress is { } leader)
         {
             using CancellationTokenSource limit = new(_options.Raft.ProxyResponseTimeout);
             try
             {
-                await Host.NodeClient.AskAsync(leader, ["RAFT.NODE", "REPLICAS"], limit.Token).ConfigureAwait(false);
+                await _nodeClient.AskAsync(leader, ["RAFT.NODE", "REPLICAS"], limit.Token).ConfigureAwait(false);
             }
             catch (IOException)
             {

@@ -100,7 +100,7 @@ internal static class RaftDebugCommands
             return true;
         }
 
-        Task<string?> taking = client.Services.Host.TakeSnapshotAsync(keepsTail: false);
+        Task<string?> taking = client.Services.Host.SnapshotOrders.TakeAsync(keepsTail: false);
         if (isAsync)
         {
             reply.Ok();

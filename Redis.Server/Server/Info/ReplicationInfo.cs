@@ -23,7 +23,7 @@ internal static class ReplicationInfo
         RaftStatus? status = host.Consensus.Read((server, _) => server.Status(), null);
         bool follows = host.IsFollower;
         InfoText.Section(text, "Replication", ("role", follows || source is not null ? "slave" : "master"));
-        ReplicationScale scale = new(services.Replicas, status, host);
+        ReplicationScale scale = new(services.Replicas, status, host.Self, host.Application, host.Consensus);
         if (follows)
             WriteMaster(text, status, scale);
         else if (source is not null)

@@ -109,7 +109,7 @@ internal sealed class NodeMetrics : IDisposable
         Histogram<double> durations = _meter.CreateHistogram(
             "raft.fsync.duration.seconds", "s", "How long syncs of the log took", tags: null,
             new InstrumentAdvice<double> { HistogramBucketBoundaries = SyncBounds });
-        host.SyncMeasured = elapsed => durations.Record(elapsed.TotalSeconds);
+        host.LogEvents.SyncMeasured = elapsed => durations.Record(elapsed.TotalSeconds);
         Gauge("raft.log.bytes", "Size of the log's files", () => host.Consensus.Read((_, log) => log.FileSize, 0L));
         Gauge("raft.disk.free.bytes", "Free space where the data directory is",
             () => DiskSpace.FreeBytes(_services.Options.Directory));

@@ -1,9 +1,7 @@
-using Redis.Server.Clients;
-
 namespace Redis.Server.Server;
 
 /// <summary>The page about the cluster: its files, which are parts of the program, and what they show.</summary>
-internal sealed class ClusterPage(ClientServices services)
+internal sealed class ClusterPage(Heard heard)
 {
     private static readonly Dictionary<string, (string Resource, string Type)> Files = new()
     {
@@ -13,13 +11,11 @@ internal sealed class ClusterPage(ClientServices services)
         ["/charts.js"] = ("charts.js", "text/javascript; charset=utf-8"),
     };
 
-    private readonly Heard _heard = new(services);
-
     /// <summary>What is at a path; null: nothing.</summary>
     public async ValueTask<HttpAnswer?> FindAsync(string path)
     {
         if (path == "/report")
-            return new HttpAnswer("application/json", (await _heard.ReportAsync().ConfigureAwait(false)).ToJson());
+            return new HttpAnswer("application/json", (await heard.ReportAsync().ConfigureAwait(false)).ToJson());
 
         if (!Files.TryGetValue(path, out (string Resource, string Type) file))
             return null;

@@ -1,11 +1,11 @@
 using System.Text.Json;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Clients;
 using Redis.Server.Configuration;
 using Redis.Server.Data;
 using Redis.Server.Links;
 using Redis.Server.Member;
+using Redis.Server.Shards;
 
 namespace Redis.Server.Server;
 
@@ -13,7 +13,9 @@ namespace Redis.Server.Server;
 /// Asks the members of the cluster what they tell of themselves, while somebody looks at the page: at most once a
 /// second, however many look. Of a node that does not answer it keeps the latest.
 /// </summary>
-internal sealed class Heard(ClientServices services)
+internal sealed class Heard(
+    Consensus consensus, Application application, NodeIdentity self, PeerMesh mesh, NodeClient nodeClient,
+    ShardState shards, SlowLog slowLog, Func<IReadOnlyList<SlowLogEntry>, NodeReport> ownReport, ServerOptions options)
 {
     /// <summary>What is said of a member to which this node has no connection.</summary>
     public const string Gone = "does not answer";
@@ -48,28 +50,26 @@ internal sealed class Heard(ClientServices services)
 
     private async Task<ClusterReport> AskAsync()
     {
-        RaftHost host = services.Host;
-        GroupView group = host.Group;
+        GroupView group = GroupView.Of(consensus, self);
         IReadOnlyList<Raft.Core.Member> members = group.LeaderFirst.Count > 0 ? group.LeaderFirst
-            : [new Raft.Core.Member(host.Self.NodeId, IsVoter: false, $"port {services.Options.AdvertisedPort}")];
+            : [new Raft.Core.Member(self.NodeId, IsVoter: false, $"port {options.AdvertisedPort}")];
         MemberReport[] reports = await Task.WhenAll(members.OrderBy(member => member.Id).Select(AskAsync))
             .ConfigureAwait(false);
-        return ClusterReport.Of(host.Self.NodeId, host.Self.ClusterId, reports, host.Self.ClusterId.Length == 0 ? []
-            : ClusterReport.GroupsOf(services.Shards.Table, host.Self.ClusterId,
-                [.. members.Select(member => member.Address)]));
+        return ClusterReport.Of(self.NodeId, self.ClusterId, reports, self.ClusterId.Length == 0 ? []
+            : ClusterReport.GroupsOf(shards.Table, self.ClusterId, [.. members.Select(member => member.Address)]));
     }
 
     private async Task<MemberReport> AskAsync(Raft.Core.Member member)
     {
         long asked = Environment.TickCount64;
-        (NodeReport? report, string trouble) = member.Id == services.Host.Self.NodeId
+        (NodeReport? report, string trouble) = member.Id == self.NodeId
             ? await AskSelfAsync().ConfigureAwait(false) : await AskOtherAsync(member).ConfigureAwait(false);
         long now = Environment.TickCount64;
         lock (_lock)
         {
             if (report is not null)
             {
-                double halfway = RaftClock.Now + services.Options.Raft.Failures.ClockOffset - ((now - asked) / 2.0);
+                double halfway = RaftClock.Now + options.Raft.Failures.ClockOffset - ((now - asked) / 2.0);
                 _latest[member.Id] = (report, now, (report.Time - halfway) / 1000);
             }
 
@@ -84,14 +84,14 @@ internal sealed class Heard(ClientServices services)
     private async Task<(NodeReport? Report, string Trouble)> AskSelfAsync()
     {
         TaskCompletionSource<SlowLogEntry[]> slow = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        services.Host.Application.Post(() => slow.SetResult([.. services.Meter.SlowLog.Entries]));
+        application.Post(() => slow.SetResult([.. slowLog.Entries]));
         Task first = await Task.WhenAny(slow.Task, Task.Delay(Limit)).ConfigureAwait(false);
-        return (NodeReport.Of(services, first == slow.Task ? await slow.Task.ConfigureAwait(false) : []), "");
+        return (ownReport(first == slow.Task ? await slow.Task.ConfigureAwait(false) : []), "");
     }
 
     private async Task<(NodeReport? Report, string Trouble)> AskOtherAsync(Raft.Core.Member member)
     {
-        if (services.Host.Mesh.LinkTo(member.Id) is not { IsConnected: true } link)
+        if (mesh.LinkTo(member.Id) is not { IsConnected: true } link)
             return (null, Gone);
 
         if (link.Version < GroupVersion.Reports)
@@ -100,13 +100,12 @@ internal sealed class Heard(ClientServices services)
         using CancellationTokenSource limit = new(Limit);
         try
         {
-            RespReply reply = await services.Host.NodeClient.AskAsync(member.Address, Question, limit.Token)
-                .ConfigureAwait(false);
+            RespReply reply = await nodeClient.AskAsync(member.Address, Question, limit.Token).ConfigureAwait(false);
             if (reply.IsError)
                 return (null, $"answers: {reply.Text}");
 
             NodeReport report = JsonSerializer.Deserialize(reply.Text, ReportJson.Default.NodeReport)!;
-            return report.Id == member.Id && report.Cluster == services.Host.Self.ClusterId
+            return report.Id == member.Id && report.Cluster == self.ClusterId
                 ? (report, "") : (null, "is not the one that answers at its address");
         }
         catch (IOException)
