@@ -330,6 +330,10 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// <summary>Whether an answer counts: of this term, and from the disk that the configuration names.</summary>
     private bool Accepts(Peer peer, long term, long round, long storeId)
     {
+        // What is so late says nothing of the disk that the member has today either.
+        if (term < state.Term)
+            return false;
+
         if (!peer.Recognises(storeId))
             return false;
 
@@ -338,9 +342,6 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             state.BecomeFollower(term, 0, "a member is in a later term");
             return false;
         }
-
-        if (term < state.Term)
-            return false;
 
         peer.Hear(round);
         peer.Pace.Answered(round, state.Now, state.Options.ElectionTimeout);
