@@ -41,6 +41,25 @@ public sealed class NodeSavingTests
         Assert.That(await again.ReadAsync(() => restored.Length), Is.EqualTo(2 * _kept.Length));
     }
 
+    [Test]
+    public async Task A_growing_state_is_saved_when_it_has_about_doubled()
+    {
+        using Archive archive = new();
+        RaftNodeOptions options = Alone() with { LeastInterval = 10 * _kept.Length };
+        await using (RaftNode<long> node = await RaftNode.StartAsync(options, archive))
+        {
+            while (archive.Saved < 4)
+                await node.ProposeAsync(_kept);
+        }
+
+        Assert.That(archive.SavedLengths.Zip(archive.SavedLengths.Skip(1), (before, next) => (double)next / before),
+            Is.All.GreaterThan(1.8));
+    }
+
+    [Test]
+    public void An_interval_that_was_set_holds_for_any_state() =>
+        Assert.That((Alone() with { SnapshotInterval = 1000 }).IntervalAfter(100 * Megabyte), Is.EqualTo(1000));
+
     /// <summary>A node that saves may answer nothing, but the others do.</summary>
     [Test]
     public async Task Nodes_save_one_after_the_other()
@@ -211,7 +230,9 @@ public sealed class NodeSavingTests
 
         public int Saving { get; private set; }
 
-        public int Saved { get; private set; }
+        public List<long> SavedLengths { get; } = [];
+
+        public int Saved => SavedLengths.Count;
 
         public long Apply(in LogEntry entry) =>
             Length += entry.Payload.Span[0] == 1 ? entry.Payload.Length : 0;
@@ -233,7 +254,7 @@ public sealed class NodeSavingTests
             Saving++;
             _mayGoOn.Wait(TimeSpan.FromSeconds(20));
             snapshot.Write(new byte[length]);
-            Saved++;
+            SavedLengths.Add(length);
         }
     }
 }

@@ -82,13 +82,15 @@ public sealed class RaftHostOptions
         node = node with
         {
             Timeout = Time(Timeout, nameof(Timeout)) ?? node.Timeout,
-            SnapshotInterval = SnapshotInterval ?? node.SnapshotInterval,
             Raft = node.Raft with
             {
                 ElectionTimeout = Time(ElectionTimeout, nameof(ElectionTimeout)) ?? node.Raft.ElectionTimeout,
                 HeartbeatInterval = Time(HeartbeatInterval, nameof(HeartbeatInterval)) ?? node.Raft.HeartbeatInterval,
             },
         };
+        if (SnapshotInterval is { } interval)
+            node = node with { SnapshotInterval = interval };
+
         if ((CertificateFile ?? KeyFile ?? AuthoritiesFile) is not null)
             node = WithTls(node);
 

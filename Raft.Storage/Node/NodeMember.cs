@@ -39,7 +39,8 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         _options = options;
         _logger = logger;
         TimeProvider time = options.TimeProvider;
-        Room = new DiskRoom(() => options.MostLog, static () => long.MaxValue, time, logger);
+        Room = new DiskRoom(
+            () => options.MostLogAfter(_state?.Files.Snapshots.Id.Size ?? 0), static () => long.MaxValue, time, logger);
         Turns = new SaveTurns(() => Identity.NodeId, options.Raft.HeartbeatInterval, time);
         _clocks = new PeerClocks(() => time.GetUtcNow().ToUnixTimeMilliseconds(), time.Milliseconds);
         RaftTracing tracing = new(

@@ -11,6 +11,8 @@ public sealed record RaftNodeOptions
 {
     private const long LargestEntry = 1L << 30; // what fits into a frame
 
+    private readonly long? _snapshotInterval;
+
     /// <summary>Where it keeps its files: a directory of its own, made where it is missing.</summary>
     public required string Directory { get; init; }
 
@@ -38,9 +40,14 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// Bytes that the log grows by until a snapshot replaces it. The nodes save theirs one after the other, so it can
-    /// be more for a while; where the disk is small it is less. 1 or more, default 64 MiB.
+    /// be more for a while; where the disk is small it is less. 1 or more. Unless it is set: 64 MiB, or as many as the
+    /// latest snapshot has if that is more, so that a large state is not written again and again for a few changes.
     /// </summary>
-    public long SnapshotInterval { get; init; } = 64 * 1024 * 1024;
+    public long SnapshotInterval
+    {
+        get => _snapshotInterval ?? LeastInterval;
+        init => _snapshotInterval = value;
+    }
 
     /// <summary>
     /// Entries that the state machine does not get, by <see cref="RaftEntryFailedException.Index"/>: it cannot apply
@@ -69,8 +76,8 @@ public sealed record RaftNodeOptions
     /// <summary>Hears what an operator wants to know. Default: nobody.</summary>
     public ILoggerFactory LoggerFactory { get; init; } = NullLoggerFactory.Instance;
 
-    /// <summary>Bytes that the log may have while this node waits for its turn to save a snapshot.</summary>
-    internal long MostLog => SnapshotInterval > long.MaxValue / 10 ? long.MaxValue : 10 * SnapshotInterval;
+    /// <summary>The default of <see cref="SnapshotInterval"/> while the state is small.</summary>
+    internal long LeastInterval { get; init; } = 64 * 1024 * 1024;
 
     /// <summary>
     /// The time by which elections are held, calls wait and entries are stamped. A test may drive it. Default: the
@@ -95,6 +102,12 @@ public sealed record RaftNodeOptions
 
     /// <summary>Where the files are; null for the system's disk.</summary>
     internal IDisk? Disk { get; init; }
+
+    /// <summary>Bytes that the log grows by behind a snapshot of some size (thesis, 5.1.2).</summary>
+    internal long IntervalAfter(long snapshot) => _snapshotInterval ?? Math.Max(LeastInterval, snapshot);
+
+    /// <summary>Bytes that the log may have behind it while this node waits for its turn to save the next one.</summary>
+    internal long MostLogAfter(long snapshot) => 10 * Math.Min(IntervalAfter(snapshot), long.MaxValue / 10);
 
     /// <exception cref="StorageException">The directory is in use, damaged, or cannot be used.</exception>
     internal MemberFiles OpenFiles() => new(Directory, "raft.log", "raft.snapshot", Disk);

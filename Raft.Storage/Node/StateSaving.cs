@@ -36,14 +36,15 @@ internal sealed class StateSaving<TResult>(
         long size = files.Log!.FileSize;
         _sizeBefore = Math.Min(_sizeBefore, size);
         long growth = size - _sizeBefore;
-        if ((growth < options.SnapshotInterval && !member.Room.IsNarrow) || applied <= Volatile.Read(ref _saved)
+        long interval = options.IntervalAfter(files.Snapshots.Id.Size);
+        if ((growth < interval && !member.Room.IsNarrow) || applied <= Volatile.Read(ref _saved)
             || !_writing.IsCompleted || options.TimeProvider.Milliseconds() < Volatile.Read(ref _restsUntil))
         {
             return false;
         }
 
         long limit = member.Room.LogLimit;
-        return (size > limit && growth > limit / 4) || (growth >= options.SnapshotInterval && member.Turns.TryTake());
+        return (size > limit && growth > limit / 4) || (growth >= interval && member.Turns.TryTake());
     }
 
     /// <summary>Saves the state as it is.</summary>
