@@ -5,8 +5,8 @@ using Redis.Server.Tests.Oracle;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// A client that goes on whatever happens: it turns to one node after the other, follows MOVED and ASK, gives up what
-/// takes too long, and moves on now and then. Some of its connections are for reads from followers.
+/// A client that goes on whatever happens: it turns to any node, follows MOVED and ASK, gives up what takes too long,
+/// and moves on now and then. Some of its connections are for reads from followers.
 /// </summary>
 /// <param name="groups">Of the nodes.</param>
 /// <param name="random">Decides for it.</param>
@@ -74,7 +74,9 @@ internal sealed class ChaosClient(ChaosGroups groups, Random random, int number,
     private async Task<bool> TryConnectAsync()
     {
         IReadOnlyList<ChaosNode> members = groups.Members;
-        _port = _nextPort != 0 ? _nextPort : members[_turn++ % members.Count].Proxy.Port;
+        _port = _nextPort != 0 ? _nextPort : members[_turn % members.Count].Proxy.Port;
+        // Not the next one: clients that have waited at the same node would go on together, and ask no other.
+        _turn = random.Next();
         _nextPort = 0;
         try
         {

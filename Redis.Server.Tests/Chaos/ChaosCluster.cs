@@ -68,6 +68,9 @@ internal sealed class ChaosCluster : IDisposable
         }
     }
 
+    /// <summary>Where the nodes' logs go: a node that is restarted or replaced keeps none of its own.</summary>
+    public Journal? Journal { get; set; }
+
     /// <summary>All machines are lost. As many new ones begin with a snapshot, at other addresses.</summary>
     public Task BeginAgainAsync(byte[] snapshot)
     {
@@ -91,7 +94,7 @@ internal sealed class ChaosCluster : IDisposable
             ChaosNode node = new(number, Network, _root, _hasDisks,
                 ["--raft.follower-proxy", answers ? "yes" : "no", "--enable-debug-command", "local",
                     .. _options, .. options])
-            { AnswersClients = answers };
+            { AnswersClients = answers, Printed = line => Journal?.Note($"node {number} logs: {line}") };
             _all.Add(node);
             return node;
         }

@@ -45,6 +45,9 @@ internal sealed class ChaosNode : IDisposable
     /// <summary>Whether its clients get their answers from it, whoever leads (raft.follower-proxy).</summary>
     public bool AnswersClients { get; init; }
 
+    /// <summary>Hears the log of each of its processes.</summary>
+    public Action<string>? Printed { get; init; }
+
     /// <summary>Whether it was asked into the cluster, and not out again.</summary>
     public bool IsMember { get; set; }
 
@@ -67,6 +70,7 @@ internal sealed class ChaosNode : IDisposable
         WellSince = 0; // what its last process ended is noticed late
         _isStarting = true;
         Server.Start();
+        Server.Process.Printed = Printed;
         MayBeDown = false;
         await Server.ReadyAsync();
         _ = EndStartAsync(Server.Process);

@@ -59,6 +59,9 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
         ];
         SlotMover mover = new(groups, [.. prefixes[..^1].Select(prefix => KeySlot.Of(Encoding.ASCII.GetBytes(prefix)))],
             new Random(seed), _journal);
+        foreach (ChaosCluster group in groups.Groups)
+            group.Journal = _journal;
+
         List<Anomaly> found = [];
         try
         {

@@ -5,8 +5,8 @@ using System.Globalization;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// What happened in one round, in order: every request with its answer, and every fault. Written to a file when a check
-/// fails.
+/// What happened in one round, in order: every request with its answer, every fault, and what nodes log. Written to a
+/// file when a check fails.
 /// </summary>
 internal sealed class Journal(long start)
 {
@@ -32,7 +32,7 @@ internal sealed class Journal(long start)
         string path = Path.Combine(directory, $"{name}.txt");
         File.WriteAllLines(path,
             [.. heading, "",
-                "began and answered in seconds, client, fate, request and answer; lines without a client are faults",
+                "began and answered in seconds, client, fate, request and answer; lines without a client are faults and logs",
                 "", .. _lines.OrderBy(line => line.When).Select(line => line.Line)]);
         return path;
     }

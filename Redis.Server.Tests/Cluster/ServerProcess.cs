@@ -43,6 +43,9 @@ internal sealed class ServerProcess : IDisposable
 
     public int Id => _process.Id;
 
+    /// <summary>Hears each line from here on.</summary>
+    public Action<string>? Printed { get; set; }
+
     /// <summary>Any thread, also while another one disposes of it, or has.</summary>
     public bool HasExited
     {
@@ -187,6 +190,7 @@ internal sealed class ServerProcess : IDisposable
     {
         if (line is null)
             return;
+        Printed?.Invoke(line);
         lock (_lines)
         {
             _lines.Enqueue(line);
