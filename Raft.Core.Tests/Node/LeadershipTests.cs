@@ -30,6 +30,7 @@ public sealed class LeadershipTests
         RaftLeadership leadership = await node.LeadAsync();
         await cluster.StopAsync(0);
         Assert.That(leadership.Ended.IsCancellationRequested);
+        Assert.That(node.IsLeader, Is.False);
         Assert.That(() => node.LeadAsync(), Throws.InstanceOf<ObjectDisposedException>());
     }
 

@@ -57,6 +57,14 @@ public sealed class LongAppendsTests
         Assert.That(_appends.Sort(Append(after: 6, size: 10), saveTurn: 0).Entries.Length, Is.EqualTo(1));
     }
 
+    [Test]
+    public void When_the_second_connection_has_ended_nothing_is_held_back()
+    {
+        _appends.Sort(Append(after: 5, size: Long), saveTurn: 0);
+        _lane.Dispose();
+        Assert.That(_appends.Sort(Append(after: 6, size: 10), saveTurn: 0).Previous.Index, Is.EqualTo(6));
+    }
+
     private static AppendRequest Append(long after, int size) => new(
         1, 1, new EntryId(1, after), after, 1,
         new[] { new LogEntry(new EntryId(1, after + 1), EntryType.Application, 0, new byte[size]) });

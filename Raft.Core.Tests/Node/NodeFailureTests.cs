@@ -180,6 +180,21 @@ public sealed class NodeFailureTests
 
     private static long LastEntryOf(RaftNode<long> node) => node.Member.Look(server => server.Cursors.Last, 0L);
 
+    [Test]
+    public async Task An_entry_is_not_called_applied_while_the_state_machine_has_it()
+    {
+        using TemporaryDirectory directory = new();
+        using HeldMachine machine = new();
+        await using RaftNode<long> node = await RaftNode.StartAsync(
+            new RaftNodeOptions { Directory = directory["node"], Address = TestCluster.FreeAddresses(1)[0] }, machine);
+        Task<long> index = node.ProposeAsync(new byte[1]);
+        await TestCluster.UntilAsync(() => machine.IsAsked);
+        node.Member.Step(static _ => { }); // Raft hears how far it is
+        long applied = node.Status!.Cursors.Applied;
+        machine.GoOn();
+        Assert.That(applied, Is.LessThan(await index));
+    }
+
     /// <summary>Applies nothing before it is told to.</summary>
     private sealed class HeldMachine : IStateMachine<long>, IDisposable
     {

@@ -48,10 +48,11 @@ public sealed class NodeSavingTests
         RaftNodeOptions options = Alone() with { LeastInterval = 10 * _kept.Length };
         await using (RaftNode<long> node = await RaftNode.StartAsync(options, archive))
         {
-            while (archive.Saved < 4)
+            for (int i = 0; i < 2000 && archive.Saved < 4; i++)
                 await node.ProposeAsync(_kept);
         }
 
+        Assert.That(archive.Saved, Is.AtLeast(4));
         Assert.That(archive.SavedLengths.Zip(archive.SavedLengths.Skip(1), (before, next) => (double)next / before),
             Is.All.GreaterThan(1.8));
     }

@@ -131,6 +131,8 @@ internal sealed class SimulatedProcess : IDisposable
         else if (IsUp)
         {
             Guard(() => action(_member));
+            Rule.Holds(!IsUp || _turn!.Applied >= _files!.Snapshots.Id.Last.Index,
+                $"n{Id} takes its state to be older than its snapshot");
             Settle();
         }
     }
