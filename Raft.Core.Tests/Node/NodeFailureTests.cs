@@ -85,7 +85,7 @@ public sealed class NodeFailureTests
         cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(2) };
         await cluster.StartAsync(0, 1, 2);
         int leader = await cluster.LeaderAsync();
-        await cluster[leader].ProposeAsync(TestCounters.Add(1, 1));
+        await TestCluster.OnceAvailableAsync(() => cluster[leader].ProposeAsync(TestCounters.Add(1, 1)));
         (int first, int second) = ((leader + 1) % 3, (leader + 2) % 3);
         await cluster.StopAsync(first);
         await cluster.StopAsync(second);
@@ -98,7 +98,7 @@ public sealed class NodeFailureTests
         await cluster.LeaderAsync();
 
         // One of the others may lead by now without the entry: then nothing was done, and the caller is told so.
-        Assert.That(await cluster[first].ReadAsync(() => cluster.CountersOf(first)[1]),
+        Assert.That(await TestCluster.OnceAvailableAsync(() => cluster[first].ReadAsync(() => cluster.CountersOf(first)[1])),
             proposal.IsCompletedSuccessfully ? Is.EqualTo(2) : Is.InRange(1, 2));
     }
 
@@ -181,7 +181,7 @@ public sealed class NodeFailureTests
     private static long LastEntryOf(RaftNode<long> node) => node.Member.Look(server => server.Cursors.Last, 0L);
 
     [Test]
-    public async Task An_entry_is_not_called_applied_while_the_state_machine_has_it()
+    public async Task An_entry_is_called_applied_when_the_state_machine_is_done_with_it()
     {
         using TemporaryDirectory directory = new();
         using HeldMachine machine = new();
@@ -192,7 +192,11 @@ public sealed class NodeFailureTests
         node.Member.Step(static _ => { }); // Raft hears how far it is
         long applied = node.Status!.Cursors.Applied;
         machine.GoOn();
-        Assert.That(applied, Is.LessThan(await index));
+        long entry = await index;
+        Assert.That(applied, Is.LessThan(entry));
+
+        node.Member.Step(static _ => { });
+        Assert.That(node.Status!.Cursors.Applied, Is.EqualTo(entry));
     }
 
     /// <summary>Applies nothing before it is told to.</summary>

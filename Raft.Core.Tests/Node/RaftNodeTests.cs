@@ -99,7 +99,7 @@ public sealed class RaftNodeTests
         cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(3) };
         await cluster.StartAsync(0, 1, 2);
         int leader = await cluster.LeaderAsync();
-        await cluster[leader].ProposeAsync(TestCounters.Add(1, 1));
+        await TestCluster.OnceAvailableAsync(() => cluster[leader].ProposeAsync(TestCounters.Add(1, 1)));
         await cluster.StopAsync((leader + 1) % 3);
         await cluster.StopAsync((leader + 2) % 3);
 

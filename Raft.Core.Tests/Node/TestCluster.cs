@@ -59,6 +59,25 @@ internal sealed class TestCluster : IAsyncDisposable
             Assert.That(DateTime.UtcNow, Is.LessThan(end), "it takes too long");
     }
 
+    /// <summary>
+    /// For the calls around the one that a test has shortened the timeout for: a busy machine needs longer to elect. A
+    /// call is made again only when it has done nothing.
+    /// </summary>
+    public static async Task<T> OnceAvailableAsync<T>(Func<Task<T>> call)
+    {
+        for (DateTime end = DateTime.UtcNow.AddSeconds(20); ;)
+        {
+            try
+            {
+                return await call();
+            }
+            catch (RaftUnavailableException) when (DateTime.UtcNow < end)
+            {
+                await Task.Delay(10);
+            }
+        }
+    }
+
     public string DirectoryOf(int node) => _directory[$"node{node}"];
 
     public async Task StartAsync(params int[] nodes)

@@ -111,6 +111,7 @@ internal sealed class SimulatedProcess : IDisposable
             _restores = Machine.Restores;
             _turn.Start(snapshot);
             member.Start(new NodeParts(files, _turn), snapshot);
+            ReportSyncsLate(files.Log!);
             Found();
         });
         _world.After(1, Tick);
@@ -131,8 +132,7 @@ internal sealed class SimulatedProcess : IDisposable
         else if (IsUp)
         {
             Guard(() => action(_member));
-            Rule.Holds(!IsUp || _turn!.Applied >= _files!.Snapshots.Id.Last.Index,
-                $"n{Id} takes its state to be older than its snapshot");
+            CheckPositions();
             Settle();
         }
     }
@@ -199,6 +199,28 @@ internal sealed class SimulatedProcess : IDisposable
         _isPaused = false;
         while (_deferred.TryDequeue(out Action? action))
             action();
+    }
+
+    /// <summary>The log's thread waits for the lock of consensus, and more is appended meanwhile.</summary>
+    private void ReportSyncsLate(RaftLog log)
+    {
+        Action report = log.Synced!;
+        log.Synced = () => Later(_world.Random.Next(2), () =>
+        {
+            report();
+            return true;
+        });
+    }
+
+    private void CheckPositions()
+    {
+        if (!IsUp)
+            return;
+
+        long saved = _files!.Snapshots.Id.Last.Index;
+        Rule.Holds(_turn!.Applied >= saved, $"n{Id} takes its state to be older than its snapshot");
+        Rule.Holds(_member.Look(static server => server.Cursors.Synced, 0) <= Math.Max(saved, _files.Log!.Durable.Index),
+            $"n{Id} counts entries that are not on its disk");
     }
 
     private void Found() => _member.Step(server =>
