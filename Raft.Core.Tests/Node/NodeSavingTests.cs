@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using NUnit.Framework;
 using Raft.Core.Tests.Storage;
 using Raft.Storage;
@@ -42,19 +43,19 @@ public sealed class NodeSavingTests
     }
 
     [Test]
-    public async Task A_growing_state_is_saved_when_it_has_about_doubled()
+    public async Task A_large_state_is_saved_when_the_log_has_a_quarter_of_its_size()
     {
         using Archive archive = new();
-        RaftNodeOptions options = Alone() with { LeastInterval = 10 * _kept.Length };
-        await using (RaftNode<long> node = await RaftNode.StartAsync(options, archive))
+        long large = 60 * _kept.Length;
+        await using (RaftNode<long> node = await RaftNode.StartAsync(Alone() with { LeastInterval = _kept.Length }, archive))
         {
-            for (int i = 0; i < 2000 && archive.Saved < 4; i++)
+            for (int i = 0; i < 2000 && archive.SavedLengths.Count(length => length >= large) < 2; i++)
                 await node.ProposeAsync(_kept);
         }
 
-        Assert.That(archive.Saved, Is.AtLeast(4));
-        Assert.That(archive.SavedLengths.Zip(archive.SavedLengths.Skip(1), (before, next) => (double)next / before),
-            Is.All.GreaterThan(1.8));
+        long[] saved = [.. archive.SavedLengths.Where(length => length >= large)];
+        Assert.That(saved, Has.Length.AtLeast(2));
+        Assert.That((double)saved[1] / saved[0], Is.GreaterThan(1.2));
     }
 
     [Test]
@@ -231,7 +232,7 @@ public sealed class NodeSavingTests
 
         public int Saving { get; private set; }
 
-        public List<long> SavedLengths { get; } = [];
+        public ConcurrentQueue<long> SavedLengths { get; } = [];
 
         public int Saved => SavedLengths.Count;
 
@@ -255,7 +256,7 @@ public sealed class NodeSavingTests
             Saving++;
             _mayGoOn.Wait(TimeSpan.FromSeconds(20));
             snapshot.Write(new byte[length]);
-            SavedLengths.Add(length);
+            SavedLengths.Enqueue(length);
         }
     }
 }

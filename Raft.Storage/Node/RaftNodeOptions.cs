@@ -40,8 +40,8 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// Bytes that the log grows by until a snapshot replaces it. The nodes save theirs one after the other, so it can
-    /// be more for a while; where the disk is small it is less. 1 or more. Unless it is set: 64 MiB, or as many as the
-    /// latest snapshot has if that is more, so that a large state is not written again and again for a few changes.
+    /// be more for a while; where the disk is small it is less. 1 or more. Unless it is set: 64 MiB, or a quarter of the
+    /// latest snapshot if that is more, so that a large state is not written again and again for a few changes.
     /// </summary>
     public long SnapshotInterval
     {
@@ -103,8 +103,11 @@ public sealed record RaftNodeOptions
     /// <summary>Where the files are; null for the system's disk.</summary>
     internal IDisk? Disk { get; init; }
 
-    /// <summary>Bytes that the log grows by behind a snapshot of some size (thesis, 5.1.2).</summary>
-    internal long IntervalAfter(long snapshot) => _snapshotInterval ?? Math.Max(LeastInterval, snapshot);
+    /// <summary>
+    /// Bytes that the log grows by behind a snapshot of some size (thesis, 5.1.2). With all of that size less was
+    /// written, but pauses were longer.
+    /// </summary>
+    internal long IntervalAfter(long snapshot) => _snapshotInterval ?? Math.Max(LeastInterval, snapshot / 4);
 
     /// <summary>Bytes that the log may have behind it while this node waits for its turn to save the next one.</summary>
     internal long MostLogAfter(long snapshot) => 10 * Math.Min(IntervalAfter(snapshot), long.MaxValue / 10);
