@@ -102,6 +102,19 @@ public sealed class NodeFailureTests
             proposal.IsCompletedSuccessfully ? Is.EqualTo(2) : Is.InRange(1, 2));
     }
 
+    [Test]
+    public async Task A_vote_is_written_with_whom_it_is_for()
+    {
+        await using TestCluster cluster = new(1);
+        await cluster.StartAsync(0);
+        long term = (await cluster[0].LeadAsync()).Term;
+        int id = cluster[0].NodeId;
+        await cluster.StopAsync(0);
+
+        using MemberFiles files = cluster.OptionsOf(0).OpenFiles();
+        Assert.That((files.Identity.Term, files.Identity.VotedFor), Is.EqualTo((term, id)));
+    }
+
     /// <summary>What a voter cannot write down it would have forgotten after a restart, and vote again.</summary>
     [Test]
     public async Task A_vote_that_cannot_be_written_does_not_count()
