@@ -97,9 +97,7 @@ internal sealed class WatchTests : SingleNode
     public async Task AKeyThatExpires_AbortsExec_AndOneThatHadExpired_DoesNot()
     {
         using TestClient client = await ConnectAsync();
-        await client.CallAsync("SET", "w", "x", "PX", "30");
-        await client.CallAsync("WATCH", "w");
-        await PassAsync(await client.CallAsync("PEXPIRETIME", "w"));
+        await PassAsync(await WatchAKeyThatStillLivesAsync(client));
         Assert.That(await ExecAsync(client, "SET v 1"), Is.EqualTo(Aborted));
         await client.CallAsync("SET", "w", "x", "PX", "1");
         await PassAsync(await client.CallAsync("PEXPIRETIME", "w"));
@@ -173,6 +171,23 @@ internal sealed class WatchTests : SingleNode
         if (queued.Length > 0)
             await client.CallAsync(queued.Split(' '));
         return await client.AskAsync("EXEC");
+    }
+
+    /// <returns>Its PEXPIRETIME. On a slow disk a short life is over before WATCH arrives; the next is longer.</returns>
+    private static async Task<Reply> WatchAKeyThatStillLivesAsync(TestClient client)
+    {
+        for (int life = 30; life < 30_000; life *= 2)
+        {
+            await client.CallAsync("SET", "w", "x", "PX", $"{life}");
+            await client.CallAsync("WATCH", "w");
+            Reply expiry = await client.CallAsync("PEXPIRETIME", "w");
+            if (ReplyText.Of(expiry) != ":-2")
+                return expiry;
+
+            await client.CallAsync("UNWATCH");
+        }
+
+        throw new AssertionException("No key lived until it was watched.");
     }
 
     private static Task PassAsync(Reply expiry) => Eventually.TrueAsync("the time to pass", () =>
