@@ -36,10 +36,10 @@ internal readonly ref struct ByteWriter(Span<byte> rest)
         return new ByteWriter(_rest[bytes.Length..]);
     }
 
-    /// <summary>The frame is complete: its length was computed right.</summary>
+    /// <summary>All is written: the length was computed right.</summary>
     public void End()
     {
         if (!_rest.IsEmpty)
-            throw new InvalidOperationException("A peer frame's length was computed wrong.");
+            throw new InvalidOperationException($"A length was computed {_rest.Length} bytes too long.");
     }
 }

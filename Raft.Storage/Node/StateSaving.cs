@@ -20,14 +20,19 @@ internal sealed class StateSaving<TResult>(
     private Task _writing = Task.CompletedTask;
     private long _sizeBefore;
     private long _saved;
+    private long _interval = options.IntervalAfter(0);
     private long _restsUntil;
     private volatile bool _hasFailed;
 
     /// <summary>Whether the last attempt succeeded. Any thread.</summary>
     public bool CanSave => !_hasFailed;
 
-    /// <summary>Up to here the state is in a snapshot.</summary>
-    public void IsSaved(long index) => Volatile.Write(ref _saved, index);
+    /// <summary>Up to here the state is in a snapshot, which the store has.</summary>
+    public void IsSaved(long index)
+    {
+        Volatile.Write(ref _interval, options.IntervalAfter(files.Snapshots.Id.Size));
+        Volatile.Write(ref _saved, index);
+    }
 
     /// <summary>Whether it is time to <see cref="Save"/>.</summary>
     /// <param name="applied">The last entry in the state.</param>
@@ -36,7 +41,7 @@ internal sealed class StateSaving<TResult>(
         long size = files.Log!.FileSize;
         _sizeBefore = Math.Min(_sizeBefore, size);
         long growth = size - _sizeBefore;
-        long interval = options.IntervalAfter(files.Snapshots.Id.Size);
+        long interval = Volatile.Read(ref _interval); // the store is not asked: its lock is held while it reads
         if ((growth < interval && !member.Room.IsNarrow) || applied <= Volatile.Read(ref _saved)
             || !_writing.IsCompleted || options.TimeProvider.Milliseconds() < Volatile.Read(ref _restsUntil))
         {
