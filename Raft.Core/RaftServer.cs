@@ -99,7 +99,8 @@ public sealed class RaftServer
 
     /// <summary>
     /// The last entry that this server will hardly be asked for again: on a leader what every member's disk holds, on
-    /// others what is committed. A host need not keep such entries in memory.
+    /// others what is committed. A host need not keep such entries in memory. A member that was not heard since
+    /// <see cref="PeerDisconnected"/> does not count: it may be away for long, and can be served from the disk then.
     /// </summary>
     public long HeldByAll => _state.Leadership?.LeastMatch(_state.Synced) ?? _state.Committed;
 

@@ -308,6 +308,22 @@ public sealed class HostContractTests
     }
 
     [Test]
+    public void HeldByAllLeavesOutAMemberUntilItIsHeardAgain()
+    {
+        LoneServer server = new(2, 0);
+        server.Append(2, new EntryId(1, 1), 2, LoneServer.Entry(2, 2), LoneServer.Entry(2, 3));
+        server.Server.Periodic(Instant);
+        server.BecomeLeader();
+        server.Sync();
+        AppendReply all = new(server.Server.Term, true, server.Last.Index, default, 0, 2);
+        server.Server.Receive(2, all);
+        server.Server.PeerDisconnected(3);
+        Assert.That(server.Server.HeldByAll, Is.EqualTo(server.Last.Index));
+        server.Server.Receive(3, all with { Match = 3, StoreId = 3 });
+        Assert.That(server.Server.HeldByAll, Is.EqualTo(3));
+    }
+
+    [Test]
     public void ChangeOfRoleIsToldLast()
     {
         LoneServer server = new(2, 0);
