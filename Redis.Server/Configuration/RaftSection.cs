@@ -110,7 +110,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly MemoryOption _logMaxCacheSize = table.Add(new MemoryOption(
         "raft.log-max-cache-size", 64_000_000, 0, OptionFlags.None,
-        "Memory for log entries that other nodes still lack."));
+        "Memory for log entries that connected nodes still lack."));
 
     public long LogMaxCacheSize => _logMaxCacheSize.Value;
 
