@@ -21,6 +21,10 @@ internal static partial class LibC
     [LibraryImport("libc", EntryPoint = "sync_file_range", SetLastError = true)]
     public static partial int SyncFileRange(SafeFileHandle file, long offset, long length, uint flags);
 
+    /// <summary>Gives a file another name, which must be free.</summary>
+    [LibraryImport("libc", EntryPoint = "link", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int Link(string path, string name);
+
     public static nint DataSync(SafeFileHandle file) => Uninterrupted(static file => DataSyncOnce(file), file);
 
     public static nint Sync(SafeFileHandle file) => Uninterrupted(static file => SyncOnce(file), file);
@@ -54,12 +58,12 @@ internal static partial class LibC
         Uninterrupted(static file => Lock(file, LockExclusively | DoNotWait), file) == 0
             || Marshal.GetLastPInvokeError() != WouldBlock;
 
-    /// <summary>Whether all names of a file are known to be gone. Linux only.</summary>
-    public static bool HasNoName(SafeFileHandle file)
+    /// <summary>Whether a file is known to have just one name. Linux only.</summary>
+    public static bool HasOneName(SafeFileHandle file)
     {
         const int ofDescriptor = 0x1000, links = 4;
         Span<uint> status = stackalloc uint[64]; // struct statx: first what it tells, and fifth the number of names
-        return Status(file, "", ofDescriptor, links, status) == 0 && (status[0] & links) != 0 && status[4] == 0;
+        return Status(file, "", ofDescriptor, links, status) == 0 && (status[0] & links) != 0 && status[4] == 1;
     }
 
     /// <summary>

@@ -62,14 +62,8 @@ public sealed class PosixDisk : IDisk
     /// <inheritdoc/>
     public long TotalBytes(string directory) => Ask(directory, static disk => disk.TotalSize);
 
-    /// <summary>Closes a large file of any disk that has lost its name; that may take a while.</summary>
-    internal static void CloseRemoved(IDiskFile file)
-    {
-        if (file is PosixFile posix)
-            GradualRemoval.Close(posix.Handle);
-
-        file.Dispose();
-    }
+    /// <summary>Whether a file of any disk is one of the operating system's.</summary>
+    internal static bool Has(IDiskFile? file) => file is PosixFile;
 
     private static long Ask(string directory, Func<DriveInfo, long> question)
     {
@@ -115,8 +109,6 @@ public sealed class PosixDisk : IDisk
     private sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
     {
         public string Path => path;
-
-        public SafeFileHandle Handle => handle;
 
         public long Length => RandomAccess.GetLength(handle);
 

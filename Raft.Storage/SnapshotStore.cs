@@ -17,6 +17,7 @@ public sealed class SnapshotStore : IDisposable
 {
     private const string TakenSuffix = ".taken.tmp";
     private const string ReceivedSuffix = ".received.tmp";
+    private const string FormerSuffix = ".former" + TakenSuffix; // so that every release removes a leftover
 
     private readonly DataDirectory _directory;
     private readonly Lock _replacing = new();
@@ -275,17 +276,23 @@ public sealed class SnapshotStore : IDisposable
                 return false;
 
             _directory.EnsurePresent();
-            _directory.Disk.Rename(temporary, Path);
-            _directory.Disk.SyncDirectory(_directory.Path);
-            IDiskFile replaced = _directory.Disk.Open(Path, DiskOpen.Read);
-            IDiskFile? former;
-            lock (_gate)
-                (former, _latest, _id) = (_latest, replaced, id);
+            GradualRemoval? removal = PosixDisk.Has(_latest) ? GradualRemoval.Begin(Path, Path + FormerSuffix) : null;
+            try
+            {
+                _directory.Disk.Rename(temporary, Path);
+                _directory.Disk.SyncDirectory(_directory.Path);
+                IDiskFile replaced = _directory.Disk.Open(Path, DiskOpen.Read);
+                IDiskFile? former;
+                lock (_gate)
+                    (former, _latest, _id) = (_latest, replaced, id);
 
-            if (former is not null)
-                PosixDisk.CloseRemoved(former); // not under the lock, which consensus takes
-
-            return true;
+                former?.Dispose(); // not under the lock, which consensus takes
+                return true;
+            }
+            finally
+            {
+                removal?.End();
+            }
         }
     }
 

@@ -15,6 +15,8 @@ internal sealed class GradualRemovalTests
 
     private string Snapshot => Path.Combine(_directory.Path, "dump.rdb");
 
+    private string Former => Snapshot + ".former";
+
     [SetUp]
     public void Write()
     {
@@ -26,7 +28,44 @@ internal sealed class GradualRemovalTests
     public void Delete() => _directory.Dispose();
 
     [Test]
-    public void AFileThatNobodyHasGoesInSteps() => Assert.That(Remove(), Is.True);
+    public void AFileThatNobodyHasGoesInSteps()
+    {
+        Assert.That(Remove(), Is.True);
+        Assert.That(Directory.GetFiles(_directory.Path), Is.Empty);
+    }
+
+    [Test]
+    public void AFileThatWasNotReplacedAfterAllStaysWhole()
+    {
+        Assert.That(GradualRemoval.Begin(Snapshot, Former)!.End(), Is.False);
+        Assert.That(Directory.GetFiles(_directory.Path), Is.EqualTo(new[] { Snapshot }));
+        Assert.That(new FileInfo(Snapshot).Length, Is.EqualTo(Length));
+    }
+
+    [Test]
+    public void WhatASymbolicLinkLeadsToIsLeftAlone()
+    {
+        File.Move(Snapshot, Snapshot + ".elsewhere");
+        File.CreateSymbolicLink(Snapshot, Snapshot + ".elsewhere");
+        Assert.That(GradualRemoval.Begin(Snapshot, Former), Is.Null);
+    }
+
+    [Test]
+    public void AStoreLeavesOneFile_AlsoOfWhatAKilledNodeWasRemoving()
+    {
+        File.WriteAllBytes(Snapshot + ".former.taken.tmp", new byte[Length]);
+        using DataDirectory directory = DataDirectory.Open(_directory.Path, new PosixDisk());
+        using SnapshotStore store = SnapshotStore.Open(directory, "dump.rdb");
+        Assert.That(Directory.GetFiles(_directory.Path, "dump.rdb*"), Is.EqualTo(new[] { Snapshot }));
+        for (int index = 1; index <= 2; index++)
+        {
+            using SnapshotStream next = store.Create(new EntryId(1, index));
+            next.Write(new byte[Length + index]);
+            next.Commit(0);
+            Assert.That(Directory.GetFiles(_directory.Path, "dump.rdb*"), Is.EqualTo(new[] { Snapshot }));
+            Assert.That(new FileInfo(Snapshot).Length, Is.EqualTo(Length + index));
+        }
+    }
 
     [Test]
     public void AFileThatIsBeingCopiedStaysWhole()
@@ -48,8 +87,8 @@ internal sealed class GradualRemovalTests
 
     private bool Remove()
     {
-        using var file = File.OpenHandle(Snapshot, share: FileShare.ReadWrite | FileShare.Delete);
+        GradualRemoval removal = GradualRemoval.Begin(Snapshot, Former)!;
         File.Delete(Snapshot);
-        return GradualRemoval.Close(file);
+        return removal.End();
     }
 }
