@@ -62,7 +62,8 @@ internal sealed class EmbeddedBenchmark(EmbeddedPlan plan, string directory)
                 child.Expect("ready");
 
             children[0].Ask("fill");
-            List<double> saving = [], dying = [];
+            using DiskProbe disk = new(directory);
+            List<Pause> saving = [], dying = [];
             for (int round = 0; round < plan.Rounds; round++)
             {
                 int leader = Array.FindIndex(children, child => child.Ask("leads") == "True");
@@ -71,12 +72,12 @@ internal sealed class EmbeddedBenchmark(EmbeddedPlan plan, string directory)
                     other.Ask($"load {plan.Rate / others.Length}");
 
                 Thread.Sleep(1000);
-                _ = Gap(others);
+                _ = Longest(others, disk);
                 Thread.Sleep(Steady);
-                saving.Add(Gap(others));
+                saving.Add(Longest(others, disk));
                 children[leader].Kill();
                 Thread.Sleep(After);
-                dying.Add(Gap(others));
+                dying.Add(Longest(others, disk));
                 foreach (Child other in others)
                     other.Ask("load 0");
 
@@ -99,8 +100,8 @@ internal sealed class EmbeddedBenchmark(EmbeddedPlan plan, string directory)
         [address, string.Join(',', addresses), Path.Combine(directory, $"{number}"), $"{plan.Values}", $"{plan.Length}",
             $"{plan.ElectionTimeout}", $"{plan.IsInPlace}"]);
 
-    /// <summary>The longest time without an answer at any of some programs, in milliseconds.</summary>
-    private static double Gap(Child[] children)
+    /// <summary>The longest time without an answer at any of some programs since the last call.</summary>
+    private static Pause Longest(Child[] children, DiskProbe disk)
     {
         double longest = 0;
         foreach (Child child in children)
@@ -111,12 +112,19 @@ internal sealed class EmbeddedBenchmark(EmbeddedPlan plan, string directory)
                 Console.WriteLine($"{said[2]} of {said[1]} proposals failed");
         }
 
-        return longest;
+        return new Pause(longest, disk.TakeLongest());
     }
 
-    private static void Say(string what, List<double> gaps) => Console.WriteLine(string.Create(
+    private static void Say(string what, List<Pause> pauses) => Console.WriteLine(string.Create(
         CultureInfo.InvariantCulture,
-        $"longest pause {what}: median {gaps.Order().ElementAt(gaps.Count / 2):0} ms; in turn {string.Join(' ', gaps.Select(gap => $"{gap:0}"))}"));
+        $"longest pause {what}: median {pauses.Select(pause => pause.Programs).Order().ElementAt(pauses.Count / 2):0} ms; "
+            + $"in turn (with that of the bare disk) {string.Join(' ', pauses)}"));
+
+    /// <summary>In milliseconds.</summary>
+    private readonly record struct Pause(double Programs, double Disk)
+    {
+        public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Programs:0} ({Disk:0})");
+    }
 
     /// <summary>A program with a node.</summary>
     private sealed class Child

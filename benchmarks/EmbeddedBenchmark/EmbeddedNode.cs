@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Runtime;
 using Raft.Core;
 using Raft.Storage;
 
@@ -27,6 +28,7 @@ internal sealed class EmbeddedNode(RaftNode<int> node, int values, int length)
     /// </param>
     public static async Task<int> RunAsync(string[] arguments)
     {
+        GCSettings.LatencyMode = GCLatencyMode.SustainedLowLatency; // as docs/embedding.md advises
         int count = int.Parse(arguments[3], CultureInfo.InvariantCulture);
         await using RaftNode<int> node = await RaftNode.StartAsync(new RaftNodeOptions
         {
