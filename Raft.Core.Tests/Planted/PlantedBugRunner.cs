@@ -141,7 +141,9 @@ internal sealed class PlantedBugRunner
         return $"nodes, {watch.Elapsed.TotalSeconds:F1} s: {(at < 0 ? "it crashed or hung" : lines[at + 1].Trim())}";
     }
 
-    private static string? HuntInStorage() => HuntByTests("FullyQualifiedName~Storage|FullyQualifiedName~Tests.Node");
+    /// <summary>The driver's own tests come first, because they take seconds and the others minutes.</summary>
+    private static string? HuntInStorage() => HuntByTests($"FullyQualifiedName~{nameof(Node.RaftDriverTests)}")
+        ?? HuntByTests("FullyQualifiedName~Storage|FullyQualifiedName~Tests.Node");
 
     private static string? HuntByTests(string filter)
     {

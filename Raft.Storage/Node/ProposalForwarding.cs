@@ -54,12 +54,15 @@ internal sealed class ProposalForwarding<TWaiter>(
         _proposals.AddAppended(entry, names.Wrap(Run, names.Proper(payload)), waiter);
     }
 
-    /// <summary>After an input: sends what waits to the leader, or appends it if that is this node.</summary>
+    /// <summary>
+    /// After an input: answers what was refused, and sends what waits to the leader, or appends it if that is this node.
+    /// </summary>
     public void Forward(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
     {
         if (_proposals.Count == 0)
             return;
 
+        AnswerRefused(0); // a refusal may have come, or what stood before one been answered
         if (server.Role == RaftRole.Leader)
             Append(server, log, pending);
         else if (server.Leader != 0 && links.LinkTo(server.Leader) is { Queue: { } queue } link)
@@ -97,7 +100,6 @@ internal sealed class ProposalForwarding<TWaiter>(
         else
         {
             _proposals.Refused(number, (byte)reason);
-            AnswerRefused(0);
         }
     }
 
