@@ -136,6 +136,24 @@ internal sealed class LoneDriver : IDriverHost<string>, IProposalRules<string>, 
     public void Refuse(long number, ProposalRefusal reason) =>
         Receive(queue => ForwardingCodec.WriteRefusal(queue, Driver.Forwarding.Run, number, reason));
 
+    /// <summary>Time passes for timers, but Raft hears nothing of it: there is no heartbeat.</summary>
+    public void Wait(TimeSpan time) => _time.Advance(time);
+
+    /// <summary>What the appends to node 2 since the last look say is committed.</summary>
+    public List<long> TakeCommits()
+    {
+        List<long> commits = [];
+        LogEntry[] entries = [];
+        foreach (byte[] frame in Connection!.Frames.Where(frame => PeerCodec.Kind(frame) == PeerFrame.AppendRequest))
+        {
+            ByteReader reader = PeerCodec.Open(frame);
+            commits.Add(PeerCodec.ReadAppendRequest(ref reader, ref entries).Committed);
+        }
+
+        Connection.Frames.Clear();
+        return commits;
+    }
+
     /// <summary>Time passes in short steps, before each of which something may happen.</summary>
     public void Pass(TimeSpan time, Action? each = null)
     {

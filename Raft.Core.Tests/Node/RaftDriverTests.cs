@@ -173,6 +173,32 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
+    public void The_last_commit_of_many_is_told_once_and_the_others_travel_with_entries()
+    {
+        const int Writes = 200;
+        _node.Lead();
+        _node.Commit();
+        _node.TakeCommits();
+        for (int i = 0; i < Writes; i++)
+        {
+            _node.Propose("a");
+            _node.Commit();
+            _node.Wait(TimeSpan.FromMilliseconds(0.5));
+        }
+
+        Assert.That(_node.TakeCommits(), Has.Count.EqualTo(Writes).And.All.LessThan(_node.Last));
+        _node.Wait(LastCommit.Latest);
+        Assert.That(_node.TakeCommits(), Is.EqualTo(new[] { _node.Last }));
+        _node.Wait(TimeSpan.FromSeconds(1));
+        Assert.That(_node.TakeCommits(), Is.Empty);
+
+        _node.Propose("alone");
+        _node.Commit();
+        _node.Wait(LastCommit.Soonest);
+        Assert.That(_node.TakeCommits(), Is.EqualTo(new[] { _node.Last - 1, _node.Last }));
+    }
+
+    [Test]
     public void Who_waits_for_an_entry_of_any_kind_is_told()
     {
         _node.Lead();

@@ -42,6 +42,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly ForwardedIntake<TWaiter> _intake;
     private readonly MemberProgress _progress;
     private readonly SpareVoters _spare;
+    private readonly LastCommit _lastCommit;
     private MemberFiles? _files;
     private bool _hasWon;
     private volatile bool _owesReplication;
@@ -58,6 +59,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Steps = new RaftSteps(this, time);
         Action<RaftServer> askSpare = _ => AskSpareVoters();
         _spare = new SpareVoters(time, () => Steps.Step(askSpare));
+        Action<RaftServer> tellCommit = server => _lastCommit!.Tell(server);
+        _lastCommit = new LastCommit(time, () => Steps.Step(tellCommit));
         Reads = new ConfirmedReads<TWaiter>(host);
         Forwarding = new ProposalForwarding<TWaiter>(_links, _names, rules, host, time);
     }
@@ -104,6 +107,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         {
             Steps.Stop();
             _spare.Forget();
+            _lastCommit.Forget();
             Reads.GiveUp();
             while (_pending.TryAbandon(out TWaiter waiter))
                 _host.Lose(waiter, ProposalFate.Unknown);
@@ -438,6 +442,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _packer.Settle();
         LogCursors cursors = server.Cursors;
         _holdsBack = cursors.Applied < cursors.Committed;
+        _lastCommit.Look(server, cursors.Committed);
         _host.Taken(server);
         _logTrace.Look(Steps.Log!);
     }
@@ -475,6 +480,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private void EndTerm()
     {
         _spare.Forget();
+        _lastCommit.Forget();
         while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
         {
             if (_host.OutlivesLeader(waiter) && _files!.Log!.Last.Index >= id.Index

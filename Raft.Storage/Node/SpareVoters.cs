@@ -17,8 +17,7 @@ internal sealed class SpareVoters(TimeProvider time, Action due)
     private static readonly TimeSpan Moment = TimeSpan.FromMilliseconds(1);
 
     private readonly List<Voter> _voters = [];
-    private ITimer? _timer;
-    private bool _isTiming;
+    private readonly Alarm _alarm = new(time, due);
     private long _answered;
 
     /// <summary>Whether a message waits here, instead of being sent now.</summary>
@@ -38,7 +37,7 @@ internal sealed class SpareVoters(TimeProvider time, Action due)
             && message == voter.Sent with { Round = message.Round })
         {
             voter.Held = message;
-            StartTimer();
+            _alarm.Set(Moment);
             return true;
         }
 
@@ -59,7 +58,7 @@ internal sealed class SpareVoters(TimeProvider time, Action due)
     /// <summary>Takes the next heartbeat that has waited.</summary>
     public bool TryRelease(out int to, out AppendRequest message)
     {
-        _isTiming = false;
+        _alarm.HasRung();
         Voter? voter = _voters.Find(static one => one.Held is not null);
         (to, message) = (voter?.Id ?? 0, voter?.Held ?? default);
         voter?.Held = null;
@@ -70,20 +69,7 @@ internal sealed class SpareVoters(TimeProvider time, Action due)
     public void Forget()
     {
         _voters.Clear();
-        _timer?.Dispose();
-        (_timer, _isTiming) = (null, false);
-    }
-
-    private void StartTimer()
-    {
-        if (_isTiming)
-            return;
-
-        _isTiming = true;
-        if (_timer is null)
-            _timer = time.CreateTimer(static due => ((Action)due!)(), due, Moment, Timeout.InfiniteTimeSpan);
-        else
-            _timer.Change(Moment, Timeout.InfiniteTimeSpan);
+        _alarm.Cancel();
     }
 
     private Voter Find(int id)

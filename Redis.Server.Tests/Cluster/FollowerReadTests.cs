@@ -73,6 +73,29 @@ internal sealed class FollowerReadTests
     }
 
     [Test]
+    public async Task Subscribers_and_blocked_clients_of_a_follower_wait_for_no_heartbeat()
+    {
+        _cluster = await TestCluster.FormAsync(3, "--raft.election-timeout", "20000");
+        TestNode follower = await _cluster.FollowerAsync();
+        using TestClient writer = await (await _cluster.LeaderAsync()).ConnectAsync();
+        using TestClient subscriber = await follower.ConnectAsync(), worker = await follower.ConnectAsync();
+        Assert.That(await writer.AskAsync("CONFIG", "SET", "raft.request-timeout", "9000"), Is.EqualTo("+OK"));
+        await subscriber.CallAsync("SUBSCRIBE", "news");
+        TimeSpan soon = TimeSpan.FromSeconds(4);
+        for (int turn = 0; turn < 3; turn++)
+        {
+            await writer.CallAsync("PUBLISH", "news", $"{turn}");
+            Assert.That((await subscriber.ReadAsync().WaitAsync(soon)).Elements[^1].AsString, Is.EqualTo($"{turn}"));
+
+            Task<string> job = worker.AskAsync("BLPOP", "jobs", "0");
+            await Eventually.TrueAsync("the worker to wait", async () =>
+                (await follower.AskAsync("INFO", "clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
+            await writer.CallAsync("RPUSH", "jobs", $"{turn}");
+            Assert.That(await job.WaitAsync(soon), Is.EqualTo($"[$jobs, ${turn}]"));
+        }
+    }
+
+    [Test]
     public async Task Without_a_majority_only_stale_reads_are_answered()
     {
         _cluster = await TestCluster.FormAsync(3, _patient);

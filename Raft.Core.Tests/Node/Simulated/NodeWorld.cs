@@ -218,6 +218,9 @@ internal sealed record NodeWorldSettings(int Seed)
 
     public int SlowSync { get; init; } = 20;
 
+    /// <summary>By how much timers are late. In every other world so much that they hide no other delay.</summary>
+    public int TimerDelay => Seed % 2 * 100;
+
     /// <summary>Bytes that may wait to be committed: a leader puts off what is beyond them.</summary>
     public int MaxUncommitted { get; init; } = 1_000_000;
 

@@ -30,6 +30,14 @@ internal sealed class Promptness(NodeWorld world)
             }
         }
 
+        foreach (SimulatedProcess node in world.Nodes.Where(_ => world.Settings.TimerDelay == 0))
+        {
+            AnswerTime([node], node.Clients.WriteShort);
+            world.Run(Prompt);
+            Rule.Holds(world.Nodes.All(other => other.Applied == node.Applied),
+                $"what n{node.Id} has written is applied by others only with a heartbeat");
+        }
+
         if (world.Nodes.Length == 1 || world.Nodes.FirstOrDefault(node => node.Leads) is not { } leader)
             return;
 

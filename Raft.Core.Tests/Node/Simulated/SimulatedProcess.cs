@@ -57,6 +57,9 @@ internal sealed class SimulatedProcess : IDisposable
 
     public bool Leads => IsUp && _member.State.Role == RaftRole.Leader;
 
+    /// <summary>The last entry in its state.</summary>
+    public long Applied => _turn!.Applied;
+
     /// <summary>Whether a snapshot of a leader's has replaced the state in this life: it may pass over proposals.</summary>
     public bool HasLoadedSnapshot => Machine.Restores > _restores;
 
@@ -332,5 +335,39 @@ internal sealed class SimulatedProcess : IDisposable
 
         public override DateTimeOffset GetUtcNow() =>
             DateTimeOffset.UnixEpoch.AddMilliseconds(1_000_000 + world.Now + node.Id);
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            WorldTimer timer = new(node, world.Settings.TimerDelay, () => callback(state));
+            timer.Change(dueTime, period);
+            return timer;
+        }
+    }
+
+    /// <summary>Rings once each time that it is set.</summary>
+    private sealed class WorldTimer(SimulatedProcess node, int delay, Action ring) : ITimer
+    {
+        private int _settings;
+
+        public bool Change(TimeSpan dueTime, TimeSpan period)
+        {
+            int setting = ++_settings;
+            node.Later((int)dueTime.TotalMilliseconds + delay, () =>
+            {
+                if (setting == _settings)
+                    ring();
+
+                return true;
+            });
+            return true;
+        }
+
+        public void Dispose() => _settings++;
+
+        public ValueTask DisposeAsync()
+        {
+            Dispose();
+            return ValueTask.CompletedTask;
+        }
     }
 }
