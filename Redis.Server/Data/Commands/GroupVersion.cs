@@ -108,8 +108,8 @@ internal static class GroupVersion
     /// </summary>
     public const int Names = 3;
 
-    /// <summary>What this program understands.</summary>
-    public const int Newest = 3;
+    /// <summary>What this program understands: release 0.3.0.</summary>
+    public const int Newest = 4;
 }
 
 /// <summary>The group's version in snapshots, which a node of a release before it refuses to load.</summary>
