@@ -1,6 +1,4 @@
-using Raft.Core.Tests.Node.Simulated;
 using Raft.Core.Tests.Planted;
-using Raft.Core.Tests.Schedules;
 using Raft.Core.Tests.Soaking;
 
 namespace Raft.Core.Tests;

@@ -1,7 +1,5 @@
 using Embedding;
 using NUnit.Framework;
-using Raft.Core.Tests.Node;
-using Raft.Core.Tests.Storage;
 
 namespace Raft.Core.Tests.Embedding;
 

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Raft.Core.Tests.Simulation;
 
 namespace Raft.Core.Tests.Planted;
 
@@ -142,8 +141,8 @@ internal sealed class PlantedBugRunner
     }
 
     /// <summary>The driver's own tests come first, because they take seconds and the others minutes.</summary>
-    private static string? HuntInStorage() => HuntByTests($"FullyQualifiedName~{nameof(Node.RaftDriverTests)}")
-        ?? HuntByTests("FullyQualifiedName~Storage|FullyQualifiedName~Tests.Node");
+    private static string? HuntInStorage() => HuntByTests($"FullyQualifiedName~{nameof(Storage.Node.RaftDriverTests)}")
+        ?? HuntByTests("FullyQualifiedName~Tests.Storage");
 
     private static string? HuntByTests(string filter)
     {

@@ -1,7 +1,4 @@
 using System.Globalization;
-using Raft.Core.Tests.Checkers;
-using Raft.Core.Tests.Schedules;
-using Raft.Core.Tests.Simulation;
 
 namespace Raft.Core.Tests.Scenarios;
 

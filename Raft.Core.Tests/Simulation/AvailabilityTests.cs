@@ -1,6 +1,5 @@
 using System.Globalization;
 using NUnit.Framework;
-using Raft.Core.Tests.Schedules;
 
 namespace Raft.Core.Tests.Simulation;
 

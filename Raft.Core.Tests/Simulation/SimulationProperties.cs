@@ -2,7 +2,6 @@ using System.Diagnostics;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Raft.Core.Tests.Schedules;
 
 namespace Raft.Core.Tests.Simulation;
 

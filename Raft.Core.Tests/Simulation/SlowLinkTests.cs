@@ -1,5 +1,4 @@
 using NUnit.Framework;
-using Raft.Core.Tests.Schedules;
 
 namespace Raft.Core.Tests.Simulation;
 

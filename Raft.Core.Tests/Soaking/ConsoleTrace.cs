@@ -1,5 +1,3 @@
-using Raft.Core.Tests.Simulation;
-
 namespace Raft.Core.Tests.Soaking;
 
 /// <summary>Prints everything that happens.</summary>

@@ -1,5 +1,3 @@
-using Raft.Core.Tests.Node.Simulated;
-
 namespace Raft.Core.Tests.Soaking;
 
 /// <summary>Simulates whole nodes, seed after seed on all processors, until time is up or one fails.</summary>

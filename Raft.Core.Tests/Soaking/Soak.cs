@@ -1,5 +1,3 @@
-using Raft.Core.Tests.Schedules;
-
 namespace Raft.Core.Tests.Soaking;
 
 /// <summary>

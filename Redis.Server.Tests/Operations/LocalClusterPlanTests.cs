@@ -52,7 +52,7 @@ internal sealed class LocalClusterPlanTests
     [Test]
     public void WithACertificate_NodesSpeakTlsOnly_AndTheHintsSayHow()
     {
-        using Security.TestAuthority authority = new("ours");
+        using TestAuthority authority = new("ours");
         string[] files = authority.ServerOptions("node");
         string relative = Path.GetRelativePath(Directory.GetCurrentDirectory(), files[1]);
         LocalClusterPlan plan = LocalClusterPlan.Parse(

@@ -69,9 +69,9 @@ internal sealed partial class LocalClusterTests
     [Test]
     public void ASecureCluster_CanBeUsedAsItSays()
     {
-        if (Oracle.InstalledProgram.Find("redis-cli") is null)
+        if (InstalledProgram.Find("redis-cli") is null)
             Assert.Ignore("redis-cli is not installed.");
-        using Security.TestAuthority authority = new("ours");
+        using TestAuthority authority = new("ours");
         using RunningCluster cluster = new(_directory, FreePorts.Next(3),
             ["--requirepass", "secret", .. authority.ServerOptions("node")]);
         string[] hints =

@@ -15,7 +15,7 @@ internal sealed class ClientTimeoutTests : SingleNode
         using TestClient admin = await ConnectAsync();
         using TestClient subscriber = await ConnectAsync();
         await subscriber.CallAsync("SUBSCRIBE", "news");
-        await waiting.SendAsync(TestClient.Encode(new Oracle.Request("BLPOP", "nothing", "0")));
+        await waiting.SendAsync(TestClient.Encode(new Request("BLPOP", "nothing", "0")));
         await idle.CallAsync("PING");
         await admin.CallAsync("CONFIG", "SET", "timeout", "1");
         Assert.That(await idle.IsClosedAsync(), Is.True);

@@ -2,7 +2,7 @@ using System.Globalization;
 using Benchmarks.ClusterBenchmark;
 using Benchmarks.Measuring;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
+using Redis.Server.Tests.Harness;
 
 namespace Benchmarks.Budget;
 

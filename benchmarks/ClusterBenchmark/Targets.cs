@@ -1,8 +1,7 @@
 using Benchmarks.BareLoop;
 using Benchmarks.Measuring;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Security;
+using Redis.Server.Tests.Harness;
 
 namespace Benchmarks.ClusterBenchmark;
 

@@ -1,5 +1,5 @@
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
+using Redis.Server.Tests.Harness;
 
 namespace Benchmarks.Measuring;
 

@@ -1,4 +1,4 @@
-using Raft.Core.Tests.Checkers.Linearizability;
+using Raft.Core.Tests.Harness.Linearizability;
 using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Chaos.Workloads;

@@ -73,10 +73,10 @@ internal abstract class Workload(string name, string prefix, Journal journal, Ta
 
     /// <summary>A command of the check at the end, until it is answered.</summary>
     protected static async Task<Reply> AskLeaderAsync(ChaosCluster cluster, params string[] words) =>
-        await Cluster.Eventually.GetAsync($"an answer to {string.Join(' ', words.Take(4))}", async () =>
+        await Eventually.GetAsync($"an answer to {string.Join(' ', words.Take(4))}", async () =>
         {
             ChaosNode leader = await cluster.LeaderAsync();
-            using Cluster.TestClient client = await leader.Server.ConnectAsync();
+            using TestClient client = await leader.Server.ConnectAsync();
             Reply reply = await client.CallAsync(words);
             return reply.Kind == '-' ? null : reply;
         });

@@ -1,0 +1,23 @@
+using NUnit.Framework;
+
+namespace Raft.Core.Tests.Core;
+
+public sealed class SnapshotProgressTests
+{
+    /// <summary>The link is slow, or the receiver paused: nothing of what was sent before the question is lost.</summary>
+    [Test]
+    public void OnlyAnAnswerToTheQuestionSaysWhereToGoOn()
+    {
+        SnapshotProgress progress = new(
+            new RaftSnapshot(new SnapshotId(new EntryId(1, 5), 300, 7), 0, ClusterConfiguration.Empty), TimeSpan.Zero);
+        progress.Acknowledge(0, 1, TimeSpan.Zero);
+        progress.SentChunk(100, 5);
+        progress.SentChunk(100, 5);
+        progress.Close(6);
+        progress.Acknowledge(100, 5, TimeSpan.Zero);
+        Assert.That((progress.IsOpen, progress.Received, progress.Sent), Is.EqualTo((false, 100L, 200L)),
+            "the second part is still on its way");
+        progress.Acknowledge(200, 6, TimeSpan.Zero);
+        Assert.That((progress.IsOpen, progress.Received, progress.Sent), Is.EqualTo((true, 200L, 200L)));
+    }
+}

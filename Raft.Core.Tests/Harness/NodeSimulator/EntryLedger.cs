@@ -1,0 +1,50 @@
+namespace Raft.Core.Tests.Harness;
+
+/// <summary>What was applied where, what callers were told, and whether the two agree.</summary>
+internal sealed class EntryLedger
+{
+    private readonly Dictionary<long, (EntryId Id, long Value)> _applied = [];
+    private readonly HashSet<long> _refused = [];
+    private readonly Dictionary<long, long> _acknowledged = [];
+
+    /// <summary>The highest position that a caller was told.</summary>
+    public long Acknowledged { get; private set; }
+
+    /// <summary>A node applies an entry: every node the same one at this place.</summary>
+    public void Apply(int node, in LogEntry entry, long value)
+    {
+        if (_applied.TryGetValue(entry.Index, out (EntryId Id, long Value) known))
+        {
+            Rule.Holds(known == (entry.Id, value),
+                $"n{node} applies {entry.Id} with {value} where others applied {known.Id} with {known.Value}");
+        }
+        else
+        {
+            _applied.Add(entry.Index, (entry.Id, value));
+        }
+    }
+
+    /// <summary>A caller was told that its value is in place.</summary>
+    public void Acknowledge(long value, long position)
+    {
+        _acknowledged.Add(value, position);
+        Acknowledged = Math.Max(Acknowledged, position);
+    }
+
+    /// <summary>A caller was told that nothing was done.</summary>
+    public void Refuse(long value) => _refused.Add(value);
+
+    /// <summary>All that was promised, against the state in the end.</summary>
+    public void Judge(IReadOnlyList<long> values)
+    {
+        Rule.Holds(values.Distinct().Count() == values.Count, $"applied twice: {values.GroupBy(v => v).FirstOrDefault(g => g.Count() > 1)?.Key}");
+        foreach ((long value, long position) in _acknowledged)
+        {
+            Rule.Holds(position <= values.Count && values[(int)position - 1] == value,
+                $"{value} was acknowledged at place {position}, where it is not");
+        }
+
+        foreach (long value in values)
+            Rule.Holds(!_refused.Contains(value), $"{value} took effect though its caller was told that nothing was done");
+    }
+}

@@ -1,0 +1,52 @@
+using System.Buffers.Binary;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Harness;
+
+/// <summary>Keeps every value that was proposed, in order; answers its place.</summary>
+internal sealed class ListMachine(int node, EntryLedger ledger) : IStateMachine<long>
+{
+    private readonly List<long> _values = [];
+
+    public IReadOnlyList<long> Values => _values;
+
+    /// <summary>How often a snapshot became the state.</summary>
+    public int Restores { get; private set; }
+
+    public static byte[] Entry(long value, int length)
+    {
+        byte[] entry = new byte[Math.Max(length, sizeof(long))];
+        BinaryPrimitives.WriteInt64LittleEndian(entry, value);
+        return entry;
+    }
+
+    public long Apply(in LogEntry entry)
+    {
+        long value = BinaryPrimitives.ReadInt64LittleEndian(entry.Payload.Span);
+        ledger.Apply(node, entry, value);
+        _values.Add(value);
+        return _values.Count;
+    }
+
+    public void Save(Stream snapshot)
+    {
+        Span<byte> bytes = stackalloc byte[sizeof(long)];
+        foreach (long value in _values)
+        {
+            BinaryPrimitives.WriteInt64LittleEndian(bytes, value);
+            snapshot.Write(bytes);
+        }
+    }
+
+    public void Restore(Stream snapshot)
+    {
+        Restores++;
+        _values.Clear();
+        byte[] bytes = new byte[sizeof(long)];
+        while (snapshot.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false) is > 0 and int count)
+        {
+            Rule.Holds(count == bytes.Length, "a snapshot ends in the middle of a value");
+            _values.Add(BinaryPrimitives.ReadInt64LittleEndian(bytes));
+        }
+    }
+}

@@ -1,0 +1,246 @@
+namespace Raft.Core.Tests.Harness;
+
+/// <summary>
+/// Whole nodes of Raft.Storage, with their logs, files and state machines, on one thread: disks, connections and time are
+/// simulated, and one seed decides about all of them.
+/// </summary>
+internal sealed class NodeWorld : IDisposable
+{
+    private readonly PriorityQueue<Action, (long When, long Sequence)> _events = new();
+    private long _sequence;
+
+    /// <param name="settings">What it is like.</param>
+    /// <param name="trace">Hears what happens.</param>
+    public NodeWorld(NodeWorldSettings settings, TextWriter? trace = null)
+    {
+        Settings = settings;
+        Trace = trace;
+        Random = new Random(settings.Seed);
+        Network = new NodeNetworkModel(this);
+        Nodes = [.. Enumerable.Range(1, settings.Nodes).Select(id => new SimulatedProcess(this, id))];
+        foreach (SimulatedProcess node in Nodes)
+        {
+            node.Start();
+            After(100, () => Call(node));
+        }
+
+        if (settings.FaultInterval > 0)
+            After(500, Fail);
+    }
+
+    public NodeWorldSettings Settings { get; }
+
+    public TextWriter? Trace { get; }
+
+    public Random Random { get; }
+
+    public NodeNetworkModel Network { get; }
+
+    public EntryLedger Ledger { get; } = new();
+
+    public SimulatedProcess[] Nodes { get; }
+
+    /// <summary>Milliseconds since the start.</summary>
+    public long Now { get; private set; }
+
+    /// <summary>The faults are over.</summary>
+    public bool IsHealed { get; private set; }
+
+    /// <summary>Milliseconds that something may be on its way.</summary>
+    public int Latency => IsHealed ? 1 : Settings.MaxLatency;
+
+    public SimulatedProcess this[int id] => Nodes[id - 1];
+
+    /// <summary>Runs a world, ends its faults, and judges it.</summary>
+    /// <returns>What was wrong, or null.</returns>
+    public static Exception? Play(NodeWorldSettings settings, TextWriter? trace = null)
+    {
+        Exception? first = null;
+        try
+        {
+            using NodeWorld world = new(settings, trace);
+            try
+            {
+                world.Run(8000);
+                world.Finish();
+            }
+            catch (Exception exception)
+            {
+                first = exception; // to close a world in the middle of its faults may fail, too
+            }
+        }
+        catch (Exception exception)
+        {
+            first ??= exception;
+        }
+
+        return first;
+    }
+
+    public void After(long delay, Action happens) => _events.Enqueue(happens, (Now + delay, _sequence++));
+
+    public void Run(long milliseconds)
+    {
+        long end = Now + milliseconds;
+        while (_events.TryPeek(out _, out (long When, long) next) && next.When <= end)
+        {
+            Now = next.When;
+            _events.Dequeue()();
+        }
+
+        Now = end;
+    }
+
+    public bool Chance(int permille) => Random.Next(1000) < permille;
+
+    public void Dispose()
+    {
+        foreach (SimulatedProcess node in Nodes)
+            node.Dispose();
+    }
+
+    private void Call(SimulatedProcess node)
+    {
+        if (node.Answers)
+        {
+            node.Clients.Look();
+            if (!IsHealed && node.Clients.Waiting < 40)
+            {
+                if (Chance(700))
+                    node.Clients.Write();
+                else
+                    node.Clients.Read();
+            }
+        }
+
+        After(Random.Next(1, (2 * Settings.CallInterval) + 1), () => Call(node));
+    }
+
+    private void Fail()
+    {
+        if (IsHealed)
+            return;
+
+        SimulatedProcess node = Nodes[Random.Next(Nodes.Length)];
+        int other = Random.Next(1, Nodes.Length + 1);
+        switch (Random.Next(10))
+        {
+            case 0:
+                node.Crash(CrashKind.Killed);
+                break;
+            case 1:
+                node.Crash(CrashKind.Torn);
+                break;
+            case 2:
+                node.CutPowerAt(Random.Next(1, 30));
+                break;
+            case 3:
+                node.FailDiskAt(Random.Next(1, 30));
+                break;
+            case 4:
+                node.Pause(Random.Next(20, 1500));
+                break;
+            case 5 or 6 when other != node.Id:
+                node.Links?.Break(other);
+                break;
+            case 7 when other != node.Id:
+                Cut(node.Id, other);
+                break;
+            case 8:
+                foreach (SimulatedProcess lost in Nodes.Where(lost => lost != node))
+                {
+                    Cut(node.Id, lost.Id);
+                    Cut(lost.Id, node.Id);
+                }
+
+                break;
+            default:
+                node.Do(member => member.Step(server => server.TransferLeadership(0)));
+                break;
+        }
+
+        After(Random.Next(1, 2 * Settings.FaultInterval), Fail);
+    }
+
+    private void Cut(int from, int to)
+    {
+        Network.Cut(from, to, breaks: Chance(500));
+        After(Random.Next(50, 2000), () => Network.Join(from, to));
+    }
+
+    /// <summary>Ends every fault, waits, and looks whether all is as it was promised.</summary>
+    public void Finish()
+    {
+        IsHealed = true;
+        Network.Heal();
+        foreach (SimulatedProcess node in Nodes)
+            node.Heal();
+
+        Run(Settings.Timeout + 5000);
+        new Promptness(this).Judge();
+        foreach (SimulatedProcess node in Nodes)
+            node.Clients.Write();
+
+        Run(3000);
+        foreach (SimulatedProcess node in Nodes)
+        {
+            Rule.Holds(node.IsUp, $"n{node.Id} is down at the end");
+            Rule.Holds(node.Clients.Waiting == 0, $"n{node.Id} still owes {node.Clients.Waiting} answers");
+            Rule.Holds(
+                node.Machine.Values.SequenceEqual(Nodes[0].Machine.Values),
+                $"n{node.Id} has other data than n1 at the end: {node.Machine.Values.Count} and {Nodes[0].Machine.Values.Count} values");
+        }
+
+        Ledger.Judge(Nodes[0].Machine.Values);
+    }
+}
+
+/// <summary>What one run is like. Chances are in permille of the chances there are.</summary>
+internal sealed record NodeWorldSettings(int Seed)
+{
+    public int Nodes { get; init; } = 3;
+
+    /// <summary>Milliseconds that callers are patient.</summary>
+    public int Timeout { get; init; } = 4000;
+
+    public int ElectionTimeout { get; init; } = 300;
+
+    /// <summary>Whether all members know names in entries, as since 0.3.</summary>
+    public bool KnowNames { get; init; } = true;
+
+    /// <summary>Bytes of the log after which a snapshot is due.</summary>
+    public int SnapshotInterval { get; init; } = 4000;
+
+    public int MaxLatency { get; init; } = 5;
+
+    public int SlowSync { get; init; } = 20;
+
+    /// <summary>By how much timers are late. In every other world so much that they hide no other delay.</summary>
+    public int TimerDelay => Seed % 2 * 100;
+
+    /// <summary>Bytes that may wait to be committed: a leader puts off what is beyond them.</summary>
+    public int MaxUncommitted { get; init; } = 1_000_000;
+
+    /// <summary>Milliseconds between two faults; 0: none.</summary>
+    public int FaultInterval { get; init; } = 400;
+
+    /// <summary>Milliseconds between two calls at a node.</summary>
+    public int CallInterval { get; init; } = 15;
+
+    /// <summary>Another run for each seed.</summary>
+    public static NodeWorldSettings Draw(int seed)
+    {
+        Random random = new(seed * 31);
+        return new NodeWorldSettings(seed)
+        {
+            Nodes = random.Next(5) switch { 0 => 5, 1 => 1, _ => 3 },
+            KnowNames = random.Next(6) != 0,
+            SnapshotInterval = random.Next(3) switch { 0 => 1500, 1 => 6000, _ => 1_000_000 },
+            MaxLatency = random.Next(3) switch { 0 => 1, 1 => 8, _ => 40 },
+            SlowSync = random.Next(3) switch { 0 => 2, 1 => 30, _ => 400 },
+            FaultInterval = random.Next(4) switch { 0 => 150, 1 => 1000, _ => 400 },
+            CallInterval = random.Next(3) switch { 0 => 3, 1 => 60, _ => 15 },
+            MaxUncommitted = random.Next(3) switch { 0 => 500, 1 => 6000, _ => 1_000_000 },
+        };
+    }
+}

@@ -1,0 +1,123 @@
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Harness;
+
+/// <summary>
+/// The program around one node: proposes and reads as <see cref="RaftNode{TResult}"/> does for it, and remembers what it
+/// was told.
+/// </summary>
+internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
+{
+    private readonly List<Call> _calls = [];
+    private long _numbers;
+    private long _lastPosition;
+
+    /// <summary>Calls that are not answered.</summary>
+    public int Waiting => _calls.Count;
+
+    /// <summary>Proposes a value that no other call has.</summary>
+    public void Write() => Write(world.Chance(30) ? world.Random.Next(2000, 4900) : world.Random.Next(8, 200));
+
+    /// <summary>The same, with an entry that goes with others.</summary>
+    public void WriteShort() => Write(8);
+
+    private void Write(int length)
+    {
+        long value = (node.Id * 1_000_000_000L) + (node.Incarnation * 1_000_000L) + ++_numbers;
+        world.Trace?.WriteLine($"{world.Now,6} n{node.Id} is asked for {value}, {length} bytes");
+        Request<long> request = new();
+        ProposeResult result = ProposeResult.NotLeader;
+        node.Do(member => result = member.Propose(ListMachine.Entry(value, length), request));
+        if (result == ProposeResult.Accepted)
+            _calls.Add(new Call(request, value, world.Now, world.Ledger.Acknowledged));
+        else
+            world.Ledger.Refuse(value);
+    }
+
+    /// <summary>Reads how many values there are.</summary>
+    public void Read()
+    {
+        ListMachine machine = node.Machine;
+        ReadRequest<long> request = new(() => machine.Values.Count);
+        bool isTaken = false;
+        node.Do(member => isTaken = member.Read(request));
+        if (isTaken)
+            _calls.Add(new Call(request, 0, world.Now, world.Ledger.Acknowledged));
+    }
+
+    /// <summary>Looks what was answered.</summary>
+    public void Look()
+    {
+        foreach (Call call in _calls.ToArray())
+        {
+            if (!call.Request.Answered.IsCompleted)
+            {
+                if (world.Now - call.Began > world.Settings.Timeout)
+                    GiveUp(call);
+
+                continue;
+            }
+
+            _calls.Remove(call);
+            Answer<long> answer = call.Request.Answered.Result;
+            world.Trace?.WriteLine($"{world.Now,6} n{node.Id} answers {call.Value}: {answer}");
+            if (call.Value == 0)
+                JudgeRead(call, answer);
+            else
+                JudgeWrite(call, answer);
+        }
+    }
+
+    /// <summary>The process has ended: nobody will ever know.</summary>
+    public void Died()
+    {
+        Look();
+        _calls.Clear();
+        _lastPosition = 0;
+    }
+
+    private void JudgeRead(Call call, in Answer<long> answer)
+    {
+        if (answer.Verdict == Verdict.Done)
+        {
+            Rule.Holds(answer.Value >= call.Required,
+                $"n{node.Id} reads {answer.Value} values where {call.Required} were acknowledged before");
+        }
+    }
+
+    private void JudgeWrite(Call call, in Answer<long> answer)
+    {
+        switch (answer.Verdict)
+        {
+            case Verdict.Done:
+                Rule.Holds(answer.Value > call.Required,
+                    $"{call.Value} is at place {answer.Value}, but {call.Required} was acknowledged before it was asked for");
+                Rule.Holds(answer.Value > _lastPosition || !world.Settings.KnowNames,
+                    $"{call.Value} overtook an earlier proposal of n{node.Id}");
+                _lastPosition = Math.Max(_lastPosition, answer.Value);
+                world.Ledger.Acknowledge(call.Value, answer.Value);
+                break;
+            case Verdict.Refused:
+                world.Ledger.Refuse(call.Value);
+                break;
+            default:
+                Rule.Holds(!world.Settings.KnowNames || !node.IsUp || node.HasLoadedSnapshot
+                    || world.Now - call.Began >= world.Settings.Timeout,
+                    $"n{node.Id} lives, and cannot say what became of {call.Value}");
+                break;
+        }
+    }
+
+    private void GiveUp(Call call)
+    {
+        _calls.Remove(call);
+        if (call.Request.TryWithdraw() && call.Value != 0)
+            world.Ledger.Refuse(call.Value);
+    }
+
+    /// <param name="Request">What was asked.</param>
+    /// <param name="Value">What was proposed; 0: a read.</param>
+    /// <param name="Began">When.</param>
+    /// <param name="Required">What had been acknowledged by then, anywhere.</param>
+    private sealed record Call(Request<long> Request, long Value, long Began, long Required);
+}

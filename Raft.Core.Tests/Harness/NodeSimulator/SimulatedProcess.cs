@@ -1,0 +1,371 @@
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Harness;
+
+/// <summary>
+/// One process with its disk: everything of a <see cref="RaftNode{TResult}"/> but its threads, sockets and clock.
+/// </summary>
+internal sealed class SimulatedProcess : IDisposable
+{
+    private const string Folder = "/data";
+    private const int SmallLog = 64 * 1024;
+
+    private readonly NodeWorld _world;
+    private readonly FaultyDisk _disk = new();
+    private readonly Queue<Action> _deferred = new();
+    private readonly ILogger _logger;
+    private NodeMember _member = null!;
+    private MemberFiles? _files;
+    private StateMachineThread<long>? _turn;
+    private bool _isSyncing;
+    private bool _isWorking;
+    private bool _isPaused;
+    private int _restores;
+
+    public SimulatedProcess(NodeWorld world, int id)
+    {
+        _world = world;
+        Id = id;
+        _logger = new WorldLogger(world, id);
+        Clients = new SimulatedCallers(world, this);
+        Machine = new ListMachine(id, world.Ledger);
+        using MemberFiles files = new(Folder, "log", "snapshot", _disk);
+        files.Enter("simulated", id, isFounding: false);
+        StoreId = files.Identity.StoreId;
+    }
+
+    public int Id { get; }
+
+    public long StoreId { get; }
+
+    /// <summary>Counts the starts: what belongs to an earlier life is ignored.</summary>
+    public int Incarnation { get; private set; }
+
+    public bool IsUp { get; private set; }
+
+    public SimulatedCallers Clients { get; }
+
+    public ListMachine Machine { get; private set; }
+
+    public SimulatedLinks? Links { get; private set; }
+
+    /// <summary>Whether it is up and does not stand still.</summary>
+    public bool Answers => IsUp && !_isPaused;
+
+    public bool Leads => IsUp && _member.State.Role == RaftRole.Leader;
+
+    /// <summary>The last entry in its state.</summary>
+    public long Applied => _turn!.Applied;
+
+    /// <summary>Whether a snapshot of a leader's has replaced the state in this life: it may pass over proposals.</summary>
+    public bool HasLoadedSnapshot => Machine.Restores > _restores;
+
+    public void Start()
+    {
+        if (IsUp)
+            return;
+
+        Incarnation++;
+        IsUp = true;
+        (_isSyncing, _isWorking) = (false, false);
+        Links = new SimulatedLinks(_world, this);
+        Machine = new ListMachine(Id, _world.Ledger);
+        TimeSpan election = TimeSpan.FromMilliseconds(_world.Settings.ElectionTimeout);
+        RaftNodeOptions options = new()
+        {
+            Directory = Folder,
+            Address = $"n{Id}:1",
+            Timeout = TimeSpan.FromMilliseconds(_world.Settings.Timeout),
+            SnapshotInterval = _world.Settings.SnapshotInterval,
+            Raft = new RaftOptions
+            {
+                ElectionTimeout = election,
+                HeartbeatInterval = election / 5,
+                MaxEntryBytes = 5000,
+                MaxUncommittedBytes = _world.Settings.MaxUncommitted,
+                MaxAppendBytes = 1500,
+                MaxSnapshotChunkBytes = 700,
+                KeptEntries = 20,
+                KeptBytes = 2000,
+            },
+            TimeProvider = new WorldTime(_world, this),
+            Random = new Random((_world.Settings.Seed * 1000) + (Id * 100) + Incarnation),
+            HasThreads = false,
+            Disk = _disk,
+        };
+        NodeMember member = new(options, (_, _) => Links, _logger);
+        _member = member;
+        Guard(() =>
+        {
+            MemberFiles files = _files = new MemberFiles(Folder, "log", "snapshot", _disk);
+            files.OpenLog(settings => member.Room.Begin(files, settings) with
+            {
+                HasThread = false,
+                MaxFillRate = 0,
+                SegmentBytes = SmallLog,
+                MaxCacheBytes = 3000,
+            }, _logger);
+            _turn = new StateMachineThread<long>(
+                Machine, member, files, new Watchers<long>(), options, _logger);
+            RaftSnapshot? snapshot = _turn.Restore();
+            _restores = Machine.Restores;
+            _turn.Start(snapshot);
+            member.Start(new NodeParts(files, _turn), snapshot);
+            ReportSyncsLate(files.Log!);
+            Found();
+        });
+        _world.After(1, Tick);
+    }
+
+    /// <summary>Runs something in this process; later if it stands still, never if it has ended.</summary>
+    public void Do(Action<NodeMember> action)
+    {
+        int incarnation = Incarnation;
+        if (_isPaused)
+        {
+            _deferred.Enqueue(() =>
+            {
+                if (incarnation == Incarnation)
+                    Do(action);
+            });
+        }
+        else if (IsUp)
+        {
+            Guard(() => action(_member));
+            CheckPositions();
+            Settle();
+        }
+    }
+
+    /// <summary>The process ends now.</summary>
+    public void Crash(CrashKind kind)
+    {
+        if (!IsUp)
+            return;
+
+        _logger.LogInformation("ends: {Kind}", kind);
+        IsUp = false;
+        Resume();
+        Links!.End();
+        Clients.Died();
+        _turn?.Dispose();
+        _disk.Crash(kind, _world.Random);
+        foreach (SimulatedProcess other in _world.Nodes.Where(other => other != this))
+        {
+            // Nobody says that a machine has lost its power.
+            int notices = _world.Random.Next(kind == CrashKind.Killed ? 20 : 4 * _world.Settings.ElectionTimeout);
+            _world.After(notices, () => other.Links?.Break(Id));
+        }
+
+        _world.After(_world.Random.Next(10, 1500), Start);
+    }
+
+    /// <summary>The power goes off at a change to the disk from now on, in the middle of a step.</summary>
+    public void CutPowerAt(int change) => _disk.CutAt = _disk.Steps + change;
+
+    /// <summary>A change to the disk from now on fails.</summary>
+    public void FailDiskAt(int change) => _disk.FailAt = _disk.Steps + change;
+
+    /// <summary>The process stands still.</summary>
+    public void Pause(int milliseconds)
+    {
+        if (!IsUp || _isPaused)
+            return;
+
+        _isPaused = true;
+        _world.After(milliseconds, Resume);
+    }
+
+    public void Heal()
+    {
+        (_disk.CutAt, _disk.FailAt) = (0, 0);
+        Resume();
+        Start();
+    }
+
+    /// <summary>An orderly end.</summary>
+    public void Dispose()
+    {
+        _member.Dispose();
+        _turn?.Dispose();
+        _files?.Dispose();
+    }
+
+    private void Resume()
+    {
+        if (!_isPaused)
+            return;
+
+        _isPaused = false;
+        while (_deferred.TryDequeue(out Action? action))
+            action();
+    }
+
+    /// <summary>The log's thread waits for the lock of consensus, and more is appended meanwhile.</summary>
+    private void ReportSyncsLate(RaftLog log)
+    {
+        Action report = log.Synced!;
+        log.Synced = () => Later(_world.Random.Next(2), () =>
+        {
+            report();
+            return true;
+        });
+    }
+
+    private void CheckPositions()
+    {
+        if (!IsUp)
+            return;
+
+        long saved = _files!.Snapshots.Id.Last.Index;
+        Rule.Holds(_turn!.Applied >= saved, $"n{Id} takes its state to be older than its snapshot");
+        Rule.Holds(_member.Look(static server => server.Cursors.Synced, 0) <= Math.Max(saved, _files.Log!.Durable.Index),
+            $"n{Id} counts entries that are not on its disk");
+    }
+
+    private void Found() => _member.Step(server =>
+    {
+        if (_files!.Log!.Last.Index == 0 && server.Configuration.Members.Count == 0)
+        {
+            server.BootstrapTogether([.. Enumerable.Range(1, _world.Settings.Nodes)
+                .Select(id => new Member(id, true, $"n{id}:1", _world[id].StoreId))]);
+        }
+    });
+
+    /// <summary>What only a real failure of the disk may end.</summary>
+    private void Guard(Action action)
+    {
+        try
+        {
+            action();
+        }
+        catch (PowerCutException)
+        {
+            CutOff();
+            return;
+        }
+        catch (StorageException)
+        {
+            Crash(CrashKind.Killed); // at its start
+            return;
+        }
+
+        if (!_member.Ended.IsCompleted || !IsUp)
+            return;
+
+        Exception? cause = _member.Ended.Exception?.GetBaseException();
+        if (cause is PowerCutException)
+        {
+            CutOff();
+            return;
+        }
+
+        Rule.Holds(cause is IOException or StorageException, $"n{Id} stops without need: {_member.Ended.Exception}");
+        Crash(CrashKind.Killed);
+    }
+
+    private void CutOff() => Crash(_world.Random.Next(4) switch
+    {
+        0 => CrashKind.Lost,
+        1 => CrashKind.Kept,
+        2 => CrashKind.NamesOnly,
+        _ => CrashKind.Torn,
+    });
+
+    /// <summary>What the threads of a real node would do next.</summary>
+    private void Settle()
+    {
+        if (!IsUp)
+            return;
+
+        if (!_isWorking)
+        {
+            _isWorking = true;
+            Later(_world.Random.Next(4), () =>
+            {
+                _isWorking = false;
+                return _turn!.WorkOff();
+            });
+        }
+
+        if (!_isSyncing && _files!.Log!.Syncer.TakeRequest())
+        {
+            _isSyncing = true;
+            int duration = _world.IsHealed || !_world.Chance(50) ? 2 : _world.Settings.SlowSync;
+            Later(_world.Random.Next(duration + 1), () =>
+            {
+                _isSyncing = false;
+                return _files!.Log!.Syncer.SyncOnce();
+            });
+        }
+    }
+
+    private void Later(int delay, Func<bool> work)
+    {
+        int incarnation = Incarnation;
+        _world.After(delay, () =>
+        {
+            if (incarnation == Incarnation)
+                Do(_ => work());
+        });
+    }
+
+    private void Tick()
+    {
+        int incarnation = Incarnation;
+        if (!IsUp)
+            return;
+
+        Do(member => member.Tick());
+        _world.After(Math.Max(1, (long)_member.UntilTick().TotalMilliseconds), () =>
+        {
+            if (incarnation == Incarnation)
+                Tick();
+        });
+    }
+
+    private sealed class WorldTime(NodeWorld world, SimulatedProcess node) : TimeProvider
+    {
+        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
+
+        public override long GetTimestamp() => (world.Now + 1000) * TimeSpan.TicksPerMillisecond;
+
+        public override DateTimeOffset GetUtcNow() =>
+            DateTimeOffset.UnixEpoch.AddMilliseconds(1_000_000 + world.Now + node.Id);
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            WorldTimer timer = new(node, world.Settings.TimerDelay, () => callback(state));
+            timer.Change(dueTime, period);
+            return timer;
+        }
+    }
+
+    /// <summary>Rings once each time that it is set.</summary>
+    private sealed class WorldTimer(SimulatedProcess node, int delay, Action ring) : ITimer
+    {
+        private int _settings;
+
+        public bool Change(TimeSpan dueTime, TimeSpan period)
+        {
+            int setting = ++_settings;
+            node.Later((int)dueTime.TotalMilliseconds + delay, () =>
+            {
+                if (setting == _settings)
+                    ring();
+
+                return true;
+            });
+            return true;
+        }
+
+        public void Dispose() => _settings++;
+
+        public ValueTask DisposeAsync()
+        {
+            Dispose();
+            return ValueTask.CompletedTask;
+        }
+    }
+}

@@ -1,0 +1,278 @@
+using System.Text;
+using Microsoft.Extensions.Logging.Abstractions;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Harness;
+
+/// <summary>
+/// The driver of node 1 in a cluster of three, with a test as its program and as node 2. A waiter is a word, which is
+/// also its payload; one of <see cref="Long"/> letters or more is a long proposal.
+/// </summary>
+internal sealed class LoneDriver : IDriverHost<string>, IProposalRules<string>, IPeerLinks, IPeerLink, IDisposable
+{
+    public const int Long = 100;
+
+    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+
+    private readonly MemberFiles _files = new("/data", "log", "snapshot", new FaultyDisk());
+    private readonly EntryNames _names = new([0xFF]);
+    private readonly ManualTime _time = new();
+    private readonly RaftLog _log;
+
+    public LoneDriver(RaftOptions options)
+    {
+        _files.Enter("cluster", 1, isFounding: false);
+        _files.Vote(1, 0);
+        DiskRoom room = new(static () => long.MaxValue, static () => long.MaxValue, _time, NullLogger.Instance);
+        _log = _files.OpenLog(log => room.Begin(_files, log) with { HasThread = false }, NullLogger.Instance);
+        ClusterConfiguration members = ClusterConfiguration.Empty.With(new Member(1, true, "", _files.Identity.StoreId))
+            .With(new Member(2, true, "", 2)).With(new Member(3, true, "", 3));
+        _log.Append(new LogEntry(new EntryId(1, 1), EntryType.Configuration, 0, members.Encode()));
+        _log.Syncer.SyncOnce();
+        Driver = new RaftDriver<string>(this, this, new DriverParts(
+            this, new MemberSigns(new PeerClocks(static () => 0, static () => 0), room, null),
+            new PayloadPacker(isPooled: false), _names, _time,
+            new RaftTracing(static () => RaftTrace.Off, NullLogger.Instance), NullLogger.Instance));
+        Driver.Start(_files, callbacks => new RaftServer(1, options, _log, callbacks, new Random(1), _files.Restart(null)));
+        _log.Synced = Driver.Steps.LogSynced;
+    }
+
+    public RaftDriver<string> Driver { get; }
+
+    /// <summary>The connection to node 2. Null: there is none.</summary>
+    public Wire? Connection { get; set; } = new();
+
+    /// <summary>That for long proposals.</summary>
+    public Wire Lane { get; } = new();
+
+    /// <summary>What became of waiters, in order.</summary>
+    public List<string> Told { get; } = [];
+
+    /// <summary>What this node decides as the leader, where it does not take a proposal.</summary>
+    public Dictionary<string, ProposalRefusal> Verdicts { get; } = [];
+
+    /// <summary>Whether waiters go on with the next leader.</summary>
+    public bool Outlives { get; set; } = true;
+
+    /// <summary>How far the state machine has come.</summary>
+    public long Applied { get; set; }
+
+    public long Term => Driver.State.Term;
+
+    public long Last => _log.Last.Index;
+
+    /// <summary>The program's entries in the log, each as its number and its word.</summary>
+    public IEnumerable<string> Appended => Enumerable.Range(1, (int)Last)
+        .Select(index => _log.Slice(index, 1, long.MaxValue).Span[0])
+        .Where(entry => entry.Type == EntryType.Application).Select(entry => Show(entry.Payload));
+
+    long IDriverHost<string>.Time => 0;
+
+    TimeSpan IDriverHost<string>.Patience => Patience;
+
+    IFrameQueue? IPeerLink.Queue => Connection;
+
+    LongAppends IPeerLink.Appends { get; } = new(static () => null, int.MaxValue);
+
+    int IPeerLink.LongProposal => Long;
+
+    public void Propose(params string[] words)
+    {
+        foreach (string word in words)
+            Driver.Forward(Encoding.ASCII.GetBytes(word), word, needsLeader: false);
+    }
+
+    /// <summary>Node 2 leads a term, and has committed all that is here and these payloads.</summary>
+    public void Follow(long term, params byte[][] payloads)
+    {
+        LogEntry[] entries = [.. payloads.Select(
+            (payload, place) => new LogEntry(new EntryId(term, Last + 1 + place), EntryType.Application, 0, payload))];
+        Driver.Steps.Step(server => server.Receive(2, new AppendRequest(term, 2, _log.Last, Last + entries.Length, 0, entries)));
+        _log.Syncer.SyncOnce();
+    }
+
+    /// <summary>Node 2 leads a term whose first entry takes the place of all that is here behind the first.</summary>
+    public void BeOverwritten(long term)
+    {
+        LogEntry[] entries = [new LogEntry(new EntryId(term, 2), EntryType.Application, 0, default)];
+        Receive(queue => PeerCodec.Write(queue, new AppendRequest(term, 2, new EntryId(1, 1), 2, 0, entries), 0));
+        _log.Syncer.SyncOnce();
+    }
+
+    /// <summary>A proposal of this node as the leader appends it.</summary>
+    public byte[] Named(long number, string word)
+    {
+        byte[] payload = Driver.Named(Encoding.ASCII.GetBytes(word));
+        _names.SetNumber(payload, number);
+        return payload;
+    }
+
+    /// <summary>Wins an election with the votes of node 2.</summary>
+    public void Lead()
+    {
+        while (Driver.State.Role == RaftRole.Follower)
+            Driver.Steps.Step(static server => server.Periodic(server.Options.ElectionTimeout));
+
+        Driver.Steps.Step(static server => server.Receive(2, new VoteReply(server.Term + 1, true, Granted: true, 2)));
+        Driver.Steps.Step(static server => server.Receive(2, new VoteReply(server.Term, false, Granted: true, 2)));
+    }
+
+    /// <summary>This leader and node 2 have all of its log.</summary>
+    public void Commit()
+    {
+        _log.Syncer.SyncOnce();
+        Driver.Steps.Step(server => server.Receive(2, new AppendReply(Term, true, Last, default, 0, 2)));
+    }
+
+    /// <summary>A frame comes from node 2.</summary>
+    public void Receive(Action<IFrameQueue> write)
+    {
+        Wire wire = new();
+        write(wire);
+        Driver.Steps.Receive(2, wire.Frames.Single(), new PeerFrameScratch());
+    }
+
+    public void Refuse(long number, ProposalRefusal reason) =>
+        Receive(queue => ForwardingCodec.WriteRefusal(queue, Driver.Forwarding.Run, number, reason));
+
+    /// <summary>Time passes for timers, but Raft hears nothing of it: there is no heartbeat.</summary>
+    public void Wait(TimeSpan time) => _time.Advance(time);
+
+    /// <summary>What the appends to node 2 since the last look say is committed.</summary>
+    public List<long> TakeCommits()
+    {
+        List<long> commits = [];
+        LogEntry[] entries = [];
+        foreach (byte[] frame in Connection!.Frames.Where(frame => PeerCodec.Kind(frame) == PeerFrame.AppendRequest))
+        {
+            ByteReader reader = PeerCodec.Open(frame);
+            commits.Add(PeerCodec.ReadAppendRequest(ref reader, ref entries).Committed);
+        }
+
+        Connection.Frames.Clear();
+        return commits;
+    }
+
+    /// <summary>Time passes in short steps, before each of which something may happen.</summary>
+    public void Pass(TimeSpan time, Action? each = null)
+    {
+        TimeSpan step = TimeSpan.FromMilliseconds(50);
+        for (TimeSpan passed = default; passed < time; passed += step)
+        {
+            each?.Invoke();
+            _time.Advance(step);
+            Driver.Periodic();
+        }
+    }
+
+    /// <summary>The frames of proposals since the last look; one that says it is the first begins with an arrow.</summary>
+    public string[] TakeSent(Wire? wire = null)
+    {
+        wire ??= Connection!;
+        string[] sent = [.. wire.Frames.Where(frame => PeerCodec.Kind(frame) == PeerFrame.NamedProposals).Select(frame =>
+        {
+            ByteReader reader = PeerCodec.Open(frame);
+            (ForwardingHead head, int count) = ForwardingCodec.ReadHead(ref reader);
+            List<string> words = [];
+            while (words.Count < count)
+                words.Add(Show(ForwardingCodec.ReadEntry(ref reader, this).Payload));
+
+            return (head.IsFirst ? "> " : "") + string.Join(' ', words);
+        })];
+        wire.Frames.Clear();
+        return sent;
+    }
+
+    public void Dispose() => _files.Dispose();
+
+    bool IDriverHost<string>.OutlivesLeader(in string waiter) => Outlives;
+
+    void IDriverHost<string>.Apply(in LogEntry entry, EntryName name, in string waiter)
+    {
+        if (waiter is not null)
+            Told.Add($"{waiter} applied");
+    }
+
+    void IDriverHost<string>.Confirm(in string reader, long readId) => Told.Add($"{reader} confirmed");
+
+    void IDriverHost<string>.Refuse(in string waiter, ProposalRefusal reason) => Told.Add($"{waiter} refused: {reason}");
+
+    void IDriverHost<string>.Lose(in string waiter, ProposalFate fate) => Told.Add($"{waiter} lost: {fate}");
+
+    void IDriverHost<string>.Fail(Exception exception) => throw new InvalidOperationException("A step failed.", exception);
+
+    void IDriverHost<string>.Install(RaftSnapshot snapshot) => throw new NotSupportedException();
+
+    bool IDriverHost<string>.TryTake(
+        RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch) => false;
+
+    void IDriverHost<string>.GoesOn(in string waiter)
+    {
+    }
+
+    void IDriverHost<string>.Changed(in RaftChange change)
+    {
+    }
+
+    void IDriverHost<string>.Won(RaftServer server)
+    {
+    }
+
+    void IDriverHost<string>.Taken(RaftServer server)
+    {
+    }
+
+    void IDriverHost<string>.Deliver()
+    {
+    }
+
+    bool IProposalRules<string>.TryDescribe(in string waiter, bool wasSent, out IFrameField? condition)
+    {
+        condition = null;
+        return true;
+    }
+
+    IFrameField IProposalRules<string>.ReadCondition(ref ByteReader reader) => throw new NotSupportedException();
+
+    ProposalRefusal IProposalRules<string>.Judge(
+        RaftServer server, RaftLog log, IFrameField? condition, ReadOnlySpan<byte> payload) => ProposalRefusal.Unknown;
+
+    ProposalRefusal IProposalRules<string>.Judge(RaftServer server, RaftLog log, in string waiter) =>
+        Verdicts.GetValueOrDefault(waiter);
+
+    IPeerLink? IPeerLinks.LinkTo(int nodeId) => nodeId == 2 ? this : null;
+
+    void IPeerLinks.Adjust(ClusterConfiguration configuration, int self)
+    {
+    }
+
+    void IPeerLinks.Flush()
+    {
+    }
+
+    IFrameLane IPeerLink.OpenLane() => Lane;
+
+    private string Show(ReadOnlyMemory<byte> payload) =>
+        $"{_names.Take(ref payload).Number}{Encoding.Latin1.GetString(payload.Span)}";
+
+    /// <summary>Keeps what is sent on it.</summary>
+    internal sealed class Wire : IFrameQueue, IFrameLane
+    {
+        public List<byte[]> Frames { get; } = [];
+
+        bool IFrameLane.HasEnded => false;
+
+        void IFrameQueue.Append<TState>(int length, in TState state, SpanWriter<TState> write)
+        {
+            Frames.Add(new byte[length]);
+            write(Frames[^1], state);
+        }
+
+        void IFrameLane.Send(byte[] head, ReadOnlyMemory<byte> payload, byte[] tail) =>
+            Frames.Add([.. head, .. payload.Span, .. tail]);
+
+        void IDisposable.Dispose()
+        {
+        }
+    }
+}

@@ -1,0 +1,116 @@
+using System.Net;
+using System.Net.Sockets;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Harness;
+
+/// <summary>Nodes in this process, on loopback ports and directories of their own.</summary>
+internal sealed class TestCluster : IAsyncDisposable
+{
+    private readonly TemporaryDirectory _directory = new();
+    private readonly Dictionary<string, (RaftNode<long> Node, TestCounters Counters)> _nodes = [];
+
+    public TestCluster(int count) => Addresses = FreeAddresses(count);
+
+    public string[] Addresses { get; }
+
+    /// <summary>What the nodes are started with, but for directory, address and members.</summary>
+    public RaftNodeOptions Options { get; set; } = new()
+    {
+        Directory = "",
+        Address = "",
+        Raft = new RaftOptions
+        {
+            ElectionTimeout = TimeSpan.FromMilliseconds(400),
+            HeartbeatInterval = TimeSpan.FromMilliseconds(80),
+            MaxEntryBytes = 1000
+        },
+    };
+
+    public RaftNode<long> this[int node] => _nodes[Addresses[node]].Node;
+
+    public TestCounters CountersOf(int node) => _nodes[Addresses[node]].Counters;
+
+    /// <summary>The number of the node that leads, once there is one.</summary>
+    public async Task<int> LeaderAsync()
+    {
+        int leader = -1;
+        await UntilAsync(
+            () => (leader = Array.FindIndex(Addresses,
+                address => _nodes.TryGetValue(address, out var node) && node.Node.IsLeader)) >= 0);
+        return leader;
+    }
+
+    public static string[] FreeAddresses(int count)
+    {
+        TcpListener[] listeners = [.. Enumerable.Range(0, count).Select(_ => new TcpListener(IPAddress.Loopback, 0))];
+        Array.ForEach(listeners, listener => listener.Start());
+        string[] addresses =
+            [.. listeners.Select(listener => listener.LocalEndpoint.ToString()!).Order(StringComparer.Ordinal)];
+        Array.ForEach(listeners, listener => listener.Dispose());
+        return addresses;
+    }
+
+    public static async Task UntilAsync(Func<bool> done, int seconds = 20)
+    {
+        for (DateTime end = DateTime.UtcNow.AddSeconds(seconds); !done(); await Task.Delay(10))
+            Assert.That(DateTime.UtcNow, Is.LessThan(end), "it takes too long");
+    }
+
+    /// <summary>
+    /// For the calls around the one that a test has shortened the timeout for: a busy machine needs longer to elect. A
+    /// call is made again only when it has done nothing.
+    /// </summary>
+    public static async Task<T> OnceAvailableAsync<T>(Func<Task<T>> call)
+    {
+        for (DateTime end = DateTime.UtcNow.AddSeconds(20); ;)
+        {
+            try
+            {
+                return await call();
+            }
+            catch (RaftUnavailableException) when (DateTime.UtcNow < end)
+            {
+                await Task.Delay(10);
+            }
+        }
+    }
+
+    public string DirectoryOf(int node) => _directory[$"node{node}"];
+
+    public async Task StartAsync(params int[] nodes)
+    {
+        foreach (int node in nodes)
+        {
+            TestCounters counters = new();
+            _nodes[Addresses[node]] = (await RaftNode.StartAsync(OptionsOf(node), counters), counters);
+        }
+    }
+
+    public RaftNodeOptions OptionsOf(int node) => Options with
+    {
+        Directory = DirectoryOf(node),
+        Address = Addresses[node],
+        Members = Options.Members.Count > 0 ? Options.Members : Addresses,
+    };
+
+    /// <summary>Gives a stopped node another address.</summary>
+    public string Move(int node) => Addresses[node] = FreeAddresses(1)[0];
+
+    public async Task StopAsync(int node)
+    {
+        await this[node].DisposeAsync();
+        _nodes.Remove(Addresses[node]);
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        foreach ((RaftNode<long> node, _) in _nodes.Values)
+        {
+            await node.DisposeAsync();
+        }
+
+        _directory.Dispose();
+    }
+}

@@ -1,0 +1,43 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Hosting;
+
+/// <summary>Whether a node is ready, and whether it is alive, as a host asks.</summary>
+public sealed class HealthCheckTests
+{
+    [Test]
+    public async Task A_node_is_ready_when_a_leader_answers_it()
+    {
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(0, 1);
+        Assert.That(await HealthOf(cluster[0]), Is.EqualTo((HealthStatus.Unhealthy, HealthStatus.Degraded)),
+            "one is missing");
+        await cluster.StartAsync(2);
+        await cluster[2].ReadAsync(() => 0);
+        Assert.That(await HealthOf(cluster[2]), Is.EqualTo((HealthStatus.Healthy, HealthStatus.Healthy)));
+
+        await cluster.StopAsync(0);
+        await cluster.StopAsync(1);
+        Assert.That(await HealthOf(cluster[2]), Is.EqualTo((HealthStatus.Unhealthy, HealthStatus.Degraded)));
+        await cluster[2].DisposeAsync();
+        Assert.That(await HealthOf(cluster[2]), Is.EqualTo((HealthStatus.Unhealthy, HealthStatus.Unhealthy)));
+    }
+
+    /// <summary>What is asked whether it is ready, and what is asked whether it is alive.</summary>
+    private static async Task<(HealthStatus Ready, HealthStatus Alive)> HealthOf(IRaftNode<long> node)
+    {
+        ServiceCollection services = new();
+        services.AddLogging().AddSingleton(node).AddHealthChecks()
+            .AddCheck<RaftHealthCheck<long>>("ready")
+            .AddCheck<RaftHealthCheck<long>>("alive", HealthStatus.Degraded);
+        await using ServiceProvider provider = services.BuildServiceProvider();
+        HealthReport report = await provider.GetRequiredService<HealthCheckService>().CheckHealthAsync();
+        foreach ((string name, HealthReportEntry entry) in report.Entries)
+            TestContext.Out.WriteLine($"{name}: {entry.Status} {entry.Description}");
+
+        return (report.Entries["ready"].Status, report.Entries["alive"].Status);
+    }
+}

@@ -1,0 +1,163 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Hosting;
+
+/// <summary>Nodes that start and stop with a host, as a program has one.</summary>
+public sealed class HostedNodeTests
+{
+    [Test]
+    public async Task A_node_runs_as_long_as_its_host()
+    {
+        using TemporaryDirectory directory = new();
+        using IHost host = Build(directory.Path, TestCluster.FreeAddresses(1));
+        IRaftNode<long> node = host.Services.GetRequiredService<IRaftNode<long>>();
+        Task<long> early = node.ProposeAsync(TestCounters.Add(1, 5));
+        await Task.Delay(50);
+        Assert.That(early.IsCompleted, Is.False, "the host has not started");
+
+        await host.StartAsync();
+        Assert.That(await early, Is.EqualTo(5));
+        TestCounters counters = host.Services.GetRequiredService<TestCounters>();
+        Assert.That(await node.ReadAsync(() => counters[1]), Is.EqualTo(5));
+
+        await host.StopAsync();
+        Assert.That(node.Completion.IsCompletedSuccessfully);
+        Assert.That(() => node.ProposeAsync(TestCounters.Add(1, 1)), Throws.InstanceOf<ObjectDisposedException>());
+    }
+
+    [Test]
+    public async Task A_host_has_several_nodes_by_their_names()
+    {
+        using TemporaryDirectory directory = new();
+        string[] addresses = TestCluster.FreeAddresses(2);
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        for (int i = 0; i < 2; i++)
+        {
+            (string name, string address) = ($"node{i}", addresses[i]);
+            builder.Services.AddRaftNode<TestCounters, long>(name).Configure(
+                raft => (raft.Directory, raft.Address, raft.Members) = (directory[name], address, [address]));
+        }
+
+        Assert.That(() => builder.Services.AddRaftNode<TestCounters, long>("node1"),
+            Throws.InvalidOperationException.With.Message.Contains("a name of its own"));
+        using IHost host = builder.Build();
+        await host.StartAsync();
+        for (int i = 0; i < 2; i++)
+        {
+            IRaftNode<long> node = host.Services.GetRequiredKeyedService<IRaftNode<long>>($"node{i}");
+            TestCounters counters = host.Services.GetRequiredKeyedService<TestCounters>($"node{i}");
+            Assert.That(await node.ProposeAsync(TestCounters.Add(1, i + 1)), Is.EqualTo(i + 1));
+            Assert.That(await node.ReadAsync(() => counters[1]), Is.EqualTo(i + 1));
+        }
+
+        await host.StopAsync();
+    }
+
+    [Test]
+    public async Task The_leader_hands_over_when_its_host_stops()
+    {
+        using TemporaryDirectory directory = new();
+        using LogLines log = new();
+        string[] addresses = TestCluster.FreeAddresses(3);
+        IHost[] hosts = [.. addresses.Select((_, own) => Build(directory[$"{own}"], addresses, own, log: log))];
+        IRaftNode<long>[] nodes = [.. hosts.Select(host => host.Services.GetRequiredService<IRaftNode<long>>())];
+        await Task.WhenAll(hosts.Select(host => host.StartAsync()));
+        await nodes[0].ProposeAsync(TestCounters.Add(1, 1));
+        int leader = Array.FindIndex(nodes, node => node.IsLeader);
+        int other = (leader + 1) % 3;
+
+        using CancellationTokenSource enough = new();
+        Task<int>[] clients = [.. Enumerable.Range(0, 20).Select(_ => Task.Run(async () =>
+        {
+            int done = 0;
+            for (; !enough.IsCancellationRequested; done++)
+                await nodes[other].ProposeAsync(TestCounters.Add(1, 1));
+
+            return done;
+        }))];
+        await TestCluster.UntilAsync(() => nodes[other].Status!.Cursors.Applied > 500);
+        await hosts[leader].StopAsync();
+        long applied = nodes[other].Status!.Cursors.Applied;
+        await TestCluster.UntilAsync(() => nodes[other].Status!.Cursors.Applied > applied + 500);
+        await enough.CancelAsync();
+        int sum = (await Task.WhenAll(clients)).Sum();
+        Assert.That(await nodes[other].ProposeAsync(TestCounters.Add(1, 0)), Is.EqualTo(1 + sum));
+        Assert.That(log.Lines, Has.Some.Contains("leadership was handed over"));
+        Array.ForEach(hosts, host => host.Dispose());
+    }
+
+    [Test]
+    public async Task A_node_that_cannot_go_on_ends_its_host()
+    {
+        using TemporaryDirectory directory = new();
+        using IHost host = Build(directory.Path, TestCluster.FreeAddresses(1));
+        Task running = host.RunAsync();
+        await FailAsync(host.Services.GetRequiredService<IRaftNode<long>>());
+        Assert.That(() => running.WaitAsync(TimeSpan.FromSeconds(20)), Throws.InstanceOf<RaftEntryFailedException>());
+    }
+
+    [Test]
+    public async Task A_host_goes_on_without_its_node_if_it_says_so()
+    {
+        using TemporaryDirectory directory = new();
+        using IHost host = Build(directory.Path, TestCluster.FreeAddresses(1), stopsHost: false);
+        await host.StartAsync();
+        IRaftNode<long> node = host.Services.GetRequiredService<IRaftNode<long>>();
+        await FailAsync(node);
+        Assert.That(() => node.Completion, Throws.InstanceOf<RaftEntryFailedException>());
+        Assert.That(() => host.StopAsync(), Throws.Nothing);
+    }
+
+    [Test]
+    public async Task What_a_test_puts_in_the_place_of_the_node_is_left_alone()
+    {
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(1, _ => new TestCounters());
+        foreach (IRaftNode<long> node in new IRaftNode<long>[] { new FakeNode(), cluster[0] })
+        {
+            HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+            builder.Services.AddRaftNode<TestCounters, long>().BindConfiguration("there is none");
+            builder.Services.AddSingleton(node);
+            using IHost host = builder.Build();
+            await host.StartAsync();
+            Assert.That(host.Services.GetRequiredService<IRaftNode<long>>(), Is.SameAs(node));
+            await host.StopAsync();
+        }
+
+        Assert.That(await cluster[0].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(1));
+    }
+
+    [Test]
+    public async Task A_host_does_not_start_without_its_node()
+    {
+        using TemporaryDirectory directory = new();
+        string[] addresses = TestCluster.FreeAddresses(2);
+        using IHost host = Build(directory.Path, addresses[..1]);
+        await host.StartAsync();
+        using IHost other = Build(directory.Path, addresses[1..]);
+        Assert.That(() => other.StartAsync(), Throws.InstanceOf<DataDirectoryLockedException>());
+        await host.StopAsync();
+    }
+
+    private static async Task FailAsync(IRaftNode<long> node)
+    {
+        await node.ProposeAsync(TestCounters.Add(1, long.MaxValue));
+        Assert.That(() => node.ProposeAsync(TestCounters.Add(1, 1)), Throws.InstanceOf<RaftOutcomeUnknownException>());
+    }
+
+    private static IHost Build(
+        string directory, string[] addresses, int own = 0, bool stopsHost = true, ILoggerProvider? log = null)
+    {
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        if (log is not null)
+            builder.Logging.AddProvider(log);
+
+        builder.Services.AddRaftNode<TestCounters, long>()
+            .Configure(raft => (raft.Directory, raft.Address, raft.Members) = (directory, addresses[own], addresses))
+            .Configure(raft => raft.StopsHost = stopsHost);
+        return builder.Build();
+    }
+}

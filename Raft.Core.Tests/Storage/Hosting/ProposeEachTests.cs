@@ -1,0 +1,54 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Hosting;
+
+/// <summary>Many small proposals by one call.</summary>
+public sealed class ProposeEachTests
+{
+    /// <summary>Each node proposes; the leader stops in the middle of the second batch.</summary>
+    [Test]
+    public async Task Results_come_in_the_order_of_the_entries()
+    {
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(0, 1, 2);
+        ReadOnlyMemory<byte>[] entries = [.. Enumerable.Repeat(new ReadOnlyMemory<byte>(TestCounters.Add(1, 1)), 1000)];
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 0));
+        int leader = await cluster.LeaderAsync();
+        for (int batch = 0; batch < 3; batch++)
+        {
+            Task<long>[] answers = cluster[(leader + batch) % 3].ProposeEach(entries);
+            if (batch == 1)
+            {
+                await answers[100];
+                await cluster.StopAsync(leader);
+            }
+
+            Assert.That(await Task.WhenAll(answers), Is.EqualTo(Enumerable.Range((1000 * batch) + 1, 1000)));
+        }
+    }
+
+    /// <summary>Nothing takes them yet; then there is less room than they need.</summary>
+    [Test]
+    public async Task So_they_do_while_a_cluster_forms_and_when_too_much_waits()
+    {
+        await using TestCluster cluster = new(3);
+        cluster.Options = cluster.Options with
+        {
+            Raft = cluster.Options.Raft with { MaxUncommittedBytes = 3000 }
+        };
+        await cluster.StartAsync(0);
+        ReadOnlyMemory<byte>[] entries = [.. Enumerable.Repeat(new ReadOnlyMemory<byte>(TestCounters.Add(1, 1)), 1000)];
+        Task<long>[] answers = cluster[0].ProposeEach(entries);
+        await cluster.StartAsync(1, 2);
+        Assert.That(await Task.WhenAll(answers), Is.EqualTo(Enumerable.Range(1, 1000)));
+    }
+
+    [Test]
+    public async Task Each_entry_has_its_own_fate()
+    {
+        Task<long>[] answers = new FakeNode().ProposeEach([new byte[] { 1 }, new byte[2], new byte[] { 3 }]);
+        Assert.That((await answers[0], await answers[2]), Is.EqualTo((2, 6)));
+        Assert.That(() => answers[1], Throws.InstanceOf<FormatException>());
+    }
+}

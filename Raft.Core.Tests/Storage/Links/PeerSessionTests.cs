@@ -1,0 +1,89 @@
+using System.Buffers.Binary;
+using System.Net;
+using Microsoft.Extensions.Logging.Abstractions;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Links;
+
+/// <summary>How the frames of another node are received.</summary>
+internal sealed class PeerSessionTests
+{
+    private const int Megabyte = 1024 * 1024;
+
+    /// <summary>Else a few connections that announce long frames and send nothing take all memory.</summary>
+    [Test]
+    public async Task ALongFrame_TakesMemoryAsItArrives_NotWhenItIsAnnounced()
+    {
+        FrameSource source = new(announced: 200 * Megabyte, sent: 3 * Megabyte);
+        FrameCounter frames = new();
+        await new PeerSession(source, 2, frames,
+            NullLogger.Instance).RunAsync(Task.FromResult(ReadOnlyMemory<byte>.Empty));
+        Assert.That(source.MostOffered, Is.LessThan(16 * Megabyte));
+        Assert.That(frames.Lengths, Is.Empty);
+    }
+
+    [Test]
+    public async Task FramesOfAnyLength_ArriveWhole([Values(5, 70_000, 20 * Megabyte)] int length)
+    {
+        FrameCounter frames = new();
+        await new PeerSession(new FrameSource(length, 3 * length), 2, frames,
+            NullLogger.Instance).RunAsync(Task.FromResult(ReadOnlyMemory<byte>.Empty));
+        Assert.That(frames.Lengths, Is.EqualTo(new[] { length, length, length }));
+    }
+
+    private sealed class FrameCounter : IPeerReceiver
+    {
+        public List<int> Lengths { get; } = [];
+
+        public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+        {
+            Assert.That(frame.Span[^1], Is.EqualTo((byte)(frame.Length - 1)), "the last byte, at its place");
+            Lengths.Add(frame.Length);
+        }
+
+        public void Disconnected(int from)
+        {
+        }
+    }
+
+    /// <summary>Sends equal frames, whose bytes say where in the frame they stand, until it has sent enough.</summary>
+    private sealed class FrameSource(int announced, int sent) : Transport
+    {
+        private const int LargestPiece = 100_000;
+
+        private int _position;
+
+        public int MostOffered { get; private set; }
+
+        public override EndPoint? Remote => null;
+
+        public override EndPoint? Local => null;
+
+        public override long Handle => -1;
+
+        public override ValueTask<int> ReceiveAsync(Memory<byte> buffer)
+        {
+            MostOffered = Math.Max(MostOffered, buffer.Length);
+            Span<byte> header = stackalloc byte[4];
+            BinaryPrimitives.WriteInt32LittleEndian(header, announced - header.Length);
+            int length = Math.Min(Math.Min(buffer.Length, LargestPiece), sent - _position);
+            for (int i = 0; i < length; i++)
+            {
+                int place = (_position + i) % announced;
+                buffer.Span[i] = place < header.Length ? header[place] : (byte)place;
+            }
+
+            _position += length;
+            return ValueTask.FromResult(length);
+        }
+
+        public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes) => ValueTask.CompletedTask;
+
+        public override void Shutdown() => Close();
+
+        public override void Close()
+        {
+        }
+    }
+}

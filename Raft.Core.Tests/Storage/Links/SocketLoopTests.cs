@@ -1,0 +1,189 @@
+using System.Net;
+using System.Net.Sockets;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Links;
+
+[Platform("Linux")]
+internal sealed class SocketLoopTests
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+
+    private Socket _client = null!;
+    private Transport _transport = null!;
+
+    [SetUp]
+    public async Task ConnectAsync()
+    {
+        using Socket listener = new(SocketType.Stream, ProtocolType.Tcp);
+        listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        listener.Listen();
+        _client = new Socket(SocketType.Stream, ProtocolType.Tcp);
+        Task<Socket> accepted = listener.AcceptAsync();
+        await _client.ConnectAsync(listener.LocalEndPoint!);
+        _transport = SocketLoop.Serve(await accepted);
+    }
+
+    [TearDown]
+    public void Close()
+    {
+        _client.Dispose();
+        _transport.Close();
+    }
+
+    [Test]
+    public async Task Bytes_ArriveWhetherSomebodyWaitsOrNot()
+    {
+        _client.Send([1]);
+        Assert.That(await ReceiveAsync(100), Is.EqualTo(new byte[] { 1 }));
+        Task<byte[]> waiting = ReceiveAsync(100);
+        Assert.That(waiting.IsCompleted, Is.False);
+        _client.Send([2, 3]);
+        Assert.That(await waiting, Is.EqualTo(new byte[] { 2, 3 }));
+    }
+
+    [Test]
+    public async Task WhatDoesNotFitIntoTheBuffer_ComesNext()
+    {
+        _client.Send([1, 2, 3, 4, 5]);
+        Assert.That(await ReceiveAsync(2), Is.EqualTo(new byte[] { 1, 2 }));
+        Assert.That(await ReceiveAsync(2), Is.EqualTo(new byte[] { 3, 4 }));
+        Assert.That(await ReceiveAsync(2), Is.EqualTo(new byte[] { 5 }));
+    }
+
+    [Test]
+    public async Task AnEndThatComesWithTheLastBytes_IsNoticed([Values] bool waits)
+    {
+        Task<byte[]>? waiting = waits ? ReceiveAsync(100) : null;
+        _client.Send([1]);
+        _client.Shutdown(SocketShutdown.Send);
+        Assert.That(await (waiting ?? ReceiveAsync(100)), Is.EqualTo(new byte[] { 1 }));
+        Assert.That(await ReceiveAsync(100), Is.Empty);
+        Assert.That(await ReceiveAsync(100), Is.Empty);
+    }
+
+    [Test]
+    public async Task MoreThanTheReceiverTakes_WaitsForIt()
+    {
+        byte[] large = new byte[20_000_000];
+        new Random(1).NextBytes(large);
+        Task sent = _transport.SendAsync(large).AsTask();
+        Assert.That(sent.IsCompleted, Is.False);
+        byte[] received = new byte[large.Length];
+        await using NetworkStream stream = new(_client);
+        await stream.ReadExactlyAsync(received).AsTask().WaitAsync(Patience);
+        await sent.WaitAsync(Patience);
+        Assert.That(received.AsSpan().SequenceEqual(large));
+    }
+
+    [Test]
+    public void AClosedTransport_KeepsNobodyWaiting()
+    {
+        Task<byte[]> receiving = ReceiveAsync(100);
+        Task sending = _transport.SendAsync(new byte[20_000_000]).AsTask();
+        _transport.Close();
+        Assert.That(async () => await receiving, Throws.InstanceOf<ObjectDisposedException>());
+        Assert.That(async () => await sending.WaitAsync(Patience), Throws.InstanceOf<ObjectDisposedException>());
+    }
+
+    [Test]
+    public async Task AShutDownTransport_ReadsItsEnd()
+    {
+        Task<byte[]> receiving = ReceiveAsync(100);
+        _transport.Shutdown();
+        Assert.That(await receiving, Is.Empty);
+    }
+
+    [Test]
+    public void SendingToWhoHasGone_Fails()
+    {
+        _client.LingerState = new LingerOption(true, 0);
+        _client.Dispose();
+        Assert.That(async () =>
+        {
+            for (int i = 0; i < 100; i++)
+                await _transport.SendAsync(new byte[100_000]);
+        }, Throws.InstanceOf<SocketException>());
+    }
+
+    [Test]
+    public async Task NewConnections_AreServedInTheirOrder_WhateverTheyBringAndWhen()
+    {
+        using Socket listener = new(SocketType.Stream, ProtocolType.Tcp);
+        listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        listener.Listen();
+        using ManualResetEventSlim allCame = new();
+        List<int> order = [];
+        TaskCompletionSource both = new();
+        Socket[] clients = [.. Enumerable.Range(0, 4).Select(_ => new Socket(SocketType.Stream, ProtocolType.Tcp))];
+        Action<Transport>[] begins =
+        [
+            _ => allCame.Wait(Patience), // the others are named together
+            _ => clients[3].Send([3]), // later than the one before it, and before the loop has begun with that
+            transport => _ = TakeAsync(transport),
+            transport => _ = TakeAsync(transport),
+        ];
+        for (int i = 0; i < clients.Length; i++)
+        {
+            await clients[i].ConnectAsync(listener.LocalEndPoint!);
+            if (i == 2)
+                clients[i].Send([2]);
+            SocketLoop.Serve(await listener.AcceptAsync(), begins[i]);
+        }
+
+        allCame.Set();
+        await both.Task.WaitAsync(Patience);
+        Assert.That(order, Is.EqualTo(new[] { 2, 3 }));
+        foreach (Socket client in clients)
+            client.Dispose();
+
+        async Task TakeAsync(Transport transport)
+        {
+            byte[] first = new byte[1];
+            await transport.ReceiveAsync(first).ConfigureAwait(false);
+            order.Add(first[0]);
+            if (order.Count == 2)
+                both.SetResult();
+            transport.Close();
+        }
+    }
+
+    [Test]
+    public async Task WorkOfATurn_IsDoneOnceBehindAllThatPutItOff()
+    {
+        Turn turn = new();
+        Assert.That(SocketLoop.PutOff(turn), Is.False, "on a thread that serves no sockets");
+
+        Task<int> inTurn = PutOffTwiceWhenReceivedAsync(turn);
+        _client.Send([1]);
+        Assert.That(await inTurn.WaitAsync(Patience), Is.Zero, "done within the turn");
+        Assert.That(() => turn.Ends, Is.EqualTo(1).After(5000, 1));
+    }
+
+    /// <summary>What waits goes on in the loop's turn. A turn that takes long, as on a busy machine, is refused.</summary>
+    private async Task<int> PutOffTwiceWhenReceivedAsync(Turn turn)
+    {
+        await _transport.ReceiveAsync(new byte[100]).ConfigureAwait(false);
+        int putOff = 0;
+        while (putOff < 2)
+            putOff += SocketLoop.PutOff(turn) ? 1 : 0;
+        return turn.Ends;
+    }
+
+    private async Task<byte[]> ReceiveAsync(int room)
+    {
+        byte[] buffer = new byte[room];
+        int received = await _transport.ReceiveAsync(buffer).AsTask().WaitAsync(Patience);
+        return buffer[..received];
+    }
+
+    private sealed class Turn : ITurnEnd
+    {
+        private int _ends;
+
+        public int Ends => Volatile.Read(ref _ends);
+
+        public void EndTurn() => Interlocked.Increment(ref _ends);
+    }
+}

@@ -1,0 +1,48 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>What a program does on the one node that leads.</summary>
+public sealed class LeadershipTests
+{
+    [Test]
+    public async Task It_is_handed_over_with_a_greater_number()
+    {
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(0, 1, 2);
+        int first = await cluster.LeaderAsync();
+        RaftLeadership leadership = await cluster[first].LeadAsync();
+        Assert.That(leadership.Ended.IsCancellationRequested, Is.False);
+
+        Task<RaftLeadership>[] others = [cluster[(first + 1) % 3].LeadAsync(), cluster[(first + 2) % 3].LeadAsync()];
+        await cluster[first].HandOverAsync();
+        Assert.That((await (await Task.WhenAny(others))).Term, Is.GreaterThan(leadership.Term));
+        Assert.That(leadership.Ended.IsCancellationRequested);
+    }
+
+    [Test]
+    public async Task It_ends_with_the_node()
+    {
+        await using TestCluster cluster = new(1);
+        await cluster.StartAsync(0);
+        RaftNode<long> node = cluster[0];
+        RaftLeadership leadership = await node.LeadAsync();
+        await cluster.StopAsync(0);
+        Assert.That(leadership.Ended.IsCancellationRequested);
+        Assert.That(node.IsLeader, Is.False);
+        Assert.That(() => node.LeadAsync(), Throws.InstanceOf<ObjectDisposedException>());
+    }
+
+    [Test]
+    public async Task The_only_node_cannot_hand_it_over()
+    {
+        await using TestCluster cluster = new(1);
+        cluster.Options = cluster.Options with { Timeout = TimeSpan.FromMilliseconds(200) };
+        await cluster.StartAsync(0);
+        await cluster[0].LeadAsync();
+        Assert.That(() => cluster[0].HandOverAsync(),
+            Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("no other member took over"));
+        Assert.That(cluster[0].IsLeader);
+    }
+}

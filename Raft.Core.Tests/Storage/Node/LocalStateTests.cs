@@ -1,0 +1,51 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>What a node tells of its own state: it may be behind the others, and needs none of them.</summary>
+public sealed class LocalStateTests
+{
+    [Test]
+    public async Task It_is_read_without_a_majority()
+    {
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(0, 1, 2);
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 7));
+        await cluster.StopAsync(1);
+        await cluster.StopAsync(2);
+        Assert.That(await cluster[0].ReadLocalAsync(() => cluster.CountersOf(0)[1]), Is.EqualTo(7));
+    }
+
+    /// <summary>Watching begins exactly where the reading ended, whatever is applied at the same time.</summary>
+    [Test]
+    public async Task It_can_be_followed_without_a_gap()
+    {
+        await using TestCluster cluster = new(1);
+        await cluster.StartAsync(0);
+        Task<long>[] proposals = [.. Enumerable.Range(0, 200).Select(_ => cluster[0].ProposeAsync(TestCounters.Add(1, 1)))];
+        await proposals[20];
+        (long value, IAsyncEnumerable<AppliedEntry<long>> changes) = await cluster[0].ReadLocalAsync(
+            () => (cluster.CountersOf(0)[1], cluster[0].Watch()));
+        Assert.That(value, Is.InRange(1, 200));
+
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+        await foreach (AppliedEntry<long> change in changes)
+        {
+            Assert.That(change.Entry.Payload.ToArray(), Is.EqualTo(TestCounters.Add(1, 1)));
+            Assert.That(change.Result, Is.EqualTo(++value));
+            if (value == proposals.Length + 1)
+                break;
+        }
+    }
+
+    [Test]
+    public async Task Who_follows_hears_that_the_node_has_stopped()
+    {
+        await using TestCluster cluster = new(1);
+        await cluster.StartAsync(0);
+        await using IAsyncEnumerator<AppliedEntry<long>> changes = cluster[0].Watch().GetAsyncEnumerator();
+        await cluster.StopAsync(0);
+        Assert.That(async () => await changes.MoveNextAsync(), Throws.InstanceOf<RaftWatchEndedException>());
+    }
+}

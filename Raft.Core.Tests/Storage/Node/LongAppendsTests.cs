@@ -1,0 +1,90 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>A long append goes on a connection of its own, and must not keep later ones back for ever.</summary>
+public sealed class LongAppendsTests
+{
+    private const int Long = 1000;
+
+    private Lane _lane = null!;
+    private LongAppends _appends = null!;
+
+    [SetUp]
+    public void Open()
+    {
+        _lane = new Lane();
+        _appends = new LongAppends(() => _lane, Long);
+    }
+
+    [TearDown]
+    public void Close()
+    {
+        _appends.Dispose();
+        _lane.Dispose();
+    }
+
+    [Test]
+    public void Until_it_is_acknowledged_heartbeats_stand_for_what_follows()
+    {
+        Assert.That(_appends.Sort(Append(after: 4, size: 10), saveTurn: 0).Entries.Length, Is.EqualTo(1));
+        Assert.That(_lane.Frames, Is.Zero);
+
+        AppendRequest instead = _appends.Sort(Append(after: 5, size: Long), saveTurn: 0);
+        Assert.That((instead.Entries.Length, instead.Previous.Index, _lane.Frames), Is.EqualTo((0, 5, 1)));
+        instead = _appends.Sort(Append(after: 6, size: 10), saveTurn: 0);
+        Assert.That((instead.Entries.Length, instead.Previous.Index, _lane.Frames), Is.EqualTo((0, 5, 2)));
+
+        _appends.Answered(Reply(success: true, match: 6));
+        Assert.That(_appends.Sort(Append(after: 7, size: 10), saveTurn: 0).Entries.Length, Is.EqualTo(1));
+    }
+
+    /// <summary>
+    /// The node has it, and its answer was lost with its own connection. It sees heartbeats that name the entry before the
+    /// long one, and Raft sends that again: this was held back for ever.
+    /// </summary>
+    [Test]
+    public void A_lost_acknowledgement_is_asked_for_again()
+    {
+        _appends.Sort(Append(after: 5, size: Long), saveTurn: 0);
+        _appends.Answered(Reply(success: true, match: 5));
+        AppendRequest instead = _appends.Sort(Append(after: 5, size: Long), saveTurn: 0);
+        Assert.That((instead.Entries.Length, _lane.Frames), Is.EqualTo((0, 2)));
+        Assert.That(_lane.LastHasEntries, Is.False, "what it carries already is not sent twice");
+
+        _appends.Answered(Reply(success: true, match: 6));
+        Assert.That(_appends.Sort(Append(after: 6, size: 10), saveTurn: 0).Entries.Length, Is.EqualTo(1));
+    }
+
+    [Test]
+    public void When_the_second_connection_has_ended_nothing_is_held_back()
+    {
+        _appends.Sort(Append(after: 5, size: Long), saveTurn: 0);
+        _lane.Dispose();
+        Assert.That(_appends.Sort(Append(after: 6, size: 10), saveTurn: 0).Previous.Index, Is.EqualTo(6));
+    }
+
+    private static AppendRequest Append(long after, int size) => new(
+        1, 1, new EntryId(1, after), after, 1,
+        new[] { new LogEntry(new EntryId(1, after + 1), EntryType.Application, 0, new byte[size]) });
+
+    private static AppendReply Reply(bool success, long match) => new(1, success, match, EntryId.None, 1, 1);
+
+    private sealed class Lane : IFrameLane
+    {
+        public int Frames { get; private set; }
+
+        public bool LastHasEntries { get; private set; }
+
+        public bool HasEnded { get; private set; }
+
+        public void Send(byte[] head, ReadOnlyMemory<byte> payload, byte[] tail)
+        {
+            Frames++;
+            LastHasEntries = !payload.IsEmpty;
+        }
+
+        public void Dispose() => HasEnded = true;
+    }
+}

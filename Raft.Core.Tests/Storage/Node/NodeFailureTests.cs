@@ -1,0 +1,241 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>
+/// What a node promises while others fail or it lags behind: proposals count once, votes are on disk before they count,
+/// and a snapshot is of one moment.
+/// </summary>
+public sealed class NodeFailureTests
+{
+    /// <summary>Callers at a node that lives notice no more than a pause, and nothing is done twice or lost.</summary>
+    [Test]
+    public async Task Proposals_at_a_living_node_outlive_their_leader()
+    {
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(0, 1, 2);
+        int leader = await cluster.LeaderAsync();
+        int follower = (leader + 1) % 3;
+        await cluster[follower].ProposeAsync(TestCounters.Add(1, 0));
+        List<Task<long>> proposals = [];
+        for (int i = 0; i < 300; i++)
+        {
+            proposals.Add(cluster[follower].ProposeAsync(TestCounters.Add(1, 1)));
+            if (i == 150)
+                await cluster.StopAsync(leader);
+        }
+
+        Assert.That(await Task.WhenAll(proposals), Is.EqualTo(Enumerable.Range(1, 300)), "once each, in order");
+    }
+
+    /// <summary>
+    /// Some member is of an earlier release, and names in entries are not known to all. The leader has the entry, and its
+    /// answer never came.
+    /// </summary>
+    [Test]
+    public async Task A_proposal_whose_leader_was_lost_is_not_made_again()
+    {
+        await using TestCluster cluster = new(3);
+        cluster.Options = cluster.Options with { Version = 0 };
+        await cluster.StartAsync(0, 1, 2);
+        for (int node = 0; node < 3; node++)
+            await cluster[node].ProposeAsync(TestCounters.Add(1, 0)); // all are there
+
+        int proposals = 0;
+        int follower;
+        Task<long> proposal;
+        while (!TryLoseLeader(cluster, await cluster.LeaderAsync(), out follower, out proposal))
+        {
+            await proposal; // there was no connection at this moment, so it was not passed on before
+            Assert.That(++proposals, Is.LessThan(10));
+        }
+
+        Assert.That(() => proposal, Throws.InstanceOf<RaftOutcomeUnknownException>());
+        await cluster[follower].ProposeAsync(TestCounters.Add(1, 0)); // behind it in the log: now it is decided
+        Assert.That(await cluster[follower].ReadAsync(() => cluster.CountersOf(follower)[1]), Is.EqualTo(proposals + 1));
+    }
+
+    /// <summary>A member of an earlier release would hand the name to its state machine with the payload.</summary>
+    [Test]
+    public async Task Names_are_not_used_before_the_last_member_knows_them()
+    {
+        await using TestCluster cluster = new(3);
+        RaftNodeOptions current = cluster.Options;
+        cluster.Options = current with { Version = 0 };
+        await cluster.StartAsync(0);
+        cluster.Options = current;
+        await cluster.StartAsync(1, 2);
+        for (int node = 0; node < 3; node++)
+            await cluster[node].ProposeAsync(TestCounters.Add(1, 1));
+
+        Assert.That(cluster[1].Member.KnowNames || cluster[2].Member.KnowNames, Is.False);
+
+        await cluster.StopAsync(0);
+        await cluster.StartAsync(0);
+        await TestCluster.UntilAsync(() => cluster[1].Member.KnowNames && cluster[2].Member.KnowNames);
+    }
+
+    /// <summary>Its majority is away for a good part of the time that a caller waits, and comes back.</summary>
+    [Test]
+    public async Task A_proposal_that_takes_long_is_not_made_again()
+    {
+        await using TestCluster cluster = new(3);
+        cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(2) };
+        await cluster.StartAsync(0, 1, 2);
+        int leader = await cluster.LeaderAsync();
+        await TestCluster.OnceAvailableAsync(() => cluster[leader].ProposeAsync(TestCounters.Add(1, 1)));
+        (int first, int second) = ((leader + 1) % 3, (leader + 2) % 3);
+        await cluster.StopAsync(first);
+        await cluster.StopAsync(second);
+
+        Task<long> proposal = cluster[leader].ProposeAsync(TestCounters.Add(1, 1));
+        await Task.Delay(cluster.Options.Timeout * 0.6);
+        await cluster.StartAsync(first, second);
+        await ((Task)proposal).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing
+            | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        await cluster.LeaderAsync();
+
+        // One of the others may lead by now without the entry: then nothing was done, and the caller is told so.
+        Assert.That(await TestCluster.OnceAvailableAsync(() => cluster[first].ReadAsync(() => cluster.CountersOf(first)[1])),
+            proposal.IsCompletedSuccessfully ? Is.EqualTo(2) : Is.InRange(1, 2));
+    }
+
+    [Test]
+    public async Task A_vote_is_written_with_whom_it_is_for()
+    {
+        await using TestCluster cluster = new(1);
+        await cluster.StartAsync(0);
+        long term = (await cluster[0].LeadAsync()).Term;
+        int id = cluster[0].NodeId;
+        await cluster.StopAsync(0);
+
+        using MemberFiles files = cluster.OptionsOf(0).OpenFiles();
+        Assert.That((files.Identity.Term, files.Identity.VotedFor), Is.EqualTo((term, id)));
+    }
+
+    /// <summary>What a voter cannot write down it would have forgotten after a restart, and vote again.</summary>
+    [Test]
+    public async Task A_vote_that_cannot_be_written_does_not_count()
+    {
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(0, 1, 2);
+        int leader = await cluster.LeaderAsync();
+        (int voter, int candidate) = ((leader + 1) % 3, (leader + 2) % 3);
+        await cluster[voter].ProposeAsync(TestCounters.Add(1, 1));
+        await cluster[candidate].ProposeAsync(TestCounters.Add(1, 1));
+        await TestCluster.UntilAsync(() => Directory.GetFiles(cluster.DirectoryOf(voter))
+            .All(file => DateTime.UtcNow - File.GetLastWriteTimeUtc(file) > TimeSpan.FromMilliseconds(150)));
+
+        await cluster.StopAsync(leader);
+        Directory.Delete(cluster.DirectoryOf(voter), recursive: true);
+        cluster[candidate].Member.Step(server => server.Campaign());
+        Assert.That(async () => await cluster[voter].Completion.WaitAsync(TimeSpan.FromSeconds(20)),
+            Throws.InstanceOf<StorageException>().With.Message.Contains("vanished"));
+        Assert.That(SpinWait.SpinUntil(() => cluster[candidate].IsLeader, TimeSpan.FromMilliseconds(200)), Is.False);
+    }
+
+    /// <summary>
+    /// The state machine is behind the log. Who was added since is not a member as of the snapshot's last entry, and
+    /// the entry that adds it is still to be applied by who loads the snapshot.
+    /// </summary>
+    [Test]
+    public async Task A_snapshot_names_the_members_as_of_its_last_entry()
+    {
+        string[] addresses = TestCluster.FreeAddresses(2);
+        using TemporaryDirectory directory = new();
+        using HeldMachine machine = new();
+        RaftNodeOptions options = new()
+        {
+            Directory = directory["first"],
+            Address = addresses[0],
+            SnapshotInterval = 10_000 // the long entry is so much longer that the node does not wait for its turn
+        };
+        await using RaftNode<long> node = await RaftNode.StartAsync(options, machine);
+        Task<long> small = node.ProposeAsync(new byte[100]);
+        await TestCluster.UntilAsync(() => machine.IsAsked);
+        Task<long> large = node.ProposeAsync(new byte[200_000]);
+        await using RaftNode<long> added = await RaftNode.StartAsync(
+            options with { Directory = directory["second"], Address = addresses[1], Members = [addresses[0]] },
+            new TestCounters());
+        await TestCluster.UntilAsync(() => node.Members.Count == 2);
+        machine.GoOn();
+        await small;
+        await large;
+
+        string file = Path.Combine(options.Directory, "raft.snapshot");
+        await TestCluster.UntilAsync(() => File.Exists(file));
+        using FileStream content = File.OpenRead(file);
+        RaftSnapshot snapshot = NodeSnapshot.Read(content, file, node.Member.Identity.ClusterId, out _, out _);
+        Assert.That(snapshot.Configuration.Members.Select(member => member.Address), Is.EqualTo(new[] { addresses[0] }));
+    }
+
+    /// <summary>A follower's connection to the leader ends right after a proposal was taken there.</summary>
+    private static bool TryLoseLeader(TestCluster cluster, int leader, out int follower, out Task<long> proposal)
+    {
+        RaftNode<long> node = cluster[follower = (leader + 1) % 3];
+        Task<long>? made = null;
+        bool isLost = node.Member.Look(
+            _ =>
+            {
+                long last = LastEntryOf(cluster[leader]);
+                made = node.ProposeAsync(TestCounters.Add(1, 1));
+                if (!SpinWait.SpinUntil(() => LastEntryOf(cluster[leader]) > last, TimeSpan.FromSeconds(1)))
+                    return false;
+
+                node.Member.Lost(cluster[leader].NodeId);
+                return true;
+            }, false);
+        proposal = made!;
+        return isLost;
+    }
+
+    private static long LastEntryOf(RaftNode<long> node) => node.Member.Look(server => server.Cursors.Last, 0L);
+
+    [Test]
+    public async Task An_entry_is_called_applied_when_the_state_machine_is_done_with_it()
+    {
+        using TemporaryDirectory directory = new();
+        using HeldMachine machine = new();
+        await using RaftNode<long> node = await RaftNode.StartAsync(
+            new RaftNodeOptions { Directory = directory["node"], Address = TestCluster.FreeAddresses(1)[0] }, machine);
+        Task<long> index = node.ProposeAsync(new byte[1]);
+        await TestCluster.UntilAsync(() => machine.IsAsked);
+        node.Member.Step(static _ => { }); // Raft hears how far it is
+        long applied = node.Status!.Cursors.Applied;
+        machine.GoOn();
+        long entry = await index;
+        Assert.That(applied, Is.LessThan(entry));
+
+        node.Member.Step(static _ => { });
+        Assert.That(node.Status!.Cursors.Applied, Is.EqualTo(entry));
+    }
+
+    /// <summary>Applies nothing before it is told to.</summary>
+    private sealed class HeldMachine : IStateMachine<long>, IDisposable
+    {
+        private readonly ManualResetEventSlim _mayGoOn = new();
+        private volatile bool _isAsked;
+
+        public bool IsAsked => _isAsked;
+
+        public void GoOn() => _mayGoOn.Set();
+
+        public long Apply(in LogEntry entry)
+        {
+            _isAsked = true;
+            _mayGoOn.Wait(TimeSpan.FromSeconds(20));
+            return entry.Index;
+        }
+
+        public void Save(Stream snapshot)
+        {
+        }
+
+        public void Restore(Stream snapshot)
+        {
+        }
+
+        public void Dispose() => _mayGoOn.Dispose();
+    }
+}

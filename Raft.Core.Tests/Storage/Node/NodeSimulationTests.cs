@@ -1,0 +1,71 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>
+/// Nodes of Raft.Storage under faults of processes, disks and connections: all apply the same, each proposal takes effect
+/// once or its caller is not told that it did, reads see what was acknowledged, and callers at a node that lives are
+/// answered. The Soak target looks at new seeds.
+/// </summary>
+[Parallelizable(ParallelScope.All)]
+public sealed class NodeSimulationTests
+{
+    private const int SeedsOfPart = SuiteSeeds.OfNodes / 5;
+
+    [TestCase(0)]
+    [TestCase(1)]
+    [TestCase(2, Category = "Long")]
+    [TestCase(3, Category = "Long")]
+    [TestCase(4, Category = "Long")]
+    public void NodesKeepTheirPromises(int part)
+    {
+        for (int seed = part * SeedsOfPart; seed < (part + 1) * SeedsOfPart; seed++)
+            Assert.That(NodeWorld.Play(NodeWorldSettings.Draw(seed)), Is.Null, $"seed {seed}");
+    }
+
+    [Test]
+    public void WithoutFaultsNobodyWaits() =>
+        Assert.That(NodeWorld.Play(new NodeWorldSettings(1) { FaultInterval = 0 }), Is.Null);
+
+    [Test]
+    public void ARead_OutlivesTheLeaderThatWasAsked()
+    {
+        using NodeWorld world = new(new NodeWorldSettings(1) { FaultInterval = 0 });
+        world.Run(2000);
+        SimulatedProcess leader = world.Nodes.First(node => node.Leads);
+        ReadRequest<long> request = new(static () => 0);
+        world.Nodes.First(node => node != leader).Do(member => member.Read(request));
+        leader.Crash(CrashKind.Killed);
+        world.Run(3000);
+
+        Assert.That(request.Answered.IsCompleted);
+        Assert.That(request.Answered.Result.Verdict, Is.EqualTo(Verdict.Done));
+    }
+
+    /// <summary>Connections that end again and again, as behind a device that drops them, cost leaders but not service.</summary>
+    [Test]
+    public void ResetsOfConnections_DoNotStopTheCluster([Range(1, 5)] int seed)
+    {
+        using NodeWorld world = new(new NodeWorldSettings(seed) { FaultInterval = 0 });
+        world.Run(2000);
+        long acknowledged = 0, since = world.Now, longest = 0;
+        for (long reset = world.Now; world.Now < 22_000; world.Run(1))
+        {
+            if (world.Now >= reset)
+            {
+                reset = world.Now + world.Random.Next(20, 300);
+                (int a, int b) = (world.Random.Next(1, 4), world.Random.Next(1, 4));
+                world[a].Links!.Break(b);
+                world[b].Links!.Break(a);
+            }
+
+            if (world.Ledger.Acknowledged != acknowledged)
+                (acknowledged, since) = (world.Ledger.Acknowledged, world.Now);
+
+            longest = Math.Max(longest, world.Now - since);
+        }
+
+        Assert.That(longest, Is.LessThan(1000), "milliseconds without an answer");
+    }
+}

@@ -1,0 +1,243 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>
+/// Everybody who waits at a node is told once, in order and without needless delay. With whole nodes a timeout or the
+/// next heartbeat covers most faults in this.
+/// </summary>
+internal sealed class RaftDriverTests
+{
+    private static readonly string Long = new('x', LoneDriver.Long);
+
+    private LoneDriver _node = null!;
+
+    [SetUp]
+    public void Start() => _node = new LoneDriver(new RaftOptions());
+
+    [TearDown]
+    public void Stop() => _node.Dispose();
+
+    [Test]
+    public void A_proposal_that_the_leader_refuses_is_answered_behind_those_before_it()
+    {
+        _node.Follow(2);
+        _node.Propose("a", "b");
+        _node.Refuse(2, ProposalRefusal.DiskIsFull);
+        Assert.That(_node.Told, Is.Empty);
+
+        _node.Follow(2, _node.Named(1, "a"));
+        Assert.That(_node.Told, Is.EqualTo(new[] { "a applied", "b refused: DiskIsFull" }));
+
+        _node.Propose("c");
+        _node.Refuse(3, ProposalRefusal.TooLarge);
+        Assert.That(_node.Told.Skip(2), Is.EqualTo(new[] { "c refused: TooLarge" }));
+    }
+
+    [Test]
+    public void A_refusal_for_an_earlier_run_of_the_node_means_nothing()
+    {
+        _node.Follow(2);
+        _node.Propose("a");
+        _node.Receive(queue =>
+            ForwardingCodec.WriteRefusal(queue, _node.Driver.Forwarding.Run + 1, 1, ProposalRefusal.TooLarge));
+        _node.Follow(2, _node.Named(1, "a"));
+        Assert.That(_node.Told, Is.EqualTo(new[] { "a applied" }));
+    }
+
+    [Test]
+    public void What_the_leader_puts_off_is_sent_again_soon()
+    {
+        _node.Follow(2);
+        _node.Propose("a", "b");
+        Assert.That(_node.TakeSent(), Is.EqualTo(new[] { "> 1a", "2b" }));
+
+        _node.Refuse(1, ProposalRefusal.PutOff);
+        Assert.That(_node.TakeSent(), Is.Empty, "not at once");
+        _node.Pass(TimeSpan.FromMilliseconds(50));
+        Assert.That(_node.TakeSent(), Is.EqualTo(new[] { "> 1a 2b" }));
+    }
+
+    [Test]
+    public void A_leader_that_says_nothing_of_a_proposal_is_asked_again()
+    {
+        _node.Follow(2);
+        _node.Propose("a");
+        _node.TakeSent();
+        _node.Pass(TimeSpan.FromSeconds(1.5), () => _node.Follow(2));
+        Assert.That(_node.TakeSent(), Is.EqualTo(new[] { "> 1a" }));
+    }
+
+    [Test]
+    public void A_new_connection_begins_with_all_that_is_open()
+    {
+        _node.Follow(2);
+        _node.Propose("a");
+        _node.Connection = new LoneDriver.Wire();
+        _node.Propose("b");
+        Assert.That(_node.TakeSent(), Is.EqualTo(new[] { "> 1a 2b" }));
+    }
+
+    [Test]
+    public void A_long_proposal_keeps_its_place_although_it_has_a_connection_of_its_own()
+    {
+        _node.Follow(2);
+        _node.Propose("a", Long, "b");
+        Assert.That(_node.TakeSent(), Is.EqualTo(new[] { "> 1a" }));
+        Assert.That(_node.TakeSent(_node.Lane), Is.Empty);
+
+        _node.Follow(2, _node.Named(1, "a"));
+        Assert.That(_node.TakeSent(_node.Lane), Is.EqualTo(new[] { $"> 2{Long}" }));
+        Assert.That(_node.TakeSent(), Is.Empty);
+
+        _node.Follow(2, _node.Named(2, Long));
+        Assert.That(_node.TakeSent(), Is.EqualTo(new[] { "> 3b" }));
+    }
+
+    [Test]
+    public void Without_a_leader_for_long_what_was_sent_is_unknown_and_the_rest_refused()
+    {
+        _node.Follow(2);
+        _node.Propose("a");
+        _node.Connection = null;
+        _node.Propose("b");
+        _node.Pass(LoneDriver.Patience);
+        Assert.That(_node.Told, Is.Empty);
+
+        _node.Pass(TimeSpan.FromMilliseconds(100));
+        Assert.That(_node.Told, Is.EqualTo(new[] { "a lost: Unknown", "b refused: Unknown" }));
+    }
+
+    [Test]
+    public void A_leader_judges_its_own_proposals_in_order()
+    {
+        _node.Lead();
+        _node.Verdicts["a"] = ProposalRefusal.DiskIsFull;
+        _node.Verdicts["b"] = ProposalRefusal.PutOff;
+        _node.Propose("a", "b", "c");
+        Assert.That(_node.Told, Is.EqualTo(new[] { "a refused: DiskIsFull" }));
+        Assert.That(_node.Appended, Is.Empty);
+
+        _node.Verdicts.Clear();
+        _node.Pass(TimeSpan.FromMilliseconds(50));
+        _node.Commit();
+        Assert.That(_node.Told.Skip(1), Is.EqualTo(new[] { "b applied", "c applied" }));
+    }
+
+    [Test]
+    public void A_leader_with_too_much_uncommitted_keeps_its_own_proposals()
+    {
+        using LoneDriver node = new(new RaftOptions { MaxUncommittedBytes = 1 });
+        node.Lead();
+        node.Commit();
+        node.Propose("a", "b");
+        Assert.That(node.Appended, Is.EqualTo(new[] { "0a" }));
+
+        node.Commit();
+        node.Commit();
+        Assert.That(node.Told, Is.EqualTo(new[] { "a applied", "b applied" }));
+    }
+
+    /// <summary>With its old number the entry would count as the answer to whatever has that number later.</summary>
+    [Test]
+    public void A_node_that_comes_to_lead_appends_what_it_had_sent_without_a_number()
+    {
+        _node.Follow(2);
+        _node.Propose("a");
+        _node.Lead();
+        _node.Commit();
+        Assert.That(_node.Appended, Is.EqualTo(new[] { "0a" }));
+
+        _node.Commit();
+        Assert.That(_node.Told, Is.EqualTo(new[] { "a applied" }));
+    }
+
+    [Test]
+    public void What_a_former_leader_had_appended_in_vain_goes_to_the_next_as_it_was_proposed()
+    {
+        _node.Lead();
+        _node.Propose("a");
+        _node.BeOverwritten(_node.Term + 1);
+        Assert.That(_node.TakeSent(), Is.EqualTo(new[] { "> 1a" }));
+    }
+
+    [TestCase(0, "1a")]
+    [TestCase(-1, null)]
+    public void A_leader_takes_only_what_is_meant_for_its_term(int later, string? appended)
+    {
+        _node.Lead();
+        _node.Receive(queue => ForwardingCodec.Write(
+            queue, new ForwardingHead(_node.Term + later, 7, 1, IsFirst: true), [new(_node.Named(1, "a"), null)]));
+        Assert.That(_node.Appended.SingleOrDefault(), Is.EqualTo(appended));
+    }
+
+    [Test]
+    public void The_last_commit_of_many_is_told_once_and_the_others_travel_with_entries()
+    {
+        const int Writes = 200;
+        _node.Lead();
+        _node.Commit();
+        _node.TakeCommits();
+        for (int i = 0; i < Writes; i++)
+        {
+            _node.Propose("a");
+            _node.Commit();
+            _node.Wait(TimeSpan.FromMilliseconds(0.5));
+        }
+
+        Assert.That(_node.TakeCommits(), Has.Count.EqualTo(Writes).And.All.LessThan(_node.Last));
+        _node.Wait(LastCommit.Latest);
+        Assert.That(_node.TakeCommits(), Is.EqualTo(new[] { _node.Last }));
+        _node.Wait(TimeSpan.FromSeconds(1));
+        Assert.That(_node.TakeCommits(), Is.Empty);
+
+        _node.Propose("alone");
+        _node.Commit();
+        _node.Wait(LastCommit.Soonest);
+        Assert.That(_node.TakeCommits(), Is.EqualTo(new[] { _node.Last - 1, _node.Last }));
+    }
+
+    [Test]
+    public void Who_waits_for_an_entry_of_any_kind_is_told()
+    {
+        _node.Lead();
+        _node.Commit();
+        _node.Driver.Propose(static (RaftServer server, out EntryId id) => server.AddMember(4, "", out id), "add");
+        _node.Commit();
+        Assert.That(_node.Told, Is.EqualTo(new[] { "add applied" }));
+    }
+
+    [Test]
+    public void What_waits_at_a_leader_that_stops_is_told()
+    {
+        _node.Lead();
+        _node.Propose("a");
+        _node.Driver.Stop();
+        Assert.That(_node.Told, Is.EqualTo(new[] { "a lost: Unknown" }));
+    }
+
+    [Test]
+    public void A_read_that_cannot_wait_for_the_next_leader_is_not_confirmed()
+    {
+        _node.Outlives = false;
+        _node.Lead();
+        _node.Driver.CatchUp("read", needsLeader: true);
+        _node.BeOverwritten(_node.Term + 1);
+        Assert.That(_node.Told, Is.EqualTo(new[] { "read lost: Unknown" }));
+    }
+
+    [Test]
+    public void Entries_held_back_from_a_slow_state_machine_come_as_soon_as_it_has_caught_up()
+    {
+        using LoneDriver node = new(new RaftOptions { MaxUnappliedBytes = 1 });
+        node.Follow(2);
+        node.Propose("a");
+        node.Follow(2, node.Named(1, "a"));
+        Assert.That(node.Told, Is.Empty);
+
+        node.Applied = 1;
+        node.Driver.Progressed();
+        Assert.That(node.Told, Is.EqualTo(new[] { "a applied" }));
+    }
+}

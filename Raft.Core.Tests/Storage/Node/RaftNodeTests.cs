@@ -1,0 +1,294 @@
+using System.Diagnostics.Metrics;
+using System.Net;
+using System.Net.Sockets;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>What a program sees of a node: its cluster is in this process, and talks over loopback.</summary>
+public sealed class RaftNodeTests
+{
+    [Test]
+    public async Task Any_node_takes_proposals_and_reads()
+    {
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(0, 1, 2);
+        long sum = 0;
+        for (int i = 0; i < 30; i++)
+        {
+            sum += i;
+            Assert.That(await cluster[i % 3].ProposeAsync(TestCounters.Add(1, i)), Is.EqualTo(sum));
+            int reader = (i + 1) % 3;
+            Assert.That(await cluster[reader].ReadAsync(() => cluster.CountersOf(reader)[1]), Is.EqualTo(sum));
+        }
+    }
+
+    /// <summary>
+    /// A follower answers when it has applied the entry, and must not wait for the next heartbeat to hear that it may.
+    /// </summary>
+    [Test]
+    public async Task A_follower_does_not_wait_for_a_heartbeat()
+    {
+        await using TestCluster cluster = new(3);
+        cluster.Options = cluster.Options with
+        {
+            Timeout = TimeSpan.FromSeconds(20),
+            Raft = new RaftOptions
+            {
+                ElectionTimeout = TimeSpan.FromSeconds(30),
+                HeartbeatInterval = TimeSpan.FromSeconds(5)
+            },
+        };
+        await cluster.StartAsync(0, 1, 2);
+        int follower = (await cluster.LeaderAsync() + 1) % 3;
+        await cluster[follower].ProposeAsync(TestCounters.Add(1, 1));
+        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(4));
+        Assert.That(await cluster[follower].ProposeAsync(TestCounters.Add(1, 1), limit.Token), Is.EqualTo(2));
+    }
+
+    [Test]
+    public async Task All_that_was_answered_is_there_after_a_restart_of_all()
+    {
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(0, 1, 2);
+        await Task.WhenAll(
+            Enumerable.Range(0, 300).Select(i => cluster[i % 3].ProposeAsync(TestCounters.Add(i % 7, 1))));
+        for (int node = 0; node < 3; node++)
+            await cluster.StopAsync(node);
+
+        await cluster.StartAsync(2, 1, 0);
+        Assert.That(await cluster[1].ReadAsync(() => Enumerable.Range(0, 7).Sum(i => cluster.CountersOf(1)[i])),
+            Is.EqualTo(300));
+    }
+
+    /// <summary>The one that founds could answer alone. What it did would be lost with its disk.</summary>
+    [Test]
+    public async Task Nothing_is_proposed_before_all_first_members_are_there()
+    {
+        await using TestCluster cluster = new(3);
+        cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(20) };
+        await cluster.StartAsync(0, 1);
+        Task<long> proposal = cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+        await Task.Delay(500);
+        Assert.That(proposal.IsCompleted, Is.False);
+        await cluster.StartAsync(2);
+        Assert.That(await proposal, Is.EqualTo(1));
+        Assert.That(cluster[0].Members.Count(member => member.IsVoter), Is.EqualTo(3));
+    }
+
+    [Test]
+    public void An_address_that_is_taken_is_named()
+    {
+        using Socket taken = new(SocketType.Stream, ProtocolType.Tcp);
+        taken.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        taken.Listen();
+        using TemporaryDirectory directory = new();
+        string address = $"{taken.LocalEndPoint}";
+        Assert.That(
+            () => RaftNode.StartAsync(
+                new RaftNodeOptions { Address = address, Members = [address], Directory = directory.Path }, new TestCounters()),
+            Throws.InstanceOf<SocketException>().With.Message.Contains(address));
+    }
+
+    [Test]
+    public async Task Without_a_majority_nothing_is_answered()
+    {
+        await using TestCluster cluster = new(3);
+        cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(3) };
+        await cluster.StartAsync(0, 1, 2);
+        int leader = await cluster.LeaderAsync();
+        await TestCluster.OnceAvailableAsync(() => cluster[leader].ProposeAsync(TestCounters.Add(1, 1)));
+        await cluster.StopAsync((leader + 1) % 3);
+        await cluster.StopAsync((leader + 2) % 3);
+
+        Assert.That(() => cluster[leader].ProposeAsync(TestCounters.Add(1, 1)),
+            Throws.InstanceOf<RaftOutcomeUnknownException>(), "it is in the leader's log");
+        Assert.That(() => cluster[leader].ReadAsync(() => 0), Throws.InstanceOf<RaftUnavailableException>());
+        Assert.That(() => cluster[leader].ProposeAsync(TestCounters.Add(1, 1)),
+            Throws.InstanceOf<RaftUnavailableException>(), "it does not lead any more");
+
+        using CancellationTokenSource cancelled = new(TimeSpan.FromMilliseconds(50));
+        Assert.That(() => cluster[leader].ProposeAsync(TestCounters.Add(1, 1), cancelled.Token),
+            Throws.InstanceOf<OperationCanceledException>());
+        Assert.That(() => cluster[leader].ReadAsync(() => 0, cancelled.Token),
+            Throws.InstanceOf<OperationCanceledException>());
+    }
+
+    [Test]
+    public async Task What_cannot_be_done_is_said_at_once()
+    {
+        await using TestCluster cluster = new(1);
+        await cluster.StartAsync(0);
+        RaftNode<long> node = cluster[0];
+        Assert.That(await node.ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(1), "a cluster of one");
+        Assert.That(() => node.ProposeAsync(new byte[1001]),
+            Throws.ArgumentException.With.Message.Contains("1001 bytes"));
+        Assert.That(() => node.ReadAsync<int>(() => throw new FormatException()), Throws.InstanceOf<FormatException>());
+        Assert.That(() => node.LeaveAsync(),
+            Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("the only one that votes"));
+        Assert.That(() => node.RemoveAsync(9),
+            Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("never was a node 9"));
+        Assert.That(
+            () => RaftNode.StartAsync(
+                cluster.Options with { Directory = cluster.DirectoryOf(0), Address = cluster.Addresses[0] },
+                new TestCounters()),
+            Throws.InstanceOf<DataDirectoryLockedException>());
+        await node.DisposeAsync();
+        await node.DisposeAsync();
+        Assert.That(() => node.ProposeAsync(TestCounters.Add(1, 1)), Throws.InstanceOf<ObjectDisposedException>());
+        Assert.That(node.Completion.IsCompletedSuccessfully);
+    }
+
+    [TestCase("", "host:port")]
+    [TestCase("localhost", "host:port")]
+    [TestCase("localhost:70000", "host:port")]
+    public void An_address_that_is_none_is_refused(string address, string message) => Assert.That(
+        () => RaftNode.StartAsync(new RaftNodeOptions { Directory = "never", Address = address }, new TestCounters()),
+        Throws.ArgumentException.With.Message.Contains(message));
+
+    /// <summary>It is too short for the state machine, on every node alike, now and when the log is read again.</summary>
+    [Test]
+    public async Task An_entry_that_cannot_be_read_is_refused_and_stops_nobody()
+    {
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(0, 1, 2);
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+        for (int node = 0; node < 3; node++)
+            Assert.That(() => cluster[node].ProposeAsync(new byte[1]), Throws.InstanceOf<ArgumentException>());
+
+        for (int node = 0; node < 3; node++)
+            await cluster.StopAsync(node);
+
+        await cluster.StartAsync(0, 1, 2);
+        for (int node = 0; node < 3; node++)
+            Assert.That(await cluster[node].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(node + 2));
+    }
+
+    /// <summary>Nothing that it would answer from then on could be trusted.</summary>
+    [Test]
+    public async Task A_state_machine_that_fails_stops_its_node_until_the_entry_is_passed_over()
+    {
+        await using TestCluster cluster = new(1);
+        await cluster.StartAsync(0);
+        await cluster[0].ProposeAsync(TestCounters.Add(1, long.MaxValue));
+        Assert.That(() => cluster[0].ProposeAsync(TestCounters.Add(1, 1)),
+            Throws.InstanceOf<RaftOutcomeUnknownException>());
+        RaftEntryFailedException? failure = await Assert.CatchAsync<RaftEntryFailedException>(() => cluster[0].Completion);
+        Assert.That(failure?.InnerException, Is.InstanceOf<OverflowException>());
+        Assert.That(failure?.Message, Does.Contain($"entry {failure?.Index}:"));
+        Assert.That(() => cluster[0].ReadAsync(() => 0),
+            Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains($"entry {failure?.Index}:"));
+
+        await cluster.StopAsync(0);
+        cluster.Options = cluster.Options with { PassedOver = [failure!.Index] };
+        await cluster.StartAsync(0);
+        Assert.That(await cluster[0].ProposeAsync(TestCounters.Add(1, -1)), Is.EqualTo(long.MaxValue - 1));
+    }
+
+    [Test]
+    public async Task A_snapshot_brings_a_new_node_up_to_date()
+    {
+        await using TestCluster cluster = new(4);
+        cluster.Options = cluster.Options with
+        {
+            SnapshotInterval = 20_000,
+            Members = cluster.Addresses[..3],
+            Raft = cluster.Options.Raft with { KeptEntries = 10, MaxSnapshotChunkBytes = 100 },
+        };
+        await cluster.StartAsync(0, 1, 2);
+        await Task.WhenAll(
+            Enumerable.Range(0, 1000).Select(i => cluster[i % 3].ProposeAsync(TestCounters.Add(i % 100, 1))));
+        int leader = await cluster.LeaderAsync();
+        await TestCluster.UntilAsync(() => cluster[leader].Status!.Snapshot is not null); // when it is its turn to save
+
+        await cluster.StartAsync(3);
+        Assert.That(await cluster[3].ReadAsync(() => Enumerable.Range(0, 100).Sum(i => cluster.CountersOf(3)[i])),
+            Is.EqualTo(1000));
+        await TestCluster.UntilAsync(() => cluster[3].Members.Count(member => member.IsVoter) == 4);
+        await cluster.StopAsync(3);
+        await cluster.StartAsync(3);
+        Assert.That(await cluster[3].ReadAsync(() => Enumerable.Range(0, 100).Sum(i => cluster.CountersOf(3)[i])),
+            Is.EqualTo(1000));
+    }
+
+    [Test]
+    public async Task Nodes_leave_and_are_removed()
+    {
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(0, 1, 2);
+        await TestCluster.UntilAsync(() => cluster[0].Members.Count(member => member.IsVoter) == 3);
+        int leader = await cluster.LeaderAsync();
+        await TestCluster.UntilAsync(() => cluster[(leader + 1) % 3].Member.KnowNames); // then it needs no certain leader
+        await cluster[leader].LeaveAsync();
+        Assert.That(cluster[leader].Completion.IsCompletedSuccessfully);
+
+        (int first, int second) = ((leader + 1) % 3, (leader + 2) % 3);
+        Assert.That(await cluster[first].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(1));
+        RaftNode<long> removed = cluster[second];
+        await cluster[first].RemoveAsync(removed.NodeId);
+        Assert.That(cluster[first].Members, Has.Count.EqualTo(1));
+        Assert.That(async () => await removed.Completion.WaitAsync(TimeSpan.FromSeconds(10)),
+            Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("removed"));
+        Assert.That(await cluster[first].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(2));
+    }
+
+    /// <summary>
+    /// The node that founded has lost its disk. It must not begin a second cluster, nor vote as if it remembered.
+    /// </summary>
+    [Test]
+    public async Task A_founder_without_its_disk_joins_as_a_new_node()
+    {
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(0, 1, 2);
+        await TestCluster.UntilAsync(() => cluster[0].Members.Count(member => member.IsVoter) == 3);
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 5));
+        Assert.That(cluster[0].NodeId, Is.EqualTo(1));
+        await cluster.StopAsync(0);
+        Directory.Delete(cluster.DirectoryOf(0), recursive: true);
+
+        await cluster.StartAsync(0);
+        Assert.That(await cluster[0].ReadAsync(() => cluster.CountersOf(0)[1]), Is.EqualTo(5));
+        Assert.That(cluster[0].NodeId, Is.EqualTo(4));
+        await TestCluster.UntilAsync(() => cluster[1].Members.Count(member => member.IsVoter) == 3);
+        Assert.That(cluster[1].Members.Select(member => member.Id), Is.EqualTo(new[] { 2, 3, 4 }));
+    }
+
+    [Test]
+    public async Task A_node_measures_itself()
+    {
+        HashSet<string> seen = [];
+        await using TestCluster cluster = new(1);
+        using MeterListener listener = new()
+        {
+            InstrumentPublished = (instrument, hears) =>
+            {
+                if (instrument.Meter.Name == "Raft.Storage"
+                    && instrument.Meter.Tags!.Any(tag => (string?)tag.Value == cluster.Addresses[0]))
+                {
+                    hears.EnableMeasurementEvents(instrument);
+                }
+            },
+        };
+        listener.SetMeasurementEventCallback<double>((instrument, value, _, _) => Note(instrument, value));
+        listener.SetMeasurementEventCallback<long>((instrument, value, _, _) => Note(instrument, value));
+        listener.SetMeasurementEventCallback<int>((instrument, value, _, _) => Note(instrument, value));
+        listener.Start();
+        await cluster.StartAsync(0);
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+        listener.RecordObservableInstruments();
+        Assert.That(seen,
+            Is.SupersetOf(
+                new[] { "raft.call.duration", "raft.log.sync.duration", "raft.leader", "raft.term", "raft.committed",
+                    "raft.applied", "raft.log.size" }));
+
+        void Note(Instrument instrument, double value)
+        {
+            lock (seen)
+            {
+                if (value > 0)
+                    seen.Add(instrument.Name);
+            }
+        }
+    }
+}

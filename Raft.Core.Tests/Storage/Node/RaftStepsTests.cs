@@ -1,0 +1,51 @@
+using Microsoft.Extensions.Logging.Abstractions;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+internal sealed class RaftStepsTests
+{
+    /// <summary>A host may take a while to end its process, and what Raft says meanwhile could not be trusted.</summary>
+    [Test]
+    public void After_an_input_that_failed_no_other_is_taken()
+    {
+        using MemberFiles files = new("/data", "log", "snapshot", new FaultyDisk());
+        files.Enter("cluster", 1, isFounding: false);
+        Host host = new();
+        RaftSteps steps = new(host, TimeProvider.System);
+        steps.Start(files.OpenLog(static log => log with { HasThread = false }, NullLogger.Instance),
+            static () => new LoneServer(term: 1, votedFor: 0).Server);
+        int taken = 0;
+        InvalidOperationException defect = new();
+
+        steps.Step(_ => taken++);
+        steps.Step(_ => throw defect);
+        steps.Step(_ => taken++);
+
+        Assert.That(host.Failure, Is.SameAs(defect));
+        Assert.That(taken, Is.EqualTo(1));
+    }
+
+    private sealed class Host : IStepHost
+    {
+        public Exception? Failure { get; private set; }
+
+        public long Time => 0;
+
+        public long Applied => 0;
+
+        public void Hand(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
+            throw new NotSupportedException();
+
+        public void Taken(RaftServer server)
+        {
+        }
+
+        public void Deliver()
+        {
+        }
+
+        public void Fail(Exception exception) => Failure = exception;
+    }
+}

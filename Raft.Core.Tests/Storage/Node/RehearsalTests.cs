@@ -1,0 +1,30 @@
+using System.Diagnostics.Metrics;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>What runs so that it is compiled has to run to its end, and shows nowhere.</summary>
+[TestFixture]
+internal sealed class RehearsalTests
+{
+    [Test]
+    [CancelAfter(20_000)]
+    public async Task ARehearsal_LosesALeaderAndIsNotMeasured(CancellationToken limit)
+    {
+        List<string> measured = [];
+        using MeterListener listener = new()
+        {
+            InstrumentPublished = (instrument, _) =>
+            {
+                if (instrument.Meter.Name == "Raft.Storage" && instrument.Meter.Tags!.Any(tag => tag.Value is "node0:1"))
+                    measured.Add(instrument.Name);
+            }
+        };
+        listener.Start();
+
+        await Rehearsal<Guid>.RunAsync().WaitAsync(limit);
+
+        Assert.That(measured, Is.Empty);
+    }
+}

@@ -1,0 +1,93 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>The cluster that programs get for their own tests.</summary>
+public sealed class TestClusterTests
+{
+    [Test]
+    public async Task It_goes_on_without_its_leader_and_takes_it_back()
+    {
+        TestCounters[] counters = new TestCounters[3];
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            3, node => counters[node] = new TestCounters());
+        Assert.That(await cluster[1].ProposeAsync(TestCounters.Add(1, 5)), Is.EqualTo(5));
+
+        int leader = await cluster.LeaderAsync();
+        await cluster.StopAsync(leader);
+        int other = (leader + 1) % 3;
+        Assert.That(await cluster[other].ProposeAsync(TestCounters.Add(1, 2)), Is.EqualTo(7));
+        Assert.That(() => cluster[leader], Throws.InvalidOperationException);
+
+        await cluster.StartAsync(leader);
+        Assert.That(await cluster[leader].ReadAsync(() => counters[leader][1]), Is.EqualTo(7));
+    }
+
+    [Test]
+    public async Task A_node_that_is_cut_off_answers_nothing_until_it_is_back()
+    {
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            3, _ => new TestCounters(), options => options with { Timeout = TimeSpan.FromSeconds(5) });
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+        int lost = await cluster.LeaderAsync();
+        cluster.Isolate(lost);
+        Assert.That(async () => await cluster[lost].ReadAsync(() => 0), Throws.InstanceOf<RaftUnavailableException>());
+        Assert.That(await cluster[(lost + 1) % 3].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(2));
+
+        cluster.Rejoin(lost);
+        await TestCluster.UntilAsync(() => cluster[lost].Status?.Leader is > 0 and int leader && leader != cluster[lost].NodeId);
+        Assert.That(await cluster[lost].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(3));
+    }
+
+    /// <summary>A node that gets it in place of entries has to know which of its own took effect.</summary>
+    [Test]
+    public async Task A_snapshot_says_how_far_the_proposals_of_each_node_have_come()
+    {
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            3, _ => new TestCounters(), // a busy machine changes no leader
+            options => options with { Raft = options.Raft with { ElectionTimeout = TimeSpan.FromSeconds(10) } });
+        int leader = await cluster.LeaderAsync();
+        RaftNode<long> follower = cluster[(leader + 1) % 3];
+        for (int proposal = 1; proposal <= 3; proposal++)
+            await follower.ProposeAsync(TestCounters.Add(1, 1));
+
+        using MemoryStream snapshot = new();
+        await cluster[(leader + 2) % 3].BackupAsync(snapshot);
+        NodeSnapshot.Read(snapshot, "", clusterId: null, out Stream state, out NodeSnapshotContent content);
+        Assert.That(content, Is.EqualTo(NodeSnapshotContent.ProposalsResultsAndState));
+        byte[] latest = new byte[sizeof(int) + (2 * sizeof(long))]; // length, run and number
+        state.ReadExactly(latest);
+        Assert.That(EntryNames.NodeOf(BitConverter.ToInt64(latest, sizeof(int))), Is.EqualTo(follower.NodeId));
+        Assert.That(BitConverter.ToInt64(latest, sizeof(int) + sizeof(long)), Is.EqualTo(3));
+
+        RaftNodeOptions restored = new() { Directory = "/raft", Address = "node0:1", Disk = new MemoryDisk() };
+        await RaftNode.RestoreAsync(restored, snapshot);
+        TestCounters counters = new();
+        await using RaftNode<long> node = await RaftNode.StartAsync(
+            restored with { Transport = new MemoryNetwork().At("node0:1", TimeSpan.FromSeconds(1)) }, counters);
+        Assert.That(await node.ReadAsync(() => counters[1]), Is.EqualTo(3), "the state stands behind it");
+    }
+
+    /// <summary>Nothing happens by itself: an hour passes in a moment, and no moment passes unasked.</summary>
+    [Test]
+    public async Task A_test_drives_the_time()
+    {
+        ManualTime time = new();
+        TestCounters machine = new();
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            1, _ => machine, options => options with { TimeProvider = time });
+        Task<long> proposal = cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+        while (!proposal.IsCompleted)
+        {
+            time.Advance(TimeSpan.FromMilliseconds(50));
+            await Task.Delay(1); // the node's own threads
+        }
+
+        Assert.That(await proposal, Is.EqualTo(1));
+        DateTimeOffset before = time.GetUtcNow();
+        time.Advance(TimeSpan.FromHours(1));
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+        Assert.That(machine.LastTime - before.ToUnixTimeMilliseconds(), Is.InRange(3_600_000, 3_600_100));
+    }
+}

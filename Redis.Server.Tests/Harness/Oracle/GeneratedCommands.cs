@@ -1,0 +1,23 @@
+using System.Globalization;
+using FsCheck;
+using FsCheck.Fluent;
+using Redis.Server.Tests.Oracle.Families;
+
+namespace Redis.Server.Tests.Harness;
+
+/// <summary>Sequences of commands of all families, as the comparison with a real redis-server makes them.</summary>
+internal static class GeneratedCommands
+{
+    // REDIS_ORACLE_SEED=<number> explores.
+    private static readonly ulong Seed =
+        ulong.Parse(Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") ?? "20260101",
+            CultureInfo.InvariantCulture);
+
+    private static readonly Gen<Request> Requests =
+        Gen.OneOf(AllFamilies.List.SelectMany(family => new[] { family.Requests, family.Newer ?? family.Requests })
+            .ToArray());
+
+    /// <summary>One sequence, from an empty dataset.</summary>
+    public static IReadOnlyList<Request> Sequence(int length, ulong round) =>
+        [new Request("FLUSHALL"), .. Gen.ArrayOf(Requests, length).Sample(1, new Rnd(Seed + round), 100)[0]];
+}

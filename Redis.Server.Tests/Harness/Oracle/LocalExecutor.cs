@@ -1,0 +1,194 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+using Redis.Server.Clients;
+using Redis.Server.Configuration;
+using Redis.Server.Data;
+using Redis.Server.Entries;
+using Redis.Server.Member;
+using Redis.Server.Protocol;
+using Redis.Server.Replication;
+using Redis.Server.Scripting;
+using Redis.Server.Security;
+using Redis.Server.Server;
+
+namespace Redis.Server.Tests.Harness;
+
+/// <summary>Our command table, keyspace and the runner of entries alone. No sockets, no Raft.</summary>
+internal sealed class LocalExecutor : IDisposable
+{
+    private readonly CommandContext _context;
+    private readonly CommandRunner _runner;
+    private readonly RespWriter _frame = new();
+    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    private long _index;
+
+    /// <param name="more">Commands besides the server's own.</param>
+    public LocalExecutor(params Command[] more)
+        : this(OracleRelease.Redis70, more)
+    {
+    }
+
+    /// <param name="release">Whose replies it gives.</param>
+    /// <param name="more">Commands besides the server's own.</param>
+    public LocalExecutor(OracleRelease release, params Command[] more)
+    {
+        Writer = new RespWriter { Speaks70 = release == OracleRelease.Redis70 };
+        _context = new CommandContext
+        {
+            Databases = new Databases(),
+            Table = new CommandTable(
+            [
+                .. ReplicatedCommands.Rows, .. ReplicaOfCommands.Rows, .. ConnectionCommands.Rows, .. ClientCommands.Rows,
+                .. SubscribeCommands.Rows, .. MonitorCommands.Rows, .. ServerCommands.Rows, .. SaveCommands.Rows,
+                .. ConfigCommands.Rows,
+                .. SlowLogCommands.Rows, .. LatencyCommands.Rows, .. HotKeysCommands.Rows,
+                .. AclCommands.Rows, .. ClusterCommands.Rows,
+                .. DebugCommands.Rows, .. RefusedCommands.Rows, .. ReplicaCommands.Rows, .. TransactionControl.Rows,
+                .. WaitCommands.Rows, .. more,
+            ]),
+            Reply = Writer,
+        };
+        _runner = new CommandRunner(_context, new CommandMeter(new ServerOptions()), new RethrowingLogger());
+    }
+
+    /// <summary>
+    /// Where replies go: version and mutedness may be set. They are those of the Redis with which they are compared.
+    /// </summary>
+    public RespWriter Writer { get; }
+
+    /// <summary>The data.</summary>
+    public Databases Databases => _context.Databases;
+
+    /// <summary>The data of database 0.</summary>
+    public Redis.Server.Data.Keyspace Keyspace => _context.Databases[0];
+
+    /// <summary>Which database requests are about: what SELECT has made it.</summary>
+    public int Database { get; set; }
+
+    /// <summary>Limits and thresholds of the data types.</summary>
+    public DataOptions Options
+    {
+        get => _context.Options;
+        set => _context.Options = value;
+    }
+
+    /// <summary>What all members understand (<see cref="GroupVersion"/>).</summary>
+    public int Version
+    {
+        get => _context.Version;
+        set => _context.Version = value;
+    }
+
+    /// <summary>On whose behalf requests run, by the rules of ACL SETUSER; null: anybody's who may do everything.</summary>
+    public (string Name, string Rules)? Caller { get; set; }
+
+    /// <summary>Cluster time of the next entries.</summary>
+    public long Now { get; set; } = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+
+    /// <summary>Lets commands wait.</summary>
+    public Waiting Waiting => _context.Waiting;
+
+    /// <summary>Instructions that scripts may use.</summary>
+    public long ScriptInstructions { get; set; } = ScriptLimits.DefaultInstructions;
+
+    /// <summary>Memory that a script may hold.</summary>
+    public long ScriptMemory { get; set; } = ScriptLimits.DefaultMemory;
+
+    /// <summary>What runs scripts.</summary>
+    public Scripts Scripts => _context.Scripts;
+
+    /// <summary>Whether memory is over maxmemory for scripts.</summary>
+    public bool IsOutOfMemory { get; set; }
+
+    /// <summary>The entry of the last write. The next one's seeds follow from it.</summary>
+    public EntryId LastEntry
+    {
+        get => new(1, _index);
+        set => _index = value.Index;
+    }
+
+    /// <summary>Runs a request as the server does: writes as an entry, reads on the state reached.</summary>
+    public Reply Run(Request request)
+    {
+        RunRaw(request);
+        Reply reply = Reply.TryRead(Writer.Written, out int consumed)
+            ?? throw new InvalidDataException($"No whole reply to {request}: {Request.Quote(Writer.Written.ToArray())}");
+        if (consumed != Writer.Length)
+            throw new InvalidDataException($"More than one reply to {request}: {Request.Quote(Writer.Written.ToArray())}");
+        return reply;
+    }
+
+    /// <summary>As <see cref="Run(Request)"/>.</summary>
+    public Reply Run(params string[] words) => Run(new Request(words));
+
+    /// <summary>Runs a request; the reply, unless muted, stands in <see cref="Writer"/>.</summary>
+    public void RunRaw(Request request)
+    {
+        _frame.Clear();
+        request.WriteTo(_frame);
+        Writer.Clear();
+        ScriptLimits limits = new(ScriptInstructions, ScriptMemory, IsOutOfMemory);
+        _runner.Prepare(DatabasePayload.Wrap(Database, LimitsPayload.Wrap(limits, OnBehalf(_frame.WrittenMemory))));
+        Command? command = _context.Table.Find(request.Args[0]);
+        if (command is { Subcommands.Count: > 0 } && request.Args.Length > 1)
+            command = _context.Table.FindSubcommand(command, request.Args[1]);
+        _parser.Parse(_frame.Written, out _);
+        if (command is not null && (command.EntersLog || command.MayWait(_parser.Args(_frame.Written))))
+        {
+            Apply();
+        }
+        else if (!_runner.Read(LastEntry, Now, Now, isByClusterTime: false, client: null))
+        {
+            Apply(); // what the read found, it keeps
+            Writer.Clear();
+            _runner.Read(LastEntry, Now, Now, isByClusterTime: true, client: null);
+        }
+
+        Database = _context.Keyspace.Number;
+    }
+
+    /// <summary>Applies an entry that brings nothing but its time.</summary>
+    public void Tick(long now)
+    {
+        Now = now;
+        _runner.Prepare(EntryPayload.TickBytes);
+        _runner.Apply(new LogEntry(new EntryId(1, ++_index), EntryType.Application, now, EntryPayload.TickBytes),
+            client: null);
+    }
+
+    private ReadOnlyMemory<byte> OnBehalf(ReadOnlyMemory<byte> payload)
+    {
+        if (Caller is not { } caller)
+            return payload;
+
+        AclUser user = new(caller.Name, new AclRules(_context.Table, newSeeAllChannels: false).Parse(caller.Rules));
+        return OnBehalfPayload.Build(CallerRights.TextOf(user, Version), payload.Span);
+    }
+
+    private void Apply() =>
+        _runner.Apply(new LogEntry(new EntryId(1, ++_index), EntryType.Application, Now, _frame.WrittenMemory),
+            client: null);
+
+    public void Dispose()
+    {
+        _context.Scripts.Dispose();
+        _frame.Dispose();
+        Writer.Dispose();
+    }
+
+    /// <summary>The runner survives a defective handler; a test must not.</summary>
+    private sealed class RethrowingLogger : ILogger
+    {
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => null;
+
+        public bool IsEnabled(LogLevel logLevel) => true;
+
+        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter)
+        {
+            if (exception != null)
+                throw new InvalidOperationException(formatter(state, exception), exception);
+        }
+    }
+}

@@ -1,0 +1,57 @@
+namespace Redis.Server.Tests.Harness;
+
+/// <summary>
+/// Which commands' replies may differ in bytes from Redis's, and how far: what the families say, and what reading a
+/// whole dataset needs.
+/// </summary>
+internal sealed class ReplyTable
+{
+    private const string Clocks = "the clocks differ by the time a batch takes";
+
+    private readonly Dictionary<string, ReplyRule> _rules;
+
+    private readonly OracleRelease _release;
+
+    public ReplyTable(IEnumerable<CommandFamily> families, OracleRelease release = OracleRelease.Redis70)
+    {
+        _release = release;
+        _rules = new Dictionary<string, ReplyRule>
+        {
+            ["keys"] = ReplyRule.AnyOrder("the order of keys is that of a hash table"),
+            ["smembers"] = ReplyRule.AnyOrder("the order of members is that of a hash table"),
+            ["hgetall"] = ReplyRule.AnyOrderOfPairs("the order of fields is that of a hash table"),
+            ["ttl"] = ReplyRule.Near(() => 2 + (Delay / 1000), Clocks),
+            ["pttl"] = ReplyRule.Near(() => 2000 + Delay, Clocks),
+            ["expiretime"] = ReplyRule.Near(() => 2 + (Delay / 1000), Clocks),
+            ["pexpiretime"] = ReplyRule.Near(() => 2000 + Delay, Clocks),
+        };
+        foreach ((string name, ReplyRule rule) in families.SelectMany(family =>
+            release == OracleRelease.Redis70 ? family.Rules : family.Rules.Concat(family.NewerRules)))
+        {
+            _rules[name] = rule;
+        }
+
+        if (release == OracleRelease.Redis88)
+        {
+            ReplyRule? usual = _rules.GetValueOrDefault("object");
+            _rules["object"] = ReplyRule.When("a string is embstr as long as it fits with its key",
+                (ours, theirs) => usual?.Accepts(ours, theirs) == true
+                    || (ours.AsString == "embstr" && theirs.AsString == "raw"));
+        }
+    }
+
+    /// <summary>How many milliseconds lie between the two servers' answers, if it is many.</summary>
+    public long Delay { get; set; }
+
+    /// <summary>This rule for a command, whatever its family says.</summary>
+    public ReplyTable With(string name, ReplyRule rule)
+    {
+        _rules[name] = rule;
+        return this;
+    }
+
+    public bool AreAlike(Request request, Reply ours, Reply theirs) =>
+        ours.Raw.AsSpan().SequenceEqual(theirs.Raw)
+            || (_rules.TryGetValue(request.Name, out ReplyRule? rule) && rule.Accepts(ours, theirs))
+            || (_release == OracleRelease.Redis70 && NewerReplies.Explain(request, ours, theirs));
+}

@@ -1,0 +1,134 @@
+using System.Diagnostics;
+using NUnit.Framework;
+
+namespace Redis.Server.Tests.Harness;
+
+/// <summary>A redis-server or valkey-server of a test's own, on a port of its own.</summary>
+internal sealed class RealRedis : IDisposable
+{
+    public const string RedisServer = "redis-server";
+    public const string Valkey = "valkey-server";
+
+    /// <summary>A redis-server 8.8, where this variable of the environment says that it is.</summary>
+    public const string Redis8 = "REDIS8_SERVER";
+
+    private readonly string _directory = System.IO.Directory.CreateTempSubdirectory("redis").FullName;
+    private readonly Process _process;
+
+    private readonly TestDoor _door;
+
+    private RealRedis(string executable, int port, TestDoor door, string[] options)
+    {
+        (Port, _door) = (port, door);
+        ProcessStartInfo start = new(
+            executable,
+            [.. door.Authority is null ? (string[])["--port"] : ["--port", "0", "--tls-port"], $"{port}", "--bind",
+                "127.0.0.1", "--dir", _directory, "--save", "", "--logfile", "redis.log", "--repl-backlog-size",
+                "64mb", "--repl-diskless-sync-delay", "0", .. options])
+        {
+            RedirectStandardOutput = true,
+        };
+        _process = Process.Start(start)!;
+    }
+
+    public int Port { get; }
+
+    /// <summary>Where its files are.</summary>
+    public string Directory => _directory;
+
+    /// <summary>What it has logged.</summary>
+    public string Log => File.ReadAllText(Path.Combine(_directory, "redis.log"));
+
+    /// <summary>Where it saves its data.</summary>
+    public string SavedFile => Path.Combine(_directory, "dump.rdb");
+
+    /// <summary>Starts one; the test is skipped where there is none, except in CI.</summary>
+    public static Task<RealRedis> StartAsync(params string[] options) => StartAsync(TestDoor.Plain, options);
+
+    /// <summary>The same with a door for the test's own connections.</summary>
+    public static Task<RealRedis> StartAsync(TestDoor door, params string[] options) =>
+        StartAsync(RedisServer, door, options);
+
+    /// <summary>Starts another server that speaks the same: <see cref="Valkey"/>, which CI may lack, too.</summary>
+    public static async Task<RealRedis> StartAsync(string program, TestDoor door, params string[] options)
+    {
+        string? executable = InstalledProgram.Find(Environment.GetEnvironmentVariable(program) ?? program);
+        if (executable is null)
+        {
+            if (program == RedisServer)
+            {
+                Assert.That(Environment.GetEnvironmentVariable("CI"), Is.Not.EqualTo("true"),
+                    "redis-server is not installed");
+            }
+
+            Assert.Ignore($"{program} is not installed");
+        }
+
+        RealRedis redis = new(executable!, LoopbackPorts.Next(), door, options);
+        await Eventually.TrueAsync("redis-server", async () =>
+        {
+            try
+            {
+                using TestClient client = await redis.ConnectAsync();
+                return (await client.CallAsync("PING")).Kind is '+' or '-';
+            }
+            catch (Exception exception) when (exception is System.Net.Sockets.SocketException or IOException)
+            {
+                return false;
+            }
+        });
+        return redis;
+    }
+
+    public Task<TestClient> ConnectAsync() => _door == TestDoor.Plain ? TestClient.ConnectAsync(Port)
+        : TestClient.ConnectAsync(Port, _door);
+
+    public async Task<string> AskAsync(params string[] words)
+    {
+        using TestClient client = await ConnectAsync();
+        return await client.AskAsync(words);
+    }
+
+    /// <summary>Runs commands as they are typed, none of which may fail.</summary>
+    public async Task RunAsync(string[] lines)
+    {
+        using TestClient client = await ConnectAsync();
+        foreach (string line in lines)
+        {
+            await client.SendAsync(TestClient.Encode(Request.Parse(line)));
+            Assert.That((await client.ReadAsync()).Kind, Is.Not.EqualTo('-'), line);
+        }
+    }
+
+    /// <summary>A field of INFO.</summary>
+    public async Task<string> InfoAsync(string field)
+    {
+        using TestClient client = await ConnectAsync();
+        return await InfoField.ReadAsync(client, field);
+    }
+
+    /// <summary>
+    /// Waits until one replica has all that was written by now. Redis waits for what the connection itself has written.
+    /// </summary>
+    public Task FollowedAsync() => Eventually.TrueAsync("the replica to have everything", async () =>
+    {
+        using TestClient client = await ConnectAsync();
+        // Twice: a write before the first replica has no offset, so WAIT counts one that still loads its copy.
+        for (int time = 0; time < 2; time++)
+        {
+            await client.AskAsync("SET", "followed", "1");
+            if (await client.AskAsync("WAIT", "1", "1000") is ":0")
+                return false;
+        }
+
+        return true;
+    });
+
+    public void Dispose()
+    {
+        _process.Kill();
+        _process.WaitForExit();
+        _process.Dispose();
+        System.IO.Directory.Delete(_directory, recursive: true);
+    }
+}

@@ -1,0 +1,137 @@
+using System.Globalization;
+using System.Net.Sockets;
+using Redis.Server.Operations;
+
+namespace Redis.Server.Tests.Harness;
+
+/// <summary>One node: a port and a data directory that outlive the process that serves them at the moment.</summary>
+internal sealed class TestNode(string directory, params string[] options) : IDisposable
+{
+    /// <summary>Stands in options for <see cref="SecondPort"/>.</summary>
+    public const string ItsSecondPort = "its second port";
+
+    private readonly string[] _options = options;
+    private ServerProcess? _process;
+
+    public int Port { get; init; } = LoopbackPorts.Next();
+
+    /// <summary>Another one, for whoever gives it a use.</summary>
+    public int SecondPort => LoopbackPorts.Beside(Port);
+
+    public string Directory { get; } = directory;
+
+    /// <summary>How clients come in: over TLS the node has no other port.</summary>
+    public TestDoor Door { get; set; } = TestDoor.Plain;
+
+    public string Address => $"127.0.0.1:{Port}";
+
+    /// <summary>What it tells others its address is, where that is not its own.</summary>
+    public string? Advertised { get; init; }
+
+    /// <summary>How many files it may have open; 0: as many as this process.</summary>
+    public int OpenFiles { get; init; }
+    /// <summary>The server's file, where it is not the one that was built beside the tests: another release.</summary>
+    public string? Program { get; set; }
+
+    public ServerProcess Process => _process ?? throw new InvalidOperationException("The node was not started.");
+
+    /// <inheritdoc cref="ServerProcess.Output"/>
+    public string Output => _process?.Output ?? "";
+
+    public bool IsRunning => _process is { HasExited: false };
+
+    /// <summary>Starts the process; <see cref="ReadyAsync"/> waits until it serves clients.</summary>
+    /// <param name="more">Options for this run only.</param>
+    public void Start(params string[] more) => Start(new Dictionary<string, string>(), more);
+
+    /// <summary>The same with variables of its own in the environment.</summary>
+    public void Start(IReadOnlyDictionary<string, string> environment, params string[] more)
+    {
+        System.IO.Directory.CreateDirectory(Directory);
+        _process?.Dispose();
+        _process = ServerProcess.Start(environment, [
+            .. Door.Authority is null ? (string[])["--port"] : ["--port", "0", "--tls-port"],
+            Port.ToString(CultureInfo.InvariantCulture), "--bind", "127.0.0.1", "--dir", Directory,
+            "--raft.addr", Advertised ?? Address,
+            .. _options.Select(option => option == ItsSecondPort ? $"{SecondPort}" : option), .. more], OpenFiles,
+            Program);
+    }
+
+    public Task ReadyAsync() => Eventually.TrueAsync($"node {Address} to take clients", async () =>
+    {
+        if (Process.HasExited)
+            throw new InvalidOperationException($"Node {Address} ended with exit code {Process.ExitCode}:\n{Process.Output}");
+        try
+        {
+            using TestClient client = await ConnectAsync();
+            return (await client.CallAsync("PING")).Kind is '+' or '-';
+        }
+        catch (Exception exception) when (exception is SocketException or IOException)
+        {
+            return false;
+        }
+    });
+
+    /// <inheritdoc cref="ServerProcess.PrintedAsync"/>
+    public Task PrintedAsync(params string[] parts) => Process.PrintedAsync(parts);
+
+    /// <summary>SIGTERM; returns the exit code.</summary>
+    public Task<int> TerminateAsync()
+    {
+        Process.Terminate();
+        return Process.ExitAsync();
+    }
+
+    public Task<TestClient> ConnectAsync() => ConnectAsync(Door);
+
+    public Task<TestClient> ConnectAsync(TestDoor door) =>
+        door == TestDoor.Plain ? TestClient.ConnectAsync(Port) : TestClient.ConnectAsync(Port, door);
+
+    /// <summary>One command on a connection of its own.</summary>
+    public async Task<string> AskAsync(params string[] words)
+    {
+        using TestClient client = await ConnectAsync();
+        return await client.AskAsync(words);
+    }
+
+    /// <summary>INFO raft.</summary>
+    public async Task<RaftInfo> InfoAsync()
+    {
+        using TestClient client = await ConnectAsync();
+        Reply reply = await client.CallAsync("INFO", "raft");
+        return new RaftInfo(reply.AsString);
+    }
+
+    /// <summary>The digest of all in which members must not differ.</summary>
+    public async Task<string> DigestAsync()
+    {
+        string digest = await AskAsync("RAFT.DEBUG", "DIGEST");
+        return digest.StartsWith('-') ? await AskAsync("DEBUG", "DIGEST") : digest; // its name in release 5397305
+    }
+
+    /// <summary>What it holds, and as of which entry.</summary>
+    public async Task<DataState> DataAsync()
+    {
+        using TestClient client = await ConnectAsync();
+        Request info = new("INFO", "raft");
+        Reply[] replies = await client.PipelineAsync([info, new("RAFT.DEBUG", "DIGEST"), info]);
+        RaftInfo before = new(replies[0].AsString), after = new(replies[2].AsString);
+        return new DataState(before.Number("raft_last_applied_index"), after.Number("raft_last_applied_index"),
+            after.Number("raft_num_nodes"), ReplyText.Of(replies[1]));
+    }
+
+    /// <summary>INFO raft, or null from a node that is down or goes down.</summary>
+    public async Task<RaftInfo?> TryInfoAsync()
+    {
+        try
+        {
+            return IsRunning ? await InfoAsync() : null;
+        }
+        catch (Exception exception) when (exception is SocketException or IOException)
+        {
+            return null;
+        }
+    }
+
+    public void Dispose() => _process?.Dispose();
+}
