@@ -29,6 +29,18 @@ internal static partial class LibC
 
     public static nint Sync(SafeFileHandle file) => Uninterrupted(static file => SyncOnce(file), file);
 
+    /// <summary>
+    /// macOS: F_FULLFSYNC, which unlike fsync also flushes the drive's cache. Falls back to fsync only on a file system
+    /// that does not support it.
+    /// </summary>
+    public static nint FullSync(SafeFileHandle file)
+    {
+        const int fullSync = 51, invalid = 22, notForDevice = 25, notSupported = 45;
+        nint result = Uninterrupted(static file => Control(file, fullSync, 0), file);
+        return result < 0 && Marshal.GetLastPInvokeError() is invalid or notForDevice or notSupported
+            ? Sync(file) : result;
+    }
+
     /// <summary>Opens a directory, to sync it.</summary>
     public static nint OpenToRead(string path) => Uninterrupted(static path => Open(path, OpenReadOnly), path);
 
@@ -130,7 +142,7 @@ internal static partial class LibC
     [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Status(SafeFileHandle file, string path, int flags, uint wanted, Span<uint> status);
 
-    [LibraryImport("libc", EntryPoint = "fcntl")]
+    [LibraryImport("libc", EntryPoint = "fcntl", SetLastError = true)]
     private static partial int Control(SafeFileHandle file, int command, nint argument);
 
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]

@@ -135,14 +135,7 @@ public sealed class PosixDisk : IDisk
                 _ = LibC.SyncFileRange(handle, offset, length, LibC.BeginWriting);
         }
 
-        public void Sync()
-        {
-            // FlushToDisk is a full fsync, which also writes time stamps: a journal commit that nobody needs.
-            if (!OperatingSystem.IsLinux())
-                RandomAccess.FlushToDisk(handle);
-            else if (LibC.DataSync(handle) != 0)
-                throw LibC.LastError("fdatasync", path);
-        }
+        public void Sync() => FileSync.SyncData(handle, path);
 
         public void Dispose() => handle.Dispose();
     }

@@ -1,3 +1,5 @@
+using Raft.Storage;
+
 namespace Redis.Server.Configuration;
 
 /// <summary>
@@ -39,6 +41,6 @@ internal static class FileReplacement
             File.SetUnixFileMode(file.SafeFileHandle, File.GetUnixFileMode(like));
         }
 
-        file.Flush(flushToDisk: true);
+        FileSync.Sync(file);
     }
 }

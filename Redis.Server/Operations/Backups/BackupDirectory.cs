@@ -24,7 +24,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
                 using (FileStream file = Create(unfinished))
                 {
                     write(file);
-                    file.Flush(flushToDisk: true);
+                    FileSync.Sync(file);
                 }
 
                 using (FileStream file = File.OpenRead(unfinished))
