@@ -115,7 +115,8 @@ internal sealed class Node : INode
         users.Changed += (user, _) => _host.Application.Post(() => EndSubscribersOf(user, services));
         _listener = new Listener(services);
         _upkeep = new ClientUpkeep(
-            services.Clients, services.SubscriptionStarts, services.Sampler.Sample, options, services.Logger);
+            services.Clients, services.SubscriptionStarts, services.Role, services.Sampler.Sample, options,
+            services.Logger);
         context.Invalidations.Find = id => services.Clients.Find(id)?.Local;
         context.Invalidations.KeepWithin(options.TrackingTableMaxKeys);
         options.Table.Changed += _ =>
@@ -288,7 +289,7 @@ internal sealed class Node : INode
     {
         bool leads = change.Role == RaftRole.Leader;
         if (leads != _led)
-            _host.Application.Add(Work.Run(() => CorrectRole(services, leads)));
+            _host.Application.Add(Work.Run(services.Role.DisconnectMisinformed));
 
         if (_knewLeader && change.Leader == 0)
             _host.Application.Add(Work.Run(services.Invalidations.InvalidateAll));
@@ -311,20 +312,6 @@ internal sealed class Node : INode
                 || client.Session.LastCommand.StartsWith("raft", StringComparison.Ordinal);
             if (!stays)
                 client.Local.Dismiss();
-        }
-    }
-
-    /// <summary>
-    /// A client that has asked for this node's role relies on the answer until it connects again. So its connection
-    /// ends when the role changes, as a Sentinel lets nodes do it; but not where a node that was taken for the master
-    /// goes on as one.
-    /// </summary>
-    private static void CorrectRole(ClientServices services, bool leads)
-    {
-        foreach (ClientConnection client in services.Clients.All)
-        {
-            if (client.Session.TakesNodeForMaster is { } told && told != leads && (leads || !services.Host.AnswersClients))
-                client.Local.DismissWhenIdle();
         }
     }
 

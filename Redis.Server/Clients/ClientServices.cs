@@ -35,6 +35,8 @@ internal sealed class ClientServices
 
     public SlotQuestions SlotQuestions => field ??= new SlotQuestions(Host.Application, Host.Consensus, Options.Raft);
 
+    public ReportedRole Role => field ??= new ReportedRole(this);
+
     public KeyMigration Migration => field ??=
         new KeyMigration(Host.Application, Host.NodeClient, Host.ShardProposals, Shards, Databases[0], Options, Logger);
 

@@ -5,6 +5,9 @@ namespace Redis.Server.Clients;
 /// <summary>What CLIENT LIST tells of a connection besides its traffic.</summary>
 internal sealed class ClientSession
 {
+    private bool _lastInfoWasReplication;
+    private bool _hasStackExchangeHandshake;
+
     /// <summary>CLIENT ID: rising, never used again.</summary>
     public required long Id { get; init; }
 
@@ -49,15 +52,30 @@ internal sealed class ClientSession
 
     public bool IsExemptFromEviction { get; set; }
 
-    /// <summary>
-    /// Whether this node is a master, as the client was told when it last asked for the role; null: it never did.
-    /// Application's turn only.
-    /// </summary>
-    public bool? TakesNodeForMaster { get; set; }
+    /// <summary>The role that it was last told; null: it never asked. Apply thread only.</summary>
+    public (RoleQuery Query, bool IsMaster)? ReportedRole { get; set; }
+
+    /// <summary>It has got the nodes and their roles from CLUSTER NODES, SLOTS or SHARDS.</summary>
+    public bool KnowsTopology { get; set; }
+
+    /// <summary>Whether the client is StackExchange.Redis, by its library name or by its handshake.</summary>
+    public bool IsStackExchange =>
+        _hasStackExchangeHandshake || LibraryName.StartsWith("SE.Redis", StringComparison.Ordinal);
 
     /// <summary>It connected to sentinel-port, so this node is a Redis Sentinel to it.</summary>
     public bool IsOnSentinelPort { get; init; }
 
     /// <summary>It came over the Unix socket.</summary>
     public bool IsOnUnixSocket { get; init; }
+
+    /// <summary>
+    /// Recognizes StackExchange.Redis where it sends no library name, or a custom one: it names its connection, and then
+    /// sends INFO replication and INFO server.
+    /// </summary>
+    public void OnInfo(HashSet<string> sections)
+    {
+        bool isSingle = sections.Count == 1 && Name.Length > 0;
+        _hasStackExchangeHandshake |= _lastInfoWasReplication && isSingle && sections.Contains("server");
+        _lastInfoWasReplication = isSingle && sections.Contains("replication");
+    }
 }

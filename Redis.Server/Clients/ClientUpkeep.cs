@@ -11,7 +11,8 @@ namespace Redis.Server.Clients;
 /// nothing new came for them; takes the buffers of those that are quiet.
 /// </summary>
 internal sealed class ClientUpkeep(
-    ClientRegistry clients, SubscriptionStarts subscriptions, Action sample, ServerOptions options, ILogger logger)
+    ClientRegistry clients, SubscriptionStarts subscriptions, ReportedRole role, Action sample, ServerOptions options,
+    ILogger logger)
     : IDisposable
 {
     private const int RoundsASecond = 10;
@@ -32,6 +33,7 @@ internal sealed class ClientUpkeep(
         sample();
         _eviction.Run();
         subscriptions.LookAgain();
+        role.OnTick();
         if (++_ticks % RoundsASecond == 0)
             EndIdleAndSlow();
     }

@@ -101,6 +101,14 @@ internal sealed class RaftSection(OptionTable table)
     /// <summary>Clients of several groups expect to be told where a key is, as by Redis Cluster.</summary>
     public void SuggestFollowerProxy(bool value) => _followerProxy.Suggest(value);
 
+    private readonly EnumOption<FollowerRole> _followerRole = table.Add(new EnumOption<FollowerRole>(
+        "raft.follower-role", FollowerRole.Auto,
+        [("auto", FollowerRole.Auto), ("master", FollowerRole.Master), ("replica", FollowerRole.Replica)],
+        OptionFlags.Ours,
+        "The role that a follower reports. auto: master in HELLO and INFO replication, replica in ROLE and the full INFO."));
+
+    public FollowerRole FollowerRole => _followerRole.Value;
+
     private readonly MemoryOption _logMaxFileSize = table.Add(new MemoryOption(
         "raft.log-max-file-size", 128_000_000, 0, OptionFlags.None,
         "Size of the log at which a snapshot is taken and the log is compacted; "

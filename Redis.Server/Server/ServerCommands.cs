@@ -22,7 +22,8 @@ internal static class ServerCommands
             Time) { IsTransparent = true },
         new LocalCommand("info", -1, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Dangerous, Info)
         {
-            InScript = (services, args, reply) => Describe(services, SectionsIn(args), isSentinel: false, reply),
+            InScript = (services, args, reply) =>
+                Describe(services.Info.Write(SectionsIn(args), services.Host.IsFollower), reply),
         },
         new LocalCommand("role", 1,
             CommandFlags.Fast | CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale,
@@ -52,10 +53,12 @@ internal static class ServerCommands
     private static void Info(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         HashSet<string> sections = SectionsIn(args);
-        if (sections.Contains("replication"))
-            client.Session.TakesNodeForMaster = !client.Services.Host.IsFollower;
-
-        Describe(client.Services, sections, client.Session.IsOnSentinelPort, reply);
+        ClientSession session = client.Session;
+        session.OnInfo(sections);
+        ReportedRole role = client.Services.Role;
+        bool isFollower = sections.Contains("replication")
+            ? role.Report(session, RoleQuery.Routing) : role.IsFollower(session, RoleQuery.Topology);
+        Describe(client.Services.Info.Write(sections, isFollower, session.IsOnSentinelPort), reply);
     }
 
     private static HashSet<string> SectionsIn(CommandArgs args)
@@ -66,9 +69,7 @@ internal static class ServerCommands
         return sections;
     }
 
-    private static void Describe(ClientServices services, HashSet<string> sections, bool isSentinel,
-        RespWriter reply) =>
-        reply.VerbatimString("txt"u8, ByteText.Bytes(services.Info.Write(sections, isSentinel)));
+    private static void Describe(string info, RespWriter reply) => reply.VerbatimString("txt"u8, ByteText.Bytes(info));
 
     /// <summary>
     /// SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. Everything acknowledged is in the log: SAVE only makes the next
@@ -143,9 +144,7 @@ internal static class ServerCommands
         RaftHost host = client.Services.Host;
         RaftStatus? status = host.Consensus.Read((server, _) => server.Status(), null);
         ReplicationScale scale = new(client.Services.Replicas, status, host.Self, host.Application, host.Consensus);
-        bool follows = host.IsFollower;
-        client.Session.TakesNodeForMaster = !follows;
-        if (follows)
+        if (client.Services.Role.Report(client.Session, RoleQuery.Topology))
         {
             (string leader, int port) = status?.Configuration.Find(status.Leader) is { } found
                 ? HostPort.Parse(found.Address) : ("", 0);

@@ -238,7 +238,9 @@ internal static class ConnectionCommands
         if (!isSentinel)
         {
             reply.BulkString("role"u8);
-            reply.BulkString(client.Services.Host.IsFollower ? "replica"u8 : "master"u8);
+            bool isReplica = client.Services.Role.IsFollower(client.Session, RoleQuery.Routing)
+                || client.Services.Following.Source is not null;
+            reply.BulkString(isReplica ? "replica"u8 : "master"u8);
         }
 
         reply.BulkString("modules"u8);

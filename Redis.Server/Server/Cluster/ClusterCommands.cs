@@ -23,9 +23,9 @@ internal static class ClusterCommands
         new("cluster", -2, CommandFlags.None, AclCategories.None,
         [
             HelpRow.Of("CLUSTER"),
-            AboutSlots("slots", Slots),
-            AboutSlots("shards", Shards),
-            AboutSlots("nodes", Nodes),
+            AboutSlots("slots", Topology(Slots)),
+            AboutSlots("shards", Topology(Shards)),
+            AboutSlots("nodes", Topology(Nodes)),
             new LocalCommand("replicas", 3, Flags | CommandFlags.Admin, AclCategories.None, Member(Replicas)),
             new LocalCommand("slaves", 3, Flags | CommandFlags.Admin, AclCategories.None, Member(Replicas)),
             AboutSlots("info", Info),
@@ -72,6 +72,19 @@ internal static class ClusterCommands
     {
         if (!IsRefused(services, reply))
             handler(services, services.Host.Group, args, reply);
+    };
+
+    /// <summary>For those from which cluster clients learn the nodes and their roles.</summary>
+    private static GroupHandler Topology(GroupHandler handler) => (client, group, args, reply) =>
+    {
+        if (client.Services.Role.HidesTopology(client.Session))
+        {
+            reply.Error("ERR This instance has cluster support disabled"u8);
+            return;
+        }
+
+        client.Session.KnowsTopology = true;
+        handler(client, group, args, reply);
     };
 
     /// <summary>For those that tell, without arguments, who has which slots.</summary>

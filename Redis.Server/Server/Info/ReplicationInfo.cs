@@ -11,17 +11,16 @@ using Redis.Server.Replication;
 namespace Redis.Server.Server;
 
 /// <summary>
-/// INFO replication: describes the cluster in Redis's words. The leader is the master, the others are its replicas;
-/// offsets are indexes of the Raft log.
+/// INFO replication: describes the cluster in Redis's words. The leader is the master, and a follower is its replica or
+/// a master of its own (<see cref="ReportedRole"/>). Offsets are indexes of the Raft log.
 /// </summary>
 internal static class ReplicationInfo
 {
-    public static void Write(StringBuilder text, ClientServices services)
+    public static void Write(StringBuilder text, ClientServices services, bool follows)
     {
         RaftHost host = services.Host;
         FollowedSource? source = services.Following.Source;
         RaftStatus? status = host.Consensus.Read((server, _) => server.Status(), null);
-        bool follows = host.IsFollower;
         InfoText.Section(text, "Replication", ("role", follows || source is not null ? "slave" : "master"));
         ReplicationScale scale = new(services.Replicas, status, host.Self, host.Application, host.Consensus);
         if (follows)

@@ -18,6 +18,7 @@ internal sealed class ServerInfo
     private readonly (string Name, bool IsDefault, Action<StringBuilder> Write)[] _ofSentinel;
     private readonly string _runId =
         Convert.ToHexStringLower(System.Security.Cryptography.RandomNumberGenerator.GetBytes(20));
+    private bool _asFollower;
 
     public ServerInfo(ClientServices services)
     {
@@ -32,7 +33,7 @@ internal sealed class ServerInfo
             ("memory", true, text => MemoryInfo.Write(text, services)),
             ("persistence", true, WritePersistence),
             ("stats", true, text => StatisticsInfo.WriteStats(text, services)),
-            ("replication", true, text => ReplicationInfo.Write(text, services)),
+            ("replication", true, text => ReplicationInfo.Write(text, services, _asFollower)),
             ("cpu", true, WriteCpu),
             ("modules", true, text => InfoText.Section(text, "Modules",
                 ("module", "name=raft,ver=1,api=1,filters=0,usedby=[],using=[],options=[]"))),
@@ -54,9 +55,11 @@ internal sealed class ServerInfo
 
     /// <param name="wanted">Section names; none, or "default", for the default ones; "all" or "everything" for
     /// all.</param>
+    /// <param name="asFollower">Whether the node is described as a replica of the leader.</param>
     /// <param name="asSentinel">Whether it is asked as a Redis Sentinel, which tells less.</param>
-    public string Write(HashSet<string> wanted, bool asSentinel = false)
+    public string Write(HashSet<string> wanted, bool asFollower, bool asSentinel = false)
     {
+        _asFollower = asFollower;
         bool all = wanted.Contains("all") || wanted.Contains("everything");
         bool standard = wanted.Count == 0 || wanted.Contains("default");
         StringBuilder text = new();

@@ -18,9 +18,6 @@ internal sealed class SentinelView(
     private const string UsualName = "mymaster";
     private const int MostNames = 16;
 
-    // StackExchange.Redis listens here on every connection, and asks all its nodes again who leads.
-    private static readonly byte[] StackExchangeChannel = "__Booksleeve_MasterChanged"u8.ToArray();
-
     // Without sentinel-name any name will do, and each client gets news under the name that it has asked for.
     private readonly List<string> _names = [UsualName];
     private Raft.Core.Member? _master;
@@ -100,7 +97,7 @@ internal sealed class SentinelView(
         }
 
         if (_isDown || before?.Address != leader.Address)
-            TellClients(StackExchangeChannel, at => at(leader).Replace(' ', ':'));
+            TellClients(ReportedRole.StackExchangeChannel, at => at(leader).Replace(' ', ':'));
 
         _isDown = false;
     }
