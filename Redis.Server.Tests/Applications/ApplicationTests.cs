@@ -19,6 +19,8 @@ internal sealed class ApplicationTests() : Failovers(kills: 1, "--raft.follower-
         ["Socket.IO, streams"] = Script("node", "socket-io.js", "createAdapter", "redis-streams-adapter"),
         ["Celery"] = Script("python3", "queue-celery.py"),
         ["StackExchange.Redis"] = (nodes, _) => DotNetApplications.WriteAndHearAsync(nodes),
+        ["StackExchange.Redis with the options of 0.2.0"] = (nodes, _) => DotNetApplications.WriteAndHearAsync(
+            nodes, "$CLUSTER=,connectTimeout=1000,syncTimeout=1000,configCheckSeconds=5"),
         ["DistributedLock"] = (nodes, _) => DotNetApplications.LockAsync(nodes),
     };
 
@@ -34,6 +36,7 @@ internal sealed class ApplicationTests() : Failovers(kills: 1, "--raft.follower-
     [TestCase("Socket.IO, sharded", int.MaxValue)]
     [TestCase("Socket.IO, streams", int.MaxValue)]
     [TestCase("StackExchange.Redis", int.MaxValue)]
+    [TestCase("StackExchange.Redis with the options of 0.2.0", int.MaxValue)]
     [TestCase("DistributedLock")]
     public Task WorksOn(string application, int mayLose = 0) => CheckAsync(application, mayLose);
 }

@@ -10,17 +10,18 @@ internal static class DotNetApplications
     private const string Pair = "return redis.call('GET', KEYS[1]) == redis.call('GET', KEYS[2])";
 
     /// <summary>Several keys at once, by all the ways there are; and a subscriber.</summary>
-    public static async Task<Application> WriteAndHearAsync(TestNode[] nodes)
+    public static async Task<Application> WriteAndHearAsync(TestNode[] nodes, string options = "")
     {
-        ConnectionMultiplexer redis = await ConnectAsync(nodes);
+        ConnectionMultiplexer redis = await ConnectAsync(nodes, options);
         Application application = new("StackExchange.Redis");
         application.Owns(redis);
-        RedisChannel news = RedisChannel.Literal("dotnet:news");
+        string prefix = $"dotnet:{Guid.NewGuid():N}";
+        RedisChannel news = RedisChannel.Literal($"{prefix}:news");
         await redis.GetSubscriber().SubscribeAsync(news, (_, id) => application.Done((int)id));
         application.Start(async id =>
         {
             IDatabase database = redis.GetDatabase();
-            RedisKey[] keys = [$"dotnet:a{id}", $"dotnet:b{id}"];
+            RedisKey[] keys = [$"{prefix}:a{id}", $"{prefix}:b{id}"];
             await database.StringSetAsync([new(keys[0], id), new(keys[1], id)]);
             if (!(await database.StringGetAsync(keys)).All(value => value == id)
                 || !(bool)await database.ScriptEvaluateAsync(Pair, keys))
@@ -59,10 +60,6 @@ internal static class DotNetApplications
         return application;
     }
 
-    /// <summary>The connection string of docs/clients.md.</summary>
-    private static Task<ConnectionMultiplexer> ConnectAsync(TestNode[] nodes)
-    {
-        const string Options = "$CLUSTER=,connectTimeout=1000,syncTimeout=1000,configCheckSeconds=5";
-        return ConnectionMultiplexer.ConnectAsync($"{string.Join(',', nodes.Select(node => node.Address))},{Options}");
-    }
+    private static Task<ConnectionMultiplexer> ConnectAsync(TestNode[] nodes, string options = "") =>
+        ConnectionMultiplexer.ConnectAsync($"{string.Join(',', nodes.Select(node => node.Address))},{options}");
 }

@@ -85,7 +85,7 @@ internal sealed class RetryTests() : SharedCluster(3)
     [Test]
     public async Task StackExchangeRedis() => await CountAsync(async () =>
     {
-        ConfigurationOptions options = ConfigurationOptions.Parse("$CLUSTER=,abortConnect=false,asyncTimeout=3000");
+        ConfigurationOptions options = ConfigurationOptions.Parse("abortConnect=false,asyncTimeout=3000");
         foreach (TestNode node in Cluster.Nodes)
             options.EndPoints.Add(node.Address);
         await using ConnectionMultiplexer redis = await ConnectionMultiplexer.ConnectAsync(options);

@@ -46,10 +46,10 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
         await connection.GetSubscriber()
             .SubscribeAsync(RedisChannel.Literal("__redis__:invalidate"), (_, key) => stale.Enqueue($"{key}"),
                 CommandFlags.DemandMaster);
-        ClientInfo receiver = (await connection.GetServer(leader.Address).ClientListAsync()).First(
-            client => client.SubscriptionCount > 0);
-
         IDatabase database = connection.GetDatabase();
+        IServer server = connection.GetServer((await database.IdentifyEndpointAsync())!);
+        ClientInfo receiver = (await server.ClientListAsync()).First(client => client.SubscriptionCount > 0);
+
         await database.StringSetAsync("se:tracked", "before");
         await database.ExecuteAsync("CLIENT", ["TRACKING", "ON", "REDIRECT", receiver.Id], CommandFlags.DemandMaster);
         Assert.That((string?)await database.StringGetAsync("se:tracked", CommandFlags.DemandMaster),

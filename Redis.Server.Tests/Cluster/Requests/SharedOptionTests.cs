@@ -79,7 +79,7 @@ internal sealed class SharedOptionTests() : SharedCluster(3, "--enable-debug-com
             Assert.That(await node.AskAsync("ROLE"),
                 Does.Match($@"^\[\$slave, \$127.0.0.1, :{leader.Port}, \$connected, :\d+\]$"));
             using TestClient client = await node.ConnectAsync();
-            string info = (await client.CallAsync("INFO", "replication")).AsString;
+            string info = (await client.CallAsync("INFO")).AsString;
             Assert.That(info,
                 Does.Contain("role:slave\r\n").And.Contain($"master_port:{leader.Port}\r\n")
                     .And.Contain("master_link_status:up\r\n"));
