@@ -48,12 +48,12 @@ internal sealed class AclRights
     };
 
     /// <summary>Whether the command may run with these arguments: one selector has to allow all of it.</summary>
-    public AclDenial Check(Command command, CommandArgs args)
+    public AclDenial Check(Command command, CommandArgs args, int version = GroupVersion.Newest)
     {
         if (IsUnrestricted)
             return default;
 
-        List<KeyPosition> keys = FindKeys(command, args);
+        List<KeyPosition> keys = FindKeys(command, args, version);
         AclDenial closest = new(AclReason.Command, 0);
         foreach (AclSelector selector in Selectors)
         {
@@ -72,12 +72,12 @@ internal sealed class AclRights
     }
 
     /// <summary>Whether the command may read keys that its arguments do not name (BY and GET of SORT).</summary>
-    public bool AllowsReadingAnyKey(Command command, CommandArgs args)
+    public bool AllowsReadingAnyKey(Command command, CommandArgs args, int version)
     {
         if (IsUnrestricted)
             return true;
 
-        List<KeyPosition> keys = FindKeys(command, args);
+        List<KeyPosition> keys = FindKeys(command, args, version);
         foreach (AclSelector selector in Selectors)
         {
             if (selector.ReadsAllKeys && !selector.Check(command, args, keys).IsDenied)
@@ -101,7 +101,7 @@ internal sealed class AclRights
     /// <summary>The rules as bytes, for entries that say on whose behalf they run.</summary>
     public byte[] RulesBytes() => _rules ??= AclText.Bytes(AclText.Rules(this));
 
-    private static List<KeyPosition> FindKeys(Command command, CommandArgs args)
+    private static List<KeyPosition> FindKeys(Command command, CommandArgs args, int version)
     {
         List<KeyPosition> keys = _threadKeys ??= [];
         keys.Clear();
@@ -109,7 +109,7 @@ internal sealed class AclRights
         {
             // False if the arguments are wrong, which the command will report. The keys found so far are checked all
             // the same.
-            _ = KeyFinder.TryFind(command, args, keys);
+            _ = KeyFinder.TryFind(command, args, keys, version);
         }
 
         return keys;

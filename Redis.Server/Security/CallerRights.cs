@@ -6,15 +6,19 @@ namespace Redis.Server.Security;
 /// <summary>The user on whose behalf a command runs.</summary>
 /// <param name="Name">Null in entries that members of release 0.1.0 can read.</param>
 /// <param name="Rights">What it might do when it called.</param>
-internal sealed record Caller(string? Name, AclRights Rights) : ICaller
+/// <param name="Context">Where it runs: the group's version decides which arguments are keys.</param>
+internal sealed record Caller(string? Name, AclRights Rights, CommandContext Context) : ICaller
 {
-    public bool May(Command command, CommandArgs args) => !Rights.Check(command, args).IsDenied;
+    public ulong NameHash { get; } = SipHash.Hash(AclText.Bytes(Name ?? ""));
 
-    public bool MayReadAnyKey(Command command, CommandArgs args) => Rights.AllowsReadingAnyKey(command, args);
+    public bool May(Command command, CommandArgs args) => !Rights.Check(command, args, Context.Version).IsDenied;
+
+    public bool MayReadAnyKey(Command command, CommandArgs args) =>
+        Rights.AllowsReadingAnyKey(command, args, Context.Version);
 
     public string? WhyNot(Command command, CommandArgs args, IRefusalWitness? witness)
     {
-        AclDenial denial = Rights.Check(command, args);
+        AclDenial denial = Rights.Check(command, args, Context.Version);
         if (!denial.IsDenied)
             return null;
 
@@ -27,12 +31,12 @@ internal sealed record Caller(string? Name, AclRights Rights) : ICaller
 /// Reads rights that entries contain as text, for commands that run others or use keys that no argument names. An entry
 /// is the same for all nodes, even if each has its own file of users. Application's turn only.
 /// </summary>
-internal sealed class CallerRights(CommandTable table)
+internal sealed class CallerRights(CommandContext context)
 {
     private const int Kept = 1000;
     private const string NameFollows = "user ";
 
-    private readonly AclRules _rules = new(table, newSeeAllChannels: false);
+    private readonly AclRules _rules = new(context.Table, newSeeAllChannels: false);
     private readonly Dictionary<string, Caller> _known = new(StringComparer.Ordinal);
     private byte[] _lastText = [];
     private Caller? _last;
@@ -68,9 +72,9 @@ internal sealed class CallerRights(CommandTable table)
     private Caller Read(string text)
     {
         if (!text.StartsWith(NameFollows, StringComparison.Ordinal))
-            return new Caller(null, _rules.Parse(text));
+            return new Caller(null, _rules.Parse(text), context);
 
         int end = text.IndexOf(' ', NameFollows.Length); // no name has a space in it
-        return new Caller(text[NameFollows.Length..end], _rules.Parse(text[(end + 1)..]));
+        return new Caller(text[NameFollows.Length..end], _rules.Parse(text[(end + 1)..]), context);
     }
 }

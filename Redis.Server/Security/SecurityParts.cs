@@ -8,6 +8,6 @@ internal static class SecurityParts
     extension(CommandContext context)
     {
         /// <summary>Rights that come with entries.</summary>
-        public CallerRights CallerRights => context.Parts.Get(static own => new CallerRights(own.Table));
+        public CallerRights CallerRights => context.Parts.Get(static own => new CallerRights(own));
     }
 }

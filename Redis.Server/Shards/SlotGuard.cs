@@ -92,7 +92,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     public string? RefusalInScript(Command command, CommandArgs args)
     {
         _found.Clear();
-        if (!KeyFinder.TryFind(command, args, _found))
+        if (!KeyFinder.TryFind(command, args, _found, context.Version))
             return null;
 
         foreach (KeyPosition position in _found)
@@ -125,7 +125,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         _isAsking |= command.Has(CommandFlags.Asking);
         _writes |= command.IsWrite;
         _found.Clear();
-        if (!KeyFinder.TryFind(command, args, _found))
+        if (!KeyFinder.TryFind(command, args, _found, context.Version))
             return; // the command itself says what is wrong
 
         foreach (KeyPosition position in _found)

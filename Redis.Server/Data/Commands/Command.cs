@@ -113,6 +113,12 @@ internal class Command
     /// <summary>Finds what <see cref="Keys"/> cannot describe, behind what they do.</summary>
     public KeySearch? CompletesKeys { get; init; }
 
+    /// <summary>
+    /// Finds all keys in place of <see cref="Keys"/>, by reading the options as the handler does. A search for a keyword
+    /// is misled by a repeated option, and by a value that looks like an option.
+    /// </summary>
+    public KeySearch? ParsesKeys { get; init; }
+
     /// <summary>What a call does with its keys, where that depends on its options.</summary>
     public KeyUse? KeyFlagsOf { get; init; }
 

@@ -96,6 +96,21 @@ internal static class GroupVersion
     /// <summary>Requests with a token, whose answers are kept (RAFT.ONCE).</summary>
     public const int Once = 3;
 
+    /// <summary>
+    /// A token is bound to the whole request and to a script's caller, any write of a script stores its answer, and a
+    /// shorter once-retention applies to answers that are stored already.
+    /// </summary>
+    public const int StrictTokens = 4;
+
+    /// <summary>Keys behind option words are found by parsing the options (<see cref="Command.ParsesKeys"/>).</summary>
+    public const int ParsedKeys = 4;
+
+    /// <summary>A write to a hash removes a bounded number of its expired fields.</summary>
+    public const int BoundedFieldExpiry = 4;
+
+    /// <summary>Scripts get the leader's reply to commands with <see cref="CommandTraits.NodeLocalReply"/>.</summary>
+    public const int AgreedLocalReplies = 4;
+
     /// <summary>Nodes tell each other what the page about the cluster shows (RAFT.NODE REPORT).</summary>
     public const int Reports = 3;
 

@@ -11,10 +11,15 @@ internal readonly record struct KeyPosition(int Position, KeyFlags Flags);
 internal static class KeyFinder
 {
     /// <summary>
-    /// Adds the keys to <paramref name="keys"/>; false when the arguments do not fit the specifications.
+    /// Adds the keys to <paramref name="keys"/>; false when the arguments do not fit the specifications. Whoever decides
+    /// what an entry does passes the group's <paramref name="version"/>, so that older members decide the same.
     /// </summary>
-    public static bool TryFind(Command command, CommandArgs args, List<KeyPosition> keys)
+    public static bool TryFind(Command command, CommandArgs args, List<KeyPosition> keys,
+        int version = GroupVersion.Newest)
     {
+        if (command.ParsesKeys is { } parse && version >= GroupVersion.ParsedKeys)
+            return command.Accepts(args.Count) && parse(args, keys);
+
         foreach (KeySpec spec in command.Keys)
         {
             if (spec.Begin == BeginSearch.Unknown || !TryFindFirst(spec, args, out int first))

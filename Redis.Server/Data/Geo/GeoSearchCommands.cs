@@ -16,10 +16,12 @@ internal static class GeoSearchCommands
         new("geosearchstore", -8, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Geo, GeoSearchStore,
             Keys.At(1, Stores), Keys.At(2, Reads)),
         new("georadius", -6, MayStore, AclCategories.Geo, GeoRadius,
-            Keys.At(1, Reads), Keys.Behind("STORE", 6, Stores), Keys.Behind("STOREDIST", 6, Stores)),
+            Keys.At(1, Reads), Keys.Behind("STORE", 6, Stores), Keys.Behind("STOREDIST", 6, Stores))
+        { ParsesKeys = static (args, keys) => ParseKeys(args, firstOption: 6, keys) },
         new("georadius_ro", -6, CommandFlags.ReadOnly, AclCategories.Geo, GeoRadiusReadOnly, Keys.At(1, Reads)),
         new("georadiusbymember", -5, MayStore, AclCategories.Geo, GeoRadiusByMember,
-            Keys.At(1, Reads), Keys.Behind("STORE", 5, Stores), Keys.Behind("STOREDIST", 5, Stores)),
+            Keys.At(1, Reads), Keys.Behind("STORE", 5, Stores), Keys.Behind("STOREDIST", 5, Stores))
+        { ParsesKeys = static (args, keys) => ParseKeys(args, firstOption: 5, keys) },
         new("georadiusbymember_ro", -5, CommandFlags.ReadOnly, AclCategories.Geo, GeoRadiusByMemberReadOnly,
             Keys.At(1, Reads)),
     ];
@@ -39,6 +41,26 @@ internal static class GeoSearchCommands
 
     public static void GeoRadiusByMemberReadOnly(CommandContext context, CommandArgs args)
         => Run(context, args, GeoQueryKind.RadiusByMemberReadOnly);
+
+    /// <summary>The source, and the operands of the last STORE and the last STOREDIST: the later is written.</summary>
+    private static bool ParseKeys(CommandArgs args, int firstOption, List<KeyPosition> keys)
+    {
+        int store = 0, storeDistance = 0;
+        for (int i = firstOption; i + 1 < args.Count; i++)
+        {
+            if (args.Is(i, "store"u8))
+                store = ++i;
+            else if (args.Is(i, "storedist"u8))
+                storeDistance = ++i;
+        }
+
+        keys.Add(new KeyPosition(1, Reads));
+        if (store > 0)
+            keys.Add(new KeyPosition(store, Stores));
+        if (storeDistance > 0)
+            keys.Add(new KeyPosition(storeDistance, Stores));
+        return true;
+    }
 
     private static void Run(CommandContext context, CommandArgs args, GeoQueryKind kind)
     {

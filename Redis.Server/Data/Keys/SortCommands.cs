@@ -14,7 +14,7 @@ internal static class SortCommands
     [
         new("sort", -2, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.MovableKeys, Categories, Sort,
             Keys.At(1, Reads), Keys.Unknown(Reads), Keys.Unknown(KeyFlags.Overwrite | KeyFlags.Update))
-        { Traits = CommandTraits.AsksForRights, CompletesKeys = TryFindStore },
+        { Traits = CommandTraits.AsksForRights, CompletesKeys = TryFindStore, ParsesKeys = ParseKeys },
         new("sort_ro", -2, CommandFlags.ReadOnly | CommandFlags.MovableKeys, Categories, SortReadOnly,
             Keys.At(1, Reads), Keys.Unknown(Reads))
         { Traits = CommandTraits.AsksForRights, CompletesKeys = TryFindStore },
@@ -25,6 +25,26 @@ internal static class SortCommands
     public static void SortReadOnly(CommandContext context, CommandArgs args) => Run(context, args, mayStore: false);
 
     /// <summary>SORT … STORE key; the last STORE counts. The keys of BY and GET depend on the data.</summary>
+    private static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
+    {
+        int store = 0;
+        for (int i = 2; i + 1 < args.Count; i++)
+        {
+            if (args.Is(i, "limit"u8))
+                i += 2;
+            else if (args.Is(i, "get"u8) || args.Is(i, "by"u8))
+                i++;
+            else if (args.Is(i, "store"u8))
+                store = ++i;
+        }
+
+        keys.Add(new KeyPosition(1, Reads));
+        if (store > 0)
+            keys.Add(new KeyPosition(store, KeyFlags.Overwrite | KeyFlags.Update));
+        return true;
+    }
+
+    /// <summary>The same before <see cref="GroupVersion.ParsedKeys"/>: it takes STORE's key for an option.</summary>
     private static bool TryFindStore(CommandArgs args, List<KeyPosition> keys)
     {
         if (keys.Count > 0)

@@ -124,6 +124,16 @@ internal readonly struct StreamReadArguments
         return Refuse(context, Errors.Syntax);
     }
 
+    /// <summary>Adds the streams. A group or a consumer may be called STREAMS, too.</summary>
+    public static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
+    {
+        int first = PlaceOf(args, "streams"u8) + 1;
+        int count = first > 1 ? (args.Count - first) / 2 : 0;
+        for (int i = 0; i < count; i++)
+            keys.Add(new KeyPosition(first + i, KeyFlags.ReadOnly | KeyFlags.Access));
+        return count > 0;
+    }
+
     /// <summary>Whether the command is called with BLOCK.</summary>
     public static bool HasBlock(CommandArgs args) => PlaceOf(args, "block"u8) > 0;
 
@@ -152,10 +162,12 @@ internal readonly struct StreamReadArguments
     private static int PlaceOf(CommandArgs args, ReadOnlySpan<byte> option)
     {
         int step;
-        for (int i = 1; i + 1 < args.Count && !args.Is(i, "streams"u8); i += step)
+        for (int i = 1; i + 1 < args.Count; i += step)
         {
             if (args.Is(i, option))
                 return i;
+            if (args.Is(i, "streams"u8))
+                break;
             step = args.Is(i, "group"u8) ? 3 : args.Is(i, "noack"u8) ? 1 : 2;
         }
 

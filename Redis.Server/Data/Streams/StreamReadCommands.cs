@@ -14,14 +14,14 @@ internal static class StreamReadCommands
             Keys.BehindRange("STREAMS", 1, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
         {
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
-            QuickIf = StreamReadArguments.AsksForFew,
+            QuickIf = StreamReadArguments.AsksForFew, ParsesKeys = StreamReadArguments.ParseKeys,
         },
         new("xreadgroup", -7, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.MovableKeys,
             AclCategories.Stream, XReadGroup,
             Keys.BehindRange("STREAMS", 4, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
         {
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
-            QuickIf = StreamReadArguments.AsksForFew,
+            QuickIf = StreamReadArguments.AsksForFew, ParsesKeys = StreamReadArguments.ParseKeys,
         },
     ];
 

@@ -21,13 +21,20 @@ internal static class MigrateCommand
         "migrate", -6, CommandFlags.Write | CommandFlags.MovableKeys, AclCategories.Keyspace | AclCategories.Dangerous,
         Run,
         Keys.At(KeyAt, Moved), Keys.BehindRange("KEYS", -2, -1, Moved | KeyFlags.Incomplete))
-    { IsBarredFromMulti = true, CompletesKeys = WithoutEmptyKey };
+    { IsBarredFromMulti = true, ParsesKeys = ParseKeys };
 
     /// <summary>MIGRATE … KEYS a b has an empty text in the place of its single key.</summary>
-    private static bool WithoutEmptyKey(CommandArgs args, List<KeyPosition> keys)
+    private static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
     {
-        if (keys.Count > 1 && args[keys[0].Position].IsEmpty)
-            keys.RemoveAt(0);
+        int option = FirstOption;
+        while (option < args.Count && !args.Is(option, "keys"u8))
+            option += args.Is(option, "auth2"u8) ? 3 : args.Is(option, "auth"u8) ? 2 : 1;
+
+        if (option + 1 >= args.Count || !args[KeyAt].IsEmpty)
+            keys.Add(new KeyPosition(KeyAt, Moved));
+
+        for (int i = option + 1; i < args.Count; i++)
+            keys.Add(new KeyPosition(i, Moved));
 
         return true;
     }
