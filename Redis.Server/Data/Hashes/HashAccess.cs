@@ -1,10 +1,16 @@
+using Redis.Server.Protocol;
+
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Finds hashes. A hash whose fields are all due is absent to readers; a writer removes the due fields first.
+/// Finds hashes. A hash whose fields are all due is absent. A writer first removes some due fields, among them all that
+/// it names; active expiry removes the rest.
 /// </summary>
 internal static class HashAccess
 {
+    /// <summary>How many due fields a write removes besides those that it names.</summary>
+    public const int ExpiriesPerWrite = 256;
+
     /// <summary>
     /// The hash at <paramref name="key"/> for reading, null when absent. False after a WRONGTYPE reply.
     /// </summary>
@@ -17,13 +23,26 @@ internal static class HashAccess
         return true;
     }
 
-    /// <summary>As <see cref="TryRead"/>, for changing it in place.</summary>
-    public static bool TryWrite(CommandContext context, ReadOnlySpan<byte> key, out HashValue? hash)
+    /// <summary>As <see cref="TryRead"/>, for changing the key of a command in place.</summary>
+    public static bool TryWrite(CommandContext context, CommandArgs args, out HashValue? hash)
     {
+        ReadOnlySpan<byte> key = args[1];
         if (!context.TryWrite(key, out hash))
             return false;
-        if (hash?.Expiry == null || hash.RemoveDue(context.Horizon, int.MaxValue, context.Keyspace, key) == 0)
+        int budget = context.Version >= GroupVersion.BoundedFieldExpiry ? ExpiriesPerWrite : int.MaxValue;
+        if (hash?.Expiry == null || hash.RemoveDue(context.Horizon, budget, context.Keyspace, key) == 0)
             return true;
+
+        // Handlers rely on meeting no due field. An argument that only happens to equal one does no harm.
+        for (int index = 2; index < args.Count && hash.EarliestExpiry < context.Horizon; index++)
+        {
+            if (hash.IsDue(args[index], context.Horizon))
+            {
+                context.Keyspace.FieldExpires(key, args[index]);
+                hash.Remove(args[index]);
+            }
+        }
+
         Removed(context, key, hash, "hexpired"u8);
         if (hash.Count == 0)
             hash = null;
@@ -38,14 +57,14 @@ internal static class HashAccess
     }
 
     /// <summary>As <see cref="TryWrite"/>; an absent hash is created. False after a WRONGTYPE reply.</summary>
-    public static bool TryWriteOrCreate(CommandContext context, ReadOnlySpan<byte> key, out HashValue hash)
+    public static bool TryWriteOrCreate(CommandContext context, CommandArgs args, out HashValue hash)
     {
         hash = null!;
-        if (!TryWrite(context, key, out HashValue? found))
+        if (!TryWrite(context, args, out HashValue? found))
             return false;
         hash = found ?? new HashValue();
         if (found == null)
-            context.Keyspace.Set(key, new RedisValue(hash));
+            context.Keyspace.Set(args[1], new RedisValue(hash));
         return true;
     }
 

@@ -57,7 +57,7 @@ internal static class HashCommands
 
     private static void HSetNx(CommandContext context, CommandArgs args)
     {
-        if (!HashAccess.TryWriteOrCreate(context, args[1], out HashValue hash))
+        if (!HashAccess.TryWriteOrCreate(context, args, out HashValue hash))
             return;
         if (hash.Contains(args[2], context.Horizon))
         {
@@ -122,7 +122,7 @@ internal static class HashCommands
 
     private static void HDel(CommandContext context, CommandArgs args)
     {
-        if (!HashAccess.TryWrite(context, args[1], out HashValue? hash))
+        if (!HashAccess.TryWrite(context, args, out HashValue? hash))
             return;
         int removed = 0;
         for (int index = 2; index < args.Count && hash is { Count: > 0 }; index++)
@@ -170,7 +170,7 @@ internal static class HashCommands
             context.Reply.Error($"ERR wrong number of arguments for '{System.Text.Encoding.ASCII.GetString(args[0]).ToLowerInvariant()}' command");
             return false;
         }
-        if (!HashAccess.TryWriteOrCreate(context, args[1], out HashValue hash))
+        if (!HashAccess.TryWriteOrCreate(context, args, out HashValue hash))
             return false;
         added = SetPairs(context, hash, args, 2);
         HashAccess.Changed(context, args[1], hash, "hset"u8);

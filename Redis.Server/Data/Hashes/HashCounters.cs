@@ -9,7 +9,7 @@ internal static class HashCounters
     public static void HIncrBy(CommandContext context, CommandArgs args)
     {
         if (!context.TryInteger(args[3], out long increment)
-            || !HashAccess.TryWrite(context, args[1], out HashValue? hash))
+            || !HashAccess.TryWrite(context, args, out HashValue? hash))
         {
             return;
         }
@@ -47,7 +47,7 @@ internal static class HashCounters
             context.Reply.Error("ERR value is NaN or Infinity"u8);
             return;
         }
-        if (!HashAccess.TryWrite(context, args[1], out HashValue? hash))
+        if (!HashAccess.TryWrite(context, args, out HashValue? hash))
             return;
         LongDouble value = default;
         if (hash != null && hash.TryGet(args[2], context.Horizon, out PackedElement old))
@@ -73,7 +73,7 @@ internal static class HashCounters
     private static void Store(CommandContext context, CommandArgs args, ReadOnlySpan<byte> value,
         ReadOnlySpan<byte> name)
     {
-        if (!HashAccess.TryWriteOrCreate(context, args[1], out HashValue hash))
+        if (!HashAccess.TryWriteOrCreate(context, args, out HashValue hash))
             return;
         hash.Set(args[2], value, context.Options, keepExpiry: true);
         context.Keyspace.Modified(args[1], EventClass.Hash, name);

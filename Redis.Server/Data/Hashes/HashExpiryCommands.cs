@@ -66,7 +66,7 @@ internal static class HashExpiryCommands
 
     private static void HPersist(CommandContext context, CommandArgs args)
     {
-        if (!HashAccess.TryWrite(context, args[1], out HashValue? hash)
+        if (!HashAccess.TryWrite(context, args, out HashValue? hash)
             || !TryFields(context, args, 2))
         {
             return;
@@ -87,7 +87,7 @@ internal static class HashExpiryCommands
 
     private static void Expire(CommandContext context, CommandArgs args, long from, long unit)
     {
-        if (!HashAccess.TryWrite(context, args[1], out HashValue? hash)
+        if (!HashAccess.TryWrite(context, args, out HashValue? hash)
             || !TryTime(context, args, 2, from, unit, out long time))
         {
             return;

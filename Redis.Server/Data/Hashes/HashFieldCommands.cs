@@ -26,7 +26,7 @@ internal static class HashFieldCommands
 
     private static void HGetDel(CommandContext context, CommandArgs args)
     {
-        if (!HashAccess.TryWrite(context, args[1], out HashValue? hash)
+        if (!HashAccess.TryWrite(context, args, out HashValue? hash)
             || !HashExpiryCommands.TryFields(context, args, 2))
         {
             return;
@@ -46,7 +46,7 @@ internal static class HashFieldCommands
 
     private static void HGetEx(CommandContext context, CommandArgs args)
     {
-        if (!HashAccess.TryWrite(context, args[1], out HashValue? hash))
+        if (!HashAccess.TryWrite(context, args, out HashValue? hash))
             return;
         bool persists = args.Is(2, "persist"u8);
         bool expires = IsExpiry(context, args, 2, out long from, out long unit);
@@ -77,7 +77,7 @@ internal static class HashFieldCommands
     private static void HSetEx(CommandContext context, CommandArgs args)
     {
         if (!TryOptions(context, args, out SetOptions options)
-            || !HashAccess.TryWrite(context, args[1], out HashValue? found))
+            || !HashAccess.TryWrite(context, args, out HashValue? found))
         {
             return;
         }
@@ -88,7 +88,7 @@ internal static class HashFieldCommands
             return;
         }
 
-        HashAccess.TryWriteOrCreate(context, args[1], out HashValue hash);
+        HashAccess.TryWriteOrCreate(context, args, out HashValue hash);
         HashCommands.SetPairs(context, hash, args, options.First, options.KeepsExpiry);
         HashAccess.Changed(context, args[1], hash, "hset"u8);
         if (options.Time is { } time)

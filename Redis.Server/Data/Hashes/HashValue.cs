@@ -5,7 +5,7 @@ namespace Redis.Server.Data;
 
 /// <summary>
 /// A hash: a listpack of field, value, field, value while it is small, then a table for good. Fields may expire: one
-/// that is due is absent to readers and goes with the next change of the hash.
+/// that is due is absent to readers until a write or active expiry removes it.
 /// </summary>
 internal sealed class HashValue : RedisObject
 {
