@@ -59,6 +59,10 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels)
         List<string> words = [];
         foreach (string word in text.Split(' ', StringSplitOptions.RemoveEmptyEntries))
         {
+            // Before version 0.3.0 the pattern %RW~* was written as ~*, which no other pattern may follow.
+            if (words is [.., "~*" or "(~*"] && word.TrimStart('"') is ['~' or '%', ..])
+                words[^1] = words[^1].Replace("~*", KeyPattern.ReadWriteAll, StringComparison.Ordinal);
+
             // Version 0.1.0 wrote a first argument with its spaces: "+select|a b". Only commands and selectors can
             // follow one.
             if (words is [.., ['+', ..] last] && last.Contains('|') && word[0] is not ('+' or '-' or '(' or '"'))

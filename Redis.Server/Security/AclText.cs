@@ -31,24 +31,24 @@ internal static class AclText
     /// What <see cref="AclRules.Parse"/> reads: applied to a new user the rules give it these rights. No rule has a
     /// space in it.
     /// </summary>
-    public static string Rules(AclRights rights) => Joined(List(rights));
+    public static string Rules(AclRights rights) => Joined(List(rights, isStored: true));
 
     /// <summary>
     /// Only what the user may do, without on, off and passwords; the same text for users who may do the same.
     /// </summary>
     public static string Permissions(AclRights rights, CommandTable table) =>
-        Joined(Permitted(rights, commands => CommandRules.Of(commands, table)));
+        Joined(Permitted(rights, commands => CommandRules.Of(commands, table), isStored: false));
 
     /// <summary>A user's name and rules as a line of a file.</summary>
     public static string Line(string name, AclRights rights) =>
-        $"user {string.Join(' ', List(rights).SelectMany(WordsOf).Prepend(name).Select(word => IsPlain(word) ? word : Quoted(word)))}";
+        $"user {string.Join(' ', List(rights, isStored: true).SelectMany(WordsOf).Prepend(name).Select(word => IsPlain(word) ? word : Quoted(word)))}";
 
     /// <summary>All rules of a user, as ACL LIST shows them. A selector is one of them.</summary>
-    public static IEnumerable<string> List(AclRights rights) =>
+    public static IEnumerable<string> List(AclRights rights, bool isStored = false) =>
     [
         .. Flags(rights),
         .. rights.Passwords.Select(hash => '#' + hash),
-        .. Permitted(rights, static commands => commands.Rules),
+        .. Permitted(rights, static commands => commands.Rules, isStored),
     ];
 
     public static IEnumerable<string> Flags(AclRights rights)
@@ -69,16 +69,18 @@ internal static class AclText
     private static string Joined(IEnumerable<string> rules) =>
         string.Join(' ', rules.Select(rule => HasSpace(rule) && !IsSelector(rule) ? Quoted(rule) : rule));
 
-    private static IEnumerable<string> Permitted(AclRights rights, Func<CommandSet, IEnumerable<string>> describe) =>
+    private static IEnumerable<string> Permitted(AclRights rights, Func<CommandSet, IEnumerable<string>> describe,
+        bool isStored) =>
     [
-        .. Rules(rights.Selectors[0], describe),
+        .. Rules(rights.Selectors[0], describe, isStored),
         .. rights.Selectors.Skip(1)
-            .Select(selector => $"({string.Join(' ', Rules(selector, describe).Select(InSelector))})"),
+            .Select(selector => $"({string.Join(' ', Rules(selector, describe, isStored).Select(InSelector))})"),
     ];
 
-    private static IEnumerable<string> Rules(AclSelector selector, Func<CommandSet, IEnumerable<string>> describe) =>
+    private static IEnumerable<string> Rules(AclSelector selector, Func<CommandSet, IEnumerable<string>> describe,
+        bool isStored) =>
     [
-        .. selector.AllKeys ? ["~*"] : selector.Keys.Select(pattern => pattern.Rule),
+        .. selector.AllKeys ? ["~*"] : selector.Keys.Select(pattern => isStored ? pattern.StoredRule : pattern.Rule),
         .. selector.AllChannels ? ["&*"]
             : selector.Channels.Select(pattern => "&" + Of(pattern)).Prepend("resetchannels"),
         .. describe(selector.Commands),

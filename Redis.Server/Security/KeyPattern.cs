@@ -15,6 +15,12 @@ internal enum KeyPermissions
 /// <param name="Permissions">What it allows.</param>
 internal sealed record KeyPattern(byte[] Glob, KeyPermissions Permissions)
 {
+    /// <summary>Allows what ~* does, but is a pattern among others.</summary>
+    public const string ReadWriteAll = "%RW~*";
+
+    /// <summary>The rule that gives exactly this pattern when it is read again.</summary>
+    public string StoredRule => Rule is "~*" ? ReadWriteAll : Rule;
+
     /// <summary>The pattern as an ACL rule.</summary>
     public string Rule => Permissions switch
     {
