@@ -38,6 +38,10 @@ internal static class TrackingCommands
         {
             reply.Error(objection);
         }
+        else if ((modes & TrackingModes.Broadcast) == 0 && ForwardsReads(client.Services))
+        {
+            reply.Error("ERR this node forwards reads to the leader and cannot track them: use BCAST, or connect to the leader"u8);
+        }
         else
         {
             TrackingSession session = client.Requests.Tracking ??= new TrackingSession(client.Local);
@@ -48,6 +52,10 @@ internal static class TrackingCommands
             reply.Ok();
         }
     }
+
+    /// <summary>As beside a member of release 0.1.0. A node that has just started does not know the version yet.</summary>
+    private static bool ForwardsReads(ClientServices services) => services.Options.Raft.FollowerProxy
+        && services.Host is { IsFollower: true, AnswersClients: false, Proxy.IsBehind: false };
 
     private static bool TryParse(
         ClientConnection client, CommandArgs args, RespWriter reply, List<byte[]> prefixes, out TrackingModes modes,

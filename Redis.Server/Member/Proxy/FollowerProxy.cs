@@ -5,6 +5,7 @@ using Raft.Storage;
 using Redis.Server.Configuration;
 using Redis.Server.Links;
 using Redis.Server.Shards;
+using Redis.Server.Tracking;
 
 namespace Redis.Server.Member;
 
@@ -55,8 +56,11 @@ internal sealed class FollowerProxy(ProxyDialer dialer, Func<PeerIdentity> self,
     public Raft.Core.Member? Wants(RequestStream stream, RaftServer? server, bool answersHere, bool areMessages)
     {
         bool staysHere = answersHere && stream.InFlight == 0 && stream.Watches is null;
-        return !(options.Raft.FollowerProxy || areMessages) || stream.Client.IsProxied || staysHere || server is null
-            || server.Leader == server.NodeId
+
+        // Nobody would track a key that the leader reads for this client, and its cache would stay stale.
+        bool isTracked = !areMessages && stream.Tracking is { } tracking && !tracking.Has(TrackingModes.Broadcast);
+        return !(options.Raft.FollowerProxy || areMessages) || isTracked || stream.Client.IsProxied || staysHere
+            || server is null || server.Leader == server.NodeId
             ? null
             : server.Configuration.Find(server.Leader);
     }
