@@ -15,7 +15,10 @@ internal interface ITurnEnd
 /// connection take what it got, and then does once for all of them what each would otherwise do for itself. The more
 /// there is to do, the more a turn holds, and the less each request costs.
 /// </summary>
-/// <remarks>The runtime's own sockets do not tell where a turn ends, and ask each socket twice.</remarks>
+/// <remarks>
+/// The runtime's own sockets do not tell where a turn ends, and ask each socket twice. The thread may be lent to work of
+/// unknown cost (<see cref="Lend"/>); if that takes long, a new thread takes the loop over.
+/// </remarks>
 internal sealed class SocketLoop
 {
     /// <summary>The runtime's own setting of how many threads serve sockets, where the default is not wanted.</summary>
@@ -33,7 +36,7 @@ internal sealed class SocketLoop
     private static SocketLoop? _own;
 
     private readonly Epoll _epoll = new(SocketsATurn);
-    private readonly List<ITurnEnd> _ends = [];
+    private readonly Queue<ITurnEnd> _ends = [];
     private readonly Lock _lock = new();
     private readonly Stack<int> _free = [];
     private LoopTransport?[] _transports = new LoopTransport?[64];
@@ -42,6 +45,9 @@ internal sealed class SocketLoop
     private long _turns;
     private long _busy;
     private long _began;
+    private long _lentSince;
+    private int _events;
+    private int _nextEvent;
     private bool _isEnding;
 
     /// <summary>
@@ -92,9 +98,38 @@ internal sealed class SocketLoop
         }
 
         if (!loop._ends.Contains(work))
-            loop._ends.Add(work);
+            loop._ends.Enqueue(work);
 
         return true;
+    }
+
+    /// <summary>
+    /// Until the result is disposed this thread does work that may take long, and is not the loop's. Nothing happens on
+    /// other threads.
+    /// </summary>
+    public static Loan Lend()
+    {
+        if (_own is not { } loop)
+            return default;
+
+        _own = null;
+        long since = Stopwatch.GetTimestamp();
+        Volatile.Write(ref loop._lentSince, since);
+        return new Loan(loop, since);
+    }
+
+    /// <summary>
+    /// Gives a new thread to each loop whose own has been lent for longer than <paramref name="limit"/>. It continues
+    /// the turn where that stopped; the old one ends when its work is done. Any thread.
+    /// </summary>
+    public static void ReplaceStalledThreads(TimeSpan limit)
+    {
+        foreach (SocketLoop loop in Running)
+        {
+            long since = Volatile.Read(ref loop._lentSince);
+            if (since != 0 && Stopwatch.GetElapsedTime(since) > limit && loop.TryEndLoan(since))
+                loop.StartThread();
+        }
     }
 
     /// <summary>A transport wants to know when there is room to send.</summary>
@@ -121,7 +156,7 @@ internal sealed class SocketLoop
         for (int i = 0; i < count; i++)
         {
             loops[i] = new SocketLoop();
-            new Thread(loops[i].Run) { Name = "sockets", IsBackground = true }.Start();
+            loops[i].StartThread();
         }
 
         return loops;
@@ -148,37 +183,58 @@ internal sealed class SocketLoop
         return transport;
     }
 
+    private void StartThread() => new Thread(Run) { Name = "sockets", IsBackground = true }.Start();
+
+    /// <summary>Whoever succeeds in this owns the loop.</summary>
+    private bool TryEndLoan(long since) => Interlocked.CompareExchange(ref _lentSince, 0, since) == since;
+
     private void Run()
     {
         _own = this;
-        while (true)
+        long began = _began = Stopwatch.GetTimestamp();
+        while (TryFinishTurn())
         {
-            int count = _epoll.Wait();
-            long began = _began = Stopwatch.GetTimestamp();
-            for (int i = 0; i < count; i++)
-            {
-                SocketNews news = _epoll[i];
-                LoopTransport? transport = Volatile.Read(ref _transports)[PlaceIn(news.Key)];
-                if (transport?.Key == news.Key) // otherwise it was closed meanwhile, and another has its place
-                    transport.Hear(news);
-            }
-
-            EndTurn();
             Volatile.Write(ref _turns, _turns + 1);
             Volatile.Write(ref _busy, _busy + Stopwatch.GetTimestamp() - began);
+            (_events, _nextEvent) = (_epoll.Wait(), 0);
+            began = _began = Stopwatch.GetTimestamp();
         }
     }
 
     /// <summary>Where a key's transport stands. The rest of the key no other has.</summary>
     private static int PlaceIn(long key) => (int)key;
 
-    private void EndTurn()
+    /// <summary>False: another thread has taken the loop over, and this one must not touch it again.</summary>
+    private bool TryFinishTurn()
     {
-        _isEnding = true;
-        foreach (ITurnEnd work in _ends)
-            work.EndTurn();
+        while (_own == this && _nextEvent < _events)
+        {
+            SocketNews news = _epoll[_nextEvent++];
+            LoopTransport? transport = Volatile.Read(ref _transports)[PlaceIn(news.Key)];
+            if (transport?.Key == news.Key) // otherwise it was closed meanwhile, and another has its place
+                transport.Hear(news);
+        }
 
-        _ends.Clear();
+        while (_own == this && _ends.TryDequeue(out ITurnEnd? work))
+        {
+            _isEnding = true;
+            work.EndTurn();
+        }
+
+        if (_own != this)
+            return false;
+
         _isEnding = false;
+        return true;
+    }
+
+    /// <summary>See <see cref="Lend"/>.</summary>
+    internal readonly ref struct Loan(SocketLoop? loop, long since)
+    {
+        public void Dispose()
+        {
+            if (loop?.TryEndLoan(since) == true)
+                _own = loop;
+        }
     }
 }

@@ -13,8 +13,6 @@ namespace Redis.Server.Member;
 /// </summary>
 internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposable
 {
-    private static readonly byte[] OutOfMemory = [(byte)'-', .. Errors.OutOfMemory, .. "\r\n"u8];
-
     private readonly RaftDriver<Proposer> _driver;
     private readonly RaftSteps _steps;
     private readonly PayloadPacker _packer;
@@ -141,8 +139,12 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
             _driver.DeliverNow();
     }
 
-    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
+    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+    {
+        // The link is not read until this returns. A socket loop mostly defers the application to the end of its turn.
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         _steps.Receive(from, frame, scratch);
+    }
 
     /// <summary>A node has connected and said who it is.</summary>
     public void Connected(int from, string address)
@@ -155,6 +157,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
             _mesh.Welcome(from, address);
         }
 
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         _driver.Deliver();
     }
 
@@ -175,7 +178,17 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     }
 
     /// <inheritdoc cref="RaftSteps.LogSynced"/>
-    public void LogSynced() => _steps.LogSynced();
+    public void LogSynced()
+    {
+        if (State.Role == RaftRole.Leader)
+        {
+            _steps.LogSynced();
+            return;
+        }
+
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline(); // the leader waits for the next sync
+        _steps.LogSynced();
+    }
 
     /// <inheritdoc cref="RaftDriver{TWaiter}.Periodic"/>
     public void Periodic() => _driver.Periodic();
@@ -282,7 +295,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
                 ProposalRefusal.Aborted => WatchCheck.Aborted(stream),
                 ProposalRefusal.TooLarge => Admission.Refusal(ProposeResult.TooLarge),
                 ProposalRefusal.DiskIsFull => FullDisk.RefusalOf(waiter.Command),
-                ProposalRefusal.OutOfMemory => OutOfMemory,
+                ProposalRefusal.OutOfMemory => _host.MemoryRefusal,
                 _ => Admission.NoLeader,
             }));
         }

@@ -17,6 +17,9 @@ internal interface IConsensusHost
     /// <summary>Whether the data exceed maxmemory here. Any thread.</summary>
     bool IsOutOfMemory { get; }
 
+    /// <summary>The OOM reply.</summary>
+    byte[] MemoryRefusal { get; }
+
     /// <summary>The next election of this server may be earlier than planned.</summary>
     void CampaignMoved();
 

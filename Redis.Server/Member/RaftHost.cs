@@ -19,6 +19,7 @@ namespace Redis.Server.Member;
 /// </summary>
 internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, IDisposable
 {
+    private static readonly TimeSpan LongestInlineWork = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
     private readonly ServerOptions _options;
@@ -304,6 +305,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     IReadOnlyList<string> IPeerHost.NamedAddresses =>
         _options.Raft.BootstrapName is { } name ? [name.Address] : _options.Raft.Bootstrap;
 
+    byte[] IConsensusHost.MemoryRefusal => MemoryRefusal.Of(_context.Databases);
+
     bool IConsensusHost.KnowsNames => GroupVersion >= Data.GroupVersion.Names;
 
     void IConsensusHost.Install(SnapshotId id) => _installing.Begin(States.Files!.Snapshots, id);
@@ -353,6 +356,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     private void Tick()
     {
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline(); // this thread sends the heartbeats
+        SocketLoop.ReplaceStalledThreads(LongestInlineWork);
         if (Consensus.State.Role == RaftRole.Leader)
             _time.Reached(Application.ClusterTime);
         else

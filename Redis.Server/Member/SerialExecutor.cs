@@ -1,14 +1,24 @@
+using Raft.Storage;
+
 namespace Redis.Server.Member;
 
 /// <summary>
 /// Runs one drain at a time without a thread of its own: a thread that signals while it is idle runs the drain, and
 /// others only leave a mark. A long drain moves to a dedicated thread, so that no network thread is blocked.
 /// </summary>
+/// <remarks>
+/// Any drain may turn out slow, and that must not cost leadership. So a thread that carries heartbeats never runs one
+/// (<see cref="ForbidInline"/>), and a socket loop gets a new thread if its own does not return in time
+/// (<see cref="SocketLoop.Lend"/>).
+/// </remarks>
 internal sealed class SerialExecutor : IDisposable
 {
     private const int Idle = 0;
     private const int Running = 1;
     private const int Signalled = 2;
+
+    [ThreadStatic]
+    private static bool _isInlineForbidden;
 
     private readonly Func<bool, bool> _drain;
     private readonly Thread _thread;
@@ -26,11 +36,28 @@ internal sealed class SerialExecutor : IDisposable
         _thread.Start();
     }
 
+    /// <summary>Until the result is disposed, what this thread signals runs on the dedicated thread.</summary>
+    public static InlineBan ForbidInline()
+    {
+        InlineBan ban = new(_isInlineForbidden);
+        _isInlineForbidden = true;
+        return ban;
+    }
+
     /// <summary>There is something to do. Returns when it is done, or at once when another thread is at it.</summary>
     public void Signal()
     {
-        if (Interlocked.Exchange(ref _state, Signalled) == Idle)
-            Run(onLoan: true);
+        if (Interlocked.Exchange(ref _state, Signalled) != Idle)
+            return;
+
+        if (_isInlineForbidden)
+        {
+            _wake.Set();
+            return;
+        }
+
+        using SocketLoop.Loan loan = SocketLoop.Lend();
+        Run(onLoan: true);
     }
 
     public void Dispose()
@@ -63,5 +90,11 @@ internal sealed class SerialExecutor : IDisposable
 
             Run(onLoan: false);
         }
+    }
+
+    /// <summary>See <see cref="ForbidInline"/>.</summary>
+    internal readonly ref struct InlineBan(bool wasForbidden)
+    {
+        public void Dispose() => _isInlineForbidden = wasForbidden;
     }
 }

@@ -1,0 +1,73 @@
+using System.Net;
+using System.Net.Sockets;
+using NUnit.Framework;
+using Raft.Storage;
+using Redis.Server.Member;
+
+namespace Redis.Server.Tests.Member;
+
+/// <summary>Work that turns out slow must not keep a node from hearing the others.</summary>
+internal sealed class SlowWorkTests
+{
+    private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
+
+    [Test]
+    public async Task AThreadThatCarriesHeartbeats_RunsNoWork()
+    {
+        TaskCompletionSource<bool> inline = new();
+        using SerialExecutor executor = new("test", isInline => inline.TrySetResult(isInline));
+        using (SerialExecutor.ForbidInline())
+            executor.Signal();
+
+        Assert.That(await inline.Task.WaitAsync(Deadline), Is.False);
+    }
+
+    [Test]
+    [Platform("Linux")]
+    public async Task ASocketLoop_GoesOn_WhileItsThreadIsStuckInWork([Values] bool isAtEndOfTurn)
+    {
+        using ManualResetEventSlim release = new();
+        TaskCompletionSource stuck = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        TaskCompletionSource finished = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        using SerialExecutor executor = new("test", _ =>
+        {
+            stuck.SetResult();
+            release.Wait(2 * Deadline);
+            finished.SetResult();
+            return true;
+        });
+        using Socket listener = new(SocketType.Stream, ProtocolType.Tcp), client = new(SocketType.Stream, ProtocolType.Tcp);
+        listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        listener.Listen();
+        await client.ConnectAsync(listener.LocalEndPoint!);
+        Transport? served = null;
+        SocketLoop.Serve(await listener.AcceptAsync(), transport =>
+        {
+            served = transport;
+            if (!isAtEndOfTurn || !SocketLoop.PutOff(new Signaller(executor)))
+                executor.Signal();
+        });
+        try
+        {
+            await stuck.Task.WaitAsync(Deadline);
+            Task<int> received = served!.ReceiveAsync(new byte[8]).AsTask();
+            client.Send([1]);
+            SocketLoop.ReplaceStalledThreads(TimeSpan.FromTicks(-1));
+            Assert.That(await received.WaitAsync(Deadline), Is.EqualTo(1));
+        }
+        finally
+        {
+            release.Set();
+            await finished.Task.WaitAsync(Deadline);
+        }
+
+        client.Send([2, 3]);
+        Assert.That(await served.ReceiveAsync(new byte[8]).AsTask().WaitAsync(Deadline), Is.EqualTo(2));
+        served.Close();
+    }
+
+    private sealed class Signaller(SerialExecutor executor) : ITurnEnd
+    {
+        public void EndTurn() => executor.Signal();
+    }
+}
