@@ -30,6 +30,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
     private readonly AccessCheck _access = new(services.AclLog, client);
     private bool _hasToken;
 
+    // While ACL SETUSER or DELUSER is staged with a token: it enters the log as another command.
+    private byte[]? _tokenOfUserChange;
+
     /// <summary>Stages the request, or the reply that refuses it.</summary>
     public void Stage(CommandArgs args, ReadOnlyMemory<byte> frame)
     {
@@ -85,7 +88,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
         }
         else if (command.Name == Explicit)
         {
-            StageInside(args, 1);
+            StageInside(args, SkipExplicit(args, 1));
         }
         else if (TransactionControl.IsControl(command, client.Transaction))
         {
@@ -106,7 +109,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
             ? NotInTransaction
         : command is LocalCommand local && local.Refusal(client) is { } refusal
             ? Encoding.ASCII.GetBytes($"-{refusal}\r\n")
-        : TakesMemory(command) && services.IsOutOfMemory && !client.IsElsewhere && !HasToken ? OutOfMemory
+        : TakesMemory(command) && services.IsOutOfMemory && !client.IsElsewhere && !HasToken
+            ? MemoryRefusal.Of(services.Databases)
         : services.Following.IsReadOnly && ChangesKeys(command) && !HasToken && KnowsReadOnly ? ReadOnly
         : client.IsInSubscribedMode && command is not LocalCommand { IsAllowedToSubscribers: true }
             ? Encoding.ASCII.GetBytes(
@@ -140,6 +144,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
         {
             client.Session.HiddenRules = setsUser ? UserEntries.HiddenRules(args) : [];
             (command, frame) = services.UserEntries.Rewrite(args);
+            if (_tokenOfUserChange is { } token)
+                frame = OnceRules.WithToken(client, token, frame);
         }
         else if (command == ClientCommands.Unblock && !client.Transaction.IsOpen
             && UnblockEntry.Rewrite(services, args) is { } unblock)
@@ -175,6 +181,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
     /// </summary>
     public bool IsHeldBack(CommandArgs args)
     {
+        args = args.From(SkipExplicit(args, 0));
         Command? command = client.Commands.Named(args);
         // A connection of another node must not wait for a leader: without it there may never be one.
         if (command is null || !command.Accepts(args.Count) || command == ConnectionCommands.Peer
@@ -277,7 +284,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
     /// </summary>
     private void StageOnce(Command once, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
-        Command? inside = OnceCommand.Carries(once, args) ? client.Commands.Named(args.From(OnceCommand.HeadWords)) : null;
+        int first = SkipExplicit(args, OnceCommand.HeadWords);
+        Command? inside = OnceCommand.Carries(once, args) ? client.Commands.Named(args.From(first)) : null;
         if (OnceRules.Refusal(client, args, inside) is { } refusal)
         {
             Refuse(once, refusal);
@@ -287,10 +295,15 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
             client.Transaction.Token = args[1].ToArray();
             StageData(once, args, frame);
         }
-        else if (inside is null or LocalCommand || !inside.Accepts(args.Count - OnceCommand.HeadWords)
-            || inside.Name == Explicit || IsIgnored(inside))
+        else if (first > OnceCommand.HeadWords)
         {
-            StageInside(args, OnceCommand.HeadWords);
+            StageFrame(FrameRewriting.Build([args[0].ToArray(), args[1].ToArray()], args, first));
+        }
+        else if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || IsIgnored(inside))
+        {
+            _tokenOfUserChange = inside == AclCommands.SetUser || inside == AclCommands.DelUser ? args[1].ToArray() : null;
+            StageInside(args, first);
+            _tokenOfUserChange = null;
         }
         else
         {
@@ -303,9 +316,19 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
     /// <summary>
     /// The command behind others, as if it came alone. RAFT command …: it goes through the log anyway.
     /// </summary>
-    private void StageInside(CommandArgs args, int first)
+    private void StageInside(CommandArgs args, int first) => StageFrame(FrameRewriting.Of(args.From(first)));
+
+    /// <summary>Where the command begins after any number of RAFT prefixes, so that it is copied only once.</summary>
+    private int SkipExplicit(CommandArgs args, int first)
     {
-        byte[] frame = FrameRewriting.Of(args.From(first));
+        while (first + 1 < args.Count && client.Commands.Find(args[first]) is { Name: Explicit })
+            first++;
+
+        return first;
+    }
+
+    private void StageFrame(byte[] frame)
+    {
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         parser.Parse(frame, out _);
         Stage(parser.Args(frame), frame);
@@ -315,7 +338,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
     {
         if (services.HasQueuedTooMuch(command, HasToken))
         {
-            Refuse(command, OutOfMemory);
+            Refuse(command, MemoryRefusal.Of(services.Databases));
             return;
         }
 

@@ -34,17 +34,25 @@ internal static class OnceRules
         }
 
         return queue.IsOpen ? NotOfQueued
-            : inside is not null && (inside == OnceCommand.Row || TransactionControl.IsControl(inside, queue))
-                ? NotFor(inside)
+            : inside is not null && (inside == OnceCommand.Row || TransactionControl.IsControl(inside, queue)
+                || ChangesClusterFromNode(inside)) ? NotFor(inside)
             : null;
     }
 
     /// <summary>
-    /// Why a transaction with a token cannot run: commands about a node or a connection are answered by that alone.
+    /// Commands that one node carries out, and that change data or membership: no entry would record their token.
+    /// </summary>
+    private static bool ChangesClusterFromNode(Command command) => command is LocalCommand
+        && (command.IsWrite || command == ClientCommands.Unblock || command.Name == "debug"
+            || (command.Has(CommandFlags.Admin) && command.OwnName.StartsWith("raft."u8)
+                && command.Name != "raft.config"));
+
+    /// <summary>
+    /// Why a transaction with a token cannot run: all nodes store its answer, so no part of it may come from one alone.
     /// </summary>
     public static byte[]? RefusalOfExec(TransactionQueue queue) => queue.HasToken
-        && queue.Frames.FirstOrDefault(static queued => queued.Command is LocalCommand { Handler: null }).Command
-            is { } other ? NotFor(other) : null;
+        && queue.Frames.FirstOrDefault(static queued => queued.Command is LocalCommand { Handler: null }
+            || queued.Command.Has(CommandTraits.NodeLocalReply)).Command is { } other ? NotFor(other) : null;
 
     private static byte[] NotFor(Command command) =>
         System.Text.Encoding.ASCII.GetBytes($"-ERR '{command.FullName}' cannot have a token\r\n");
@@ -56,6 +64,19 @@ internal static class OnceRules
         if (client.Services.Commands.HasRenamed)
             frame = OnceCommand.Build(args[1], inside, OnceCommand.Proper(OnceCommand.Row, args));
 
+        return WithProtocol(client, frame);
+    }
+
+    /// <summary>The same of a request that was rewritten for the log, and has lost its token by that.</summary>
+    public static ReadOnlyMemory<byte> WithToken(ClientConnection client, byte[] token, ReadOnlyMemory<byte> frame)
+    {
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        parser.Parse(frame.Span, out _);
+        return WithProtocol(client, FrameRewriting.Build([OnceCommand.Row.OwnName, token], parser.Args(frame.Span), 0));
+    }
+
+    private static ReadOnlyMemory<byte> WithProtocol(ClientConnection client, ReadOnlyMemory<byte> frame)
+    {
         int version = client.Requests.ProtocolVersion;
         return version == 2 ? frame : OncePayload.Wrap(version, [], frame.Span);
     }

@@ -79,7 +79,8 @@ internal static class EntryPayload
         if (payload[0] != Command)
             return default;
 
-        ReadOnlySpan<byte> name = Bulk(payload[(payload.IndexOf((byte)'\n') + 1)..], out ReadOnlySpan<byte> rest);
+        // As in Redis, a line of a request ends with CR and any one byte, so there may be no LF.
+        ReadOnlySpan<byte> name = Bulk(payload[(payload.IndexOf((byte)'\r') + 2)..], out ReadOnlySpan<byte> rest);
         if (HasToken(name) && !rest.IsEmpty)
         {
             token = Bulk(rest, out rest);

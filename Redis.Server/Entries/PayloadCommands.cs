@@ -35,14 +35,31 @@ internal sealed class PayloadCommands(CommandTable table)
         return KeyFinder.TryFind(command, args, _keys) && _keys.Count > 0 ? KeySlot.Of(args[_keys[0].Position]) : null;
     }
 
-    /// <summary>The database that a client is in after the commands.</summary>
-    public int DatabaseAfter(ReadOnlySpan<byte> payload, int before)
+    /// <summary>
+    /// The database that a client is in after a transaction that got this answer: only a SELECT that succeeded counts.
+    /// </summary>
+    public int DatabaseAfter(ReadOnlySpan<byte> payload, ReadOnlySpan<byte> answer, int before)
     {
-        payload = FramesIn(payload);
-        while (TryTake(ref payload, out Command? command, out CommandArgs args))
+        if (new Envelope(payload).Request[0] != EntryPayload.Transaction
+            || ReplyLength.OfArrayHead(answer) is not (int line, _))
         {
-            if (command?.Has(CommandTraits.Selects) == true && Numbers.TryParseInteger(args[1], out long number))
+            return before;
+        }
+
+        answer = answer[line..];
+        payload = FramesIn(payload);
+        while (!answer.IsEmpty && TryTake(ref payload, out Command? command, out CommandArgs args))
+        {
+            if (args.Is(0, "exec"u8))
+                continue; // its conditions have no reply
+
+            if (command?.Has(CommandTraits.Selects) == true && answer[0] == '+'
+                && Numbers.TryParseInteger(args[1], out long number) && number is >= 0 and <= int.MaxValue)
+            {
                 before = (int)number;
+            }
+
+            answer = answer[ReplyLength.Of(answer)..];
         }
 
         return before;

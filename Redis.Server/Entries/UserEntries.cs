@@ -155,7 +155,9 @@ internal sealed class UserEntries(UserDirectory users)
         }
         else if (rules.Apply(before ?? rules.NewUser(), AclText.Of(args, FirstRule), out AclRights after) is { } error)
         {
-            context.Reply.Error($"ERR {context.Witness?.AsTyped(error) ?? error}");
+            // Only this node knows the typed password, so an answer that all nodes store quotes its hash.
+            IRefusalWitness? witness = context.Once.IsRecording ? null : context.Witness;
+            context.Reply.Error($"ERR {witness?.AsTyped(error) ?? error}");
         }
         else
         {

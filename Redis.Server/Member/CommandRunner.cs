@@ -78,7 +78,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
                 }
 
                 return _command is null || (payload.Length < LongPayload && _command.IsQuickCall(args));
-            case EntryPayload.Transaction:
+            case EntryPayload.Transaction or EntryPayload.Options:
                 return false;
             case EntryPayload.Source:
                 return context.Following.IsQuick(bytes);
@@ -93,6 +93,14 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
         Envelope envelope = new(payload.Span);
         context.Waiting.ResumedDeadline = envelope.ResumedDeadline;
         database = envelope.Database;
+        if (database < 0)
+        {
+            // Release 0.2.0 wrote such entries after a repeated transaction in which SELECT had failed.
+            context.Reply.Error(Errors.NoSuchDatabase);
+            database = 0;
+            return EntryPayload.TickBytes;
+        }
+
         if (database > 0 && (context.Version < GroupVersion.Databases || context.Slots is not null))
         {
             // As an unknown command (see Resolve), which it is to a member of an earlier release. Several groups have
@@ -260,7 +268,9 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
                 case EntryPayload.ScriptAnswer:
                     break; // it is the answer to an earlier script (ScriptAnswers)
                 case EntryPayload.Options:
-                    context.Options = DataOptionsCodec.Decode(payload[1..]);
+                    DataOptions options = DataOptionsCodec.Decode(payload[1..]);
+                    context.Once.OnOptionsChanging(options);
+                    context.Options = options;
                     break;
                 case EntryPayload.Shards:
                     context.Shards.Apply(payload);
@@ -289,9 +299,9 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
     private void RunOnce(ReadOnlySpan<byte> payload, RequestStream? client)
     {
         OnceRequest request = OnceRequestOf(payload);
-        if (context.Once.IsSettled(request))
+        if (context.Once.IsSettled(request, out ReadOnlySpan<byte> repeated))
         {
-            client?.Database = _commands.DatabaseAfter(payload, context.Keyspace.Number);
+            client?.Database = _commands.DatabaseAfter(payload, repeated, context.Keyspace.Number);
             return;
         }
 
@@ -303,7 +313,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
         else if (context.ScriptLimits.IsOutOfMemory && _commands.Any(payload,
             static command => command.Has(CommandFlags.DenyOom) && command is not ScriptCommand))
         {
-            context.Reply.Error(Errors.OutOfMemory);
+            context.Reply.Error(MemoryRefusal.Of(context.Databases).AsSpan()[1..^2]);
         }
         else if (IsAdmitted(payload))
         {
@@ -324,19 +334,19 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
     private OnceRequest OnceRequestOf(ReadOnlySpan<byte> payload)
     {
         int version = Math.Max(2, _answerVersion);
-        int database = context.Keyspace.Number;
         if (_command is not null)
         {
             CommandArgs inside = ArgsIn(payload);
             int slot = _command.OnlyKeyAt > 0 ? KeySlot.Of(inside[_command.OnlyKeyAt])
                 : _commands.FirstSlot(_command, inside) ?? -1;
-            ulong sum = OnceCommand.SumOf(_command, inside, database);
+            OnceSum sum = OnceCommand.SumOf(context, _command, inside);
             ReadOnlySpan<byte> token = _parser.Args(payload)[1];
             return new OnceRequest(token, Lookahead.HashOf(token, context.Entry), sum, slot, version);
         }
 
         ReadOnlySpan<byte> frames = payload[TransactionPayload.Read(payload).FramesAt..];
-        return new OnceRequest(_token.Span, OnceCommand.SumOf(frames, (ulong)database),
+        bool asksForRights = _commands.Any(payload, static command => command.AsksForRights);
+        return new OnceRequest(_token.Span, SipHash.Hash(_token.Span), OnceCommand.SumOf(context, frames, asksForRights),
             _commands.FirstSlot(payload) ?? -1, version);
     }
 

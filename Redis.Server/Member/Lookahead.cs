@@ -66,6 +66,9 @@ internal sealed class Lookahead(CommandContext context)
     private void Note(ReadOnlySpan<byte> payload, EntryId entry)
     {
         int database = DatabasePayload.Take(ref payload);
+        if (database < 0)
+            return; // see CommandRunner.Unwrap
+
         _keyspace ??= context.Databases[database]; // that of the first: mostly all are about the same
         if (_keyspace.Number == database
             && EntryPayload.LikelyKey(payload, out ReadOnlySpan<byte> token) is { IsEmpty: false } key)

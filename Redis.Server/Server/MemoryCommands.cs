@@ -20,7 +20,8 @@ internal static class MemoryCommands
                 (_, _, reply) => reply.BulkString("Stats not supported for the current allocator"u8)),
             LocalCommand.OfNode("purge", 2, CommandFlags.None, AclCategories.None, Purge),
             LocalCommand.OfNode("stats", 2, CommandFlags.None, AclCategories.None, Stats),
-            new Command("usage", -3, CommandFlags.ReadOnly, AclCategories.None, Usage, Keys.At(2, KeyFlags.ReadOnly)),
+            new Command("usage", -3, CommandFlags.ReadOnly, AclCategories.None, Usage, Keys.At(2, KeyFlags.ReadOnly))
+            { Traits = CommandTraits.NodeLocalReply },
         ]),
     ];
 
@@ -62,7 +63,7 @@ internal static class MemoryCommands
     {
         MemoryFigures memory = new(services);
         Keyspace[] used = [.. services.Databases.Used.ToArray().Where(static keyspace => keyspace.Count > 0)];
-        reply.MapHeader(27 + used.Length);
+        reply.MapHeader(27 + used.Length + (memory.OnceAnswers > 0 ? 1 : 0));
         Number(reply, "peak.allocated", memory.Peak);
         Number(reply, "total.allocated", memory.Used);
         Number(reply, "startup.allocated", 0);
@@ -73,6 +74,9 @@ internal static class MemoryCommands
         Number(reply, "aof.buffer", 0);
         Number(reply, "lua.caches", memory.CachedScripts);
         Number(reply, "functions.caches", memory.Functions);
+        if (memory.OnceAnswers > 0)
+            Number(reply, "once.answers", memory.OnceAnswers);
+
         foreach (Keyspace keyspace in used)
         {
             reply.BulkString($"db.{keyspace.Number}");

@@ -36,6 +36,42 @@ internal sealed class OnceTests()
         await Cluster.AssertAlikeAsync();
     }
 
+    /// <summary>Only the client's node knows a typed password, and only the one that has read a key its idle time.</summary>
+    [Test]
+    public async Task WhatOneNodeKnows_IsNotStored()
+    {
+        using TestClient client = await (await Cluster.FollowerAsync()).ConnectAsync();
+        Reply[] replies = await client.PipelineAsync([new("MULTI"), new("RAFT.ONCE", "password"),
+            new("EVAL", "return redis.call('PING')", "0"), new("ACL", "SETUSER", "ann", "<hunter2"), new("EXEC")]);
+        Assert.That(ReplyText.Of(replies[^1]), Does.Contain("-ERR").And.Not.Contain("hunter2"));
+        await client.AskAsync("RESTORE", "idle", "0", (await client.PipelineAsync(
+            [new("SET", "dumped", "1"), new("DUMP", "dumped")]))[1].AsString, "IDLETIME", "1000");
+        await client.AskAsync("GET", "idle");
+        Assert.That(await client.AskAsync("EVAL", "return redis.call('SET', 'seen', redis.call('OBJECT', 'IDLETIME', 'idle'))",
+            "0"), Is.EqualTo("+OK"));
+        await Cluster.AssertAlikeAsync();
+    }
+
+    [Test]
+    public async Task StoredAnswers_AreShownWithTheMemory()
+    {
+        using TestClient client = await (await Cluster.LeaderAsync()).ConnectAsync();
+        await client.AskAsync("RAFT.ONCE", "shown", "INCR", "shown");
+        Assert.That(await client.AskAsync("INFO", "memory"),
+            Does.Match("used_memory_once_answers:[1-9]").And.Match("number_of_once_answers:[1-9]"));
+        Assert.That(await client.AskAsync("MEMORY", "STATS"), Does.Match(@"once\.answers, :[1-9]"));
+    }
+
+    /// <summary>A copy and a stack frame for each prefix would end the node.</summary>
+    [Test]
+    public async Task ManyRaftPrefixes_AreSkippedAtOnce()
+    {
+        using TestClient client = await (await Cluster.LeaderAsync()).ConnectAsync();
+        string[] prefixes = [.. Enumerable.Repeat("RAFT", 20_000)];
+        Assert.That(await client.AskAsync([.. prefixes, "RAFT.ONCE", "deep", .. prefixes, "INCR", "deep"]),
+            Is.EqualTo(":1"));
+    }
+
     /// <summary>Each snapshot has all answers, so they have to become rarer.</summary>
     [Test]
     public async Task ManyAnswers_AreNotSavedAgainAndAgain()

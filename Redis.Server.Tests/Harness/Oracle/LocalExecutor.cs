@@ -156,6 +156,16 @@ internal sealed class LocalExecutor : IDisposable
             client: null);
     }
 
+    /// <summary>Applies an entry as it stands in a log; its reply, if any, stands in <see cref="Writer"/>.</summary>
+    public void ApplyPayload(ReadOnlyMemory<byte> payload)
+    {
+        Writer.Clear();
+        LogEntry entry = new(new EntryId(1, ++_index), EntryType.Application, Now, payload);
+        _runner.Lookahead.Cover([.. Enumerable.Repeat(Work.Apply(entry, null, default, null), 4)]);
+        _runner.Prepare(payload);
+        _runner.Apply(entry, client: null);
+    }
+
     private ReadOnlyMemory<byte> OnBehalf(ReadOnlyMemory<byte> payload)
     {
         if (Caller is not { } caller)

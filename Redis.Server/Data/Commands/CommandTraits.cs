@@ -53,4 +53,7 @@ internal enum CommandTraits
 
     /// <summary>Its first argument is the SHA-1 of one.</summary>
     NamesScriptDigest = 1 << 14,
+
+    /// <summary>Its reply differs from node to node, so it must not enter replicated state.</summary>
+    NodeLocalReply = 1 << 20,
 }

@@ -5,6 +5,9 @@ namespace Redis.Server.Data;
 /// <summary>On whose behalf a command runs that runs others, or looks at keys which its arguments do not name.</summary>
 internal interface ICaller
 {
+    /// <summary>A hash of its name, the same on every node.</summary>
+    ulong NameHash { get; }
+
     /// <summary>Whether it may run a command.</summary>
     bool May(Command command, CommandArgs args);
 

@@ -1,3 +1,5 @@
+using System.Buffers.Binary;
+
 namespace Redis.Server.Data;
 
 /// <summary>Records of <see cref="OnceAnswers"/>, one behind the other, and where the one of a token stands.</summary>
@@ -52,6 +54,22 @@ internal sealed class AnswerBlock
         Length += length;
         Count++;
         Until = Math.Max(Until, until);
+    }
+
+    /// <inheritdoc cref="OnceAnswers.ExpireBy"/>
+    public void ExpireBy(long time)
+    {
+        if (Until <= time)
+            return;
+
+        for (Span<byte> left = Bytes.AsSpan(0, Length); !left.IsEmpty;)
+        {
+            OnceAnswer answer = OnceAnswers.First(left);
+            BinaryPrimitives.WriteInt64LittleEndian(left, Math.Min(answer.Until, time));
+            left = left[answer.Length..];
+        }
+
+        Until = time;
     }
 
     /// <summary>Brings the place where a token is looked for first into the processor's cache.</summary>

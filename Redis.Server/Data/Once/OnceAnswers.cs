@@ -4,7 +4,7 @@ namespace Redis.Server.Data;
 
 /// <summary>
 /// What requests with a token were answered, for as long as they may come again. Records stand one behind the other in
-/// blocks that nobody changes, so a snapshot needs no copy of them, and a block goes when all of it is due. Nearly all
+/// append-only blocks, so a snapshot needs no copy of them, and a block goes when all of it is due. Nearly all
 /// tokens are new, which a filter tells; one that may have come is looked for in the blocks, the latest first.
 /// </summary>
 /// <remarks>
@@ -84,7 +84,7 @@ internal sealed class OnceAnswers
             record = Begin(length).Room(length);
 
         BinaryPrimitives.WriteInt64LittleEndian(record, until);
-        BinaryPrimitives.WriteUInt64LittleEndian(record[8..], request.Sum);
+        BinaryPrimitives.WriteUInt64LittleEndian(record[8..], request.Sum.Value);
         BinaryPrimitives.WriteInt32LittleEndian(record[16..], answer.Length);
         BinaryPrimitives.WriteInt16LittleEndian(record[20..], (short)request.Slot);
         record[22] = (byte)request.Version;
@@ -121,6 +121,17 @@ internal sealed class OnceAnswers
             Account(-(_filter?.MemoryBytes ?? 0) - (_next?.MemoryBytes ?? 0));
             (_filter, _next) = (null, null);
         }
+    }
+
+    /// <summary>Lets all answers expire at <paramref name="time"/> at the latest, which is in the future.</summary>
+    /// <remarks>
+    /// A snapshot in progress may see the new times early. That changes nothing for a node that loads it: the entries
+    /// up to this one are older than <paramref name="time"/>, and this one sets the same times again.
+    /// </remarks>
+    public void ExpireBy(long time)
+    {
+        foreach (AnswerBlock block in _blocks)
+            block.ExpireBy(time);
     }
 
     public void Clear()

@@ -13,7 +13,7 @@ internal static class OnceCommand
     /// <summary>The arguments of a request before the command inside.</summary>
     public const int HeadWords = 2;
 
-    // Beyond this only the beginning and the end of the arguments count for the sum.
+    // Beyond this only the beginning and the end of the arguments count for OnceSum.Legacy.
     private const int MostSummed = 32 * 1024;
 
     /// <summary>Whoever may run the command inside may run this: it needs no right of its own.</summary>
@@ -41,10 +41,10 @@ internal static class OnceCommand
     /// Tells requests apart. EVALSHA is the same as EVAL with that script: clients try one after the other.
     /// </summary>
     [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
-    public static ulong SumOf(Command command, CommandArgs inside, int database)
+    public static OnceSum SumOf(CommandContext context, Command command, CommandArgs inside)
     {
         int rest = 1;
-        ulong sum = (ulong)database;
+        ulong sum = (ulong)context.Keyspace.Number;
         if (command.Has(CommandTraits.NamesScript) || command.Has(CommandTraits.NamesScriptDigest))
         {
             Span<byte> digest = stackalloc byte[SHA1.HashSizeInBytes];
@@ -61,13 +61,40 @@ internal static class OnceCommand
             sum = Mix(sum, command.NameSum);
         }
 
-        return rest < inside.Count ? SumOf(inside.Tail(rest), sum) : sum;
+        ReadOnlySpan<byte> tail = rest < inside.Count ? inside.Tail(rest) : default;
+        return Complete(context, tail.IsEmpty ? sum : MixEnds(sum, tail), tail, command.AsksForRights);
     }
 
     /// <summary>The same of the requests of a transaction.</summary>
-    public static ulong SumOf(ReadOnlySpan<byte> frames, ulong database)
+    /// <param name="context">Where it runs.</param>
+    /// <param name="frames">Its requests.</param>
+    /// <param name="asksForRights">Whether one of them has <see cref="Command.AsksForRights"/>.</param>
+    public static OnceSum SumOf(CommandContext context, ReadOnlySpan<byte> frames, bool asksForRights) =>
+        Complete(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, asksForRights);
+
+    /// <summary>
+    /// Adds what release 0.2.0 left out: the middle of a long request, and the caller where the request does not name
+    /// all that it reads. Other requests need no caller, since whoever may send them may read their answer. Users without
+    /// restrictions count as one caller.
+    /// </summary>
+    private static OnceSum Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes, bool asksForRights)
     {
-        ulong sum = Mix(database, (ulong)frames.Length);
+        ulong sum = legacy;
+        if (context.Version >= GroupVersion.StrictTokens)
+        {
+            if (bytes.Length > MostSummed)
+                sum = Mix(sum, SipHash.Hash(bytes));
+
+            if (asksForRights)
+                sum = Mix(sum, context.Caller?.NameHash ?? 0);
+        }
+
+        return new OnceSum(sum, legacy);
+    }
+
+    private static ulong MixEnds(ulong sum, ReadOnlySpan<byte> frames)
+    {
+        sum = Mix(sum, (ulong)frames.Length);
         if (frames.Length > MostSummed)
         {
             sum = Mix(sum, SipHash.Hash(frames[^(MostSummed / 2)..]));

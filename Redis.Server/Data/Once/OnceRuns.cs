@@ -23,6 +23,10 @@ internal sealed class OnceRuns(CommandContext context)
 
     private RespWriter? _reply;
     private long _changes;
+    private bool _hasScriptWritten;
+
+    /// <summary>Whether what is replied now is stored on all nodes.</summary>
+    public bool IsRecording => _reply is not null;
 
     private RespWriter Answer { get; } = new();
 
@@ -31,16 +35,19 @@ internal sealed class OnceRuns(CommandContext context)
     private OnceAnswers Answers => context.Databases.Answers;
 
     /// <summary>Whether the request has run before, or must not: then it has its reply.</summary>
-    public bool IsSettled(in OnceRequest request)
+    /// <param name="request">The request.</param>
+    /// <param name="repeated">The stored answer that was replied; empty if none was.</param>
+    public bool IsSettled(in OnceRequest request, out ReadOnlySpan<byte> repeated)
     {
+        repeated = default;
         if (Answers.TryFind(request.Token, request.Hash, context.Now, out OnceAnswer known))
         {
-            if (known.Sum != request.Sum)
+            if (!request.Sum.Matches(known.Sum))
                 context.Reply.Error(Errors.TokenOfAnother);
             else if (known.Answer.IsEmpty)
                 context.Reply.Error(TooLong);
             else
-                Send(known.Answer, known.Version, context.Reply);
+                Send(repeated = known.Answer, known.Version, context.Reply);
 
             return true;
         }
@@ -48,7 +55,7 @@ internal sealed class OnceRuns(CommandContext context)
         if (context.Databases.Blocked.Find(request.Token) is not { } waiter)
             return false;
 
-        if (waiter.Once!.Sum != request.Sum)
+        if (!request.Sum.Matches(waiter.Once!.Sum))
         {
             context.Reply.Error(Errors.TokenOfAnother);
             return true;
@@ -68,6 +75,20 @@ internal sealed class OnceRuns(CommandContext context)
         context.Reply = Answer;
         context.RepliesToScript = true;
         _changes = context.Databases.ChangedKeys;
+        _hasScriptWritten = false;
+    }
+
+    /// <summary>
+    /// A script runs a command that may have an effect. Not all effects change a key: a delivery to a consumer group and
+    /// a published message do not.
+    /// </summary>
+    public void OnScriptWrite() => _hasScriptWritten = context.Version >= GroupVersion.StrictTokens;
+
+    /// <summary>Options change: a shorter retention applies to the answers that are stored already.</summary>
+    public void OnOptionsChanging(DataOptions next)
+    {
+        if (context.Version >= GroupVersion.StrictTokens && next.OnceRetention < context.Options.OnceRetention)
+            Answers.ExpireBy(context.Now + next.OnceRetention);
     }
 
     /// <summary>Keeps the answer, and replies it. Of a command that waits there is none yet.</summary>
@@ -136,7 +157,7 @@ internal sealed class OnceRuns(CommandContext context)
     /// <summary>A script may say anything after it has changed something.</summary>
     private bool IsRefusal(ReadOnlySpan<byte> answer)
     {
-        if (!answer.StartsWith("-"u8) || context.Databases.ChangedKeys != _changes)
+        if (!answer.StartsWith("-"u8) || _hasScriptWritten || context.Databases.ChangedKeys != _changes)
             return false;
 
         int end = answer.IndexOfAny((byte)' ', (byte)'\r');

@@ -91,7 +91,9 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         long started = context.CallMeter?.Now ?? 0;
         try
         {
-            if (command.Handler is not null)
+            if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= GroupVersion.AgreedLocalReplies)
+                RunAndAgree(command, args);
+            else if (command.Handler is not null)
                 context.Run(command, args);
             else if (PlainCommands.Has(command))
                 PlainCommands.Run(command, args, context);
@@ -118,6 +120,20 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         using RespWriter own = new() { Version = Version };
         answer(args, own);
+        ReplyAgreed(own);
+    }
+
+    private void RunAndAgree(Command command, CommandArgs args)
+    {
+        using RespWriter own = new() { Version = Version };
+        context.Reply = own;
+        context.Run(command, args);
+        ReplyAgreed(own);
+    }
+
+    /// <summary>A script that runs on all nodes gets the leader's reply on each of them.</summary>
+    private void ReplyAgreed(RespWriter own)
+    {
         if (context.Scripts.Watch.Agree(own.Written.ToArray()) is { } agreed)
             _reply.Raw(agreed);
         else
@@ -158,6 +174,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return System.Text.Encoding.ASCII.GetString(Errors.ReadOnly);
         if (Run.RefusesOom && command.Has(CommandFlags.DenyOom) && !Run.HasWritten)
             return "OOM command not allowed when used memory > 'maxmemory'.";
+        if (command.MayWrite)
+            context.Once.OnScriptWrite();
         if (command.IsWrite)
             Run = Run with { HasWritten = true };
         return null;

@@ -34,6 +34,13 @@ internal static class MemoryDoctor
                 "It gives memory back to the system in the background; MEMORY PURGE makes it do so now.\n\n");
         }
 
+        if (memory.OnceAnswers > memory.Used / 4)
+        {
+            issues.Append(
+                " * Stored answers: More than a quarter of the used memory holds answers to requests with a token (RAFT.ONCE). " +
+                "A shorter once-retention on the leader frees them sooner, also those that are stored already.\n\n");
+        }
+
         return issues.Length == 0
             ? "Hi Sam, I can't find any memory issue in your instance. I can only account for what occurs on this base.\n"
             : $"Sam, I detected a few issues in this Redis instance memory implants:\n\n{issues}I'm here to keep you safe, Sam. I want to help you.\n";

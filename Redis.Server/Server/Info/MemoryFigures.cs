@@ -15,7 +15,8 @@ internal sealed class MemoryFigures
         using Process process = Process.GetCurrentProcess();
         GCMemoryInfo heap = GC.GetGCMemoryInfo();
         Used = services.UsedMemory;
-        Overhead = services.Databases.TableBytes + services.Scripts.Bytes;
+        OnceAnswers = services.Databases.Answers.MemoryBytes;
+        Overhead = services.Databases.TableBytes + services.Scripts.Bytes + OnceAnswers;
         Peak = Math.Max(services.Sampler.PeakMemory, Used);
         Keys = services.Databases.Count;
         Resident = process.WorkingSet64;
@@ -32,8 +33,11 @@ internal sealed class MemoryFigures
     /// <summary>What maxmemory limits.</summary>
     public long Used { get; }
 
-    /// <summary>The part of it that is tables, scripts and functions.</summary>
+    /// <summary>The part of it that is tables, scripts, functions and stored answers.</summary>
     public long Overhead { get; }
+
+    /// <summary>The part of it that is stored answers to requests with a token.</summary>
+    public long OnceAnswers { get; }
 
     /// <summary>The part of it that is keys and values.</summary>
     public long Dataset => Used - Overhead;

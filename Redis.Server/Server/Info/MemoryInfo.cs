@@ -41,6 +41,8 @@ internal static class MemoryInfo
             ("used_memory_functions", scripts.Libraries.Bytes),
             ("used_memory_scripts", scripts.Bytes),
             ("used_memory_scripts_human", InfoText.Human(scripts.Bytes)),
+            ("used_memory_once_answers", memory.OnceAnswers),
+            ("number_of_once_answers", services.Databases.Answers.Count),
             ("maxmemory", memory.Limit),
             ("maxmemory_human", InfoText.Human(memory.Limit)),
             ("maxmemory_policy", "noeviction"),
