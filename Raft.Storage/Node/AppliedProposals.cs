@@ -3,33 +3,59 @@ using System.Buffers.Binary;
 namespace Raft.Storage;
 
 /// <summary>
-/// The latest proposal of each node that is applied. Nodes number what they propose and it is applied in that order, so a
-/// node that gets a snapshot instead of entries knows which of its own took effect, and proposes the rest again.
+/// The latest applied proposal of each recent run of each node. Nodes number what they propose and it is applied in that
+/// order, so a node that gets a snapshot instead of entries knows which of its own took effect, and proposes the rest
+/// again.
 /// </summary>
+/// <remarks>
+/// One run per node is not enough: the network may deliver a proposal of an earlier run after those of the current one,
+/// and run ids have no order. The current run would then find nothing of its own, and repeat writes that were applied.
+/// </remarks>
 internal sealed class AppliedProposals
 {
-    private readonly SortedDictionary<int, (long Run, long Number)> _latest = [];
+    /// <summary>How many runs of a node are remembered.</summary>
+    public const int RunsPerNode = 64;
 
-    public bool IsAny => _latest.Count > 0;
+    private const int RecordSize = 2 * sizeof(long);
+
+    // For each node, the least recently applied run first.
+    private readonly SortedDictionary<int, List<EntryName>> _runs = [];
+
+    public bool IsAny => _runs.Count > 0;
 
     /// <summary>A proposal is applied. 0: it has no number, because its node led.</summary>
     public void Add(long run, long number)
     {
-        if (number > 0)
-            _latest[EntryNames.NodeOf(run)] = (run, number);
+        if (number <= 0)
+            return;
+
+        if (!_runs.TryGetValue(EntryNames.NodeOf(run), out List<EntryName>? runs))
+            _runs.Add(EntryNames.NodeOf(run), runs = []);
+
+        int index = IndexOf(runs, run);
+        if (index >= 0 || runs.Count == RunsPerNode)
+            runs.RemoveAt(Math.Max(index, 0));
+
+        runs.Add(new EntryName(run, number));
     }
 
-    /// <summary>The latest of a run of a node; 0: none is.</summary>
-    public long Latest(long run) =>
-        _latest.TryGetValue(EntryNames.NodeOf(run), out (long Run, long Number) latest) && latest.Run == run
-            ? latest.Number : 0;
+    /// <summary>
+    /// The number above which no proposal of a run is applied: 0 if none is, <see cref="long.MaxValue"/> if the run may
+    /// have been evicted.
+    /// </summary>
+    public long Latest(long run) => !_runs.TryGetValue(EntryNames.NodeOf(run), out List<EntryName>? runs) ? 0
+        : IndexOf(runs, run) is >= 0 and int index ? runs[index].Number
+        : runs.Count == RunsPerNode ? long.MaxValue : 0;
 
-    /// <summary>For each node its run and the number, 8 bytes each, little-endian.</summary>
+    /// <summary>
+    /// Each run and its number, 8 bytes each, little-endian. Release 0.2.0 keeps the last record of each node, which is
+    /// the one that it would have written.
+    /// </summary>
     public byte[] Encode()
     {
-        byte[] bytes = new byte[_latest.Count * 2 * sizeof(long)];
+        byte[] bytes = new byte[_runs.Values.Sum(static runs => runs.Count) * RecordSize];
         int place = 0;
-        foreach ((long run, long number) in _latest.Values)
+        foreach ((long run, long number) in _runs.Values.SelectMany(static runs => runs))
         {
             BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(place++ * sizeof(long)), run);
             BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(place++ * sizeof(long)), number);
@@ -42,14 +68,23 @@ internal sealed class AppliedProposals
     /// <exception cref="FormatException">It was not.</exception>
     public void Restore(ReadOnlySpan<byte> encoded)
     {
-        _latest.Clear();
-        if (encoded.Length % (2 * sizeof(long)) != 0)
+        _runs.Clear();
+        if (encoded.Length % RecordSize != 0)
             throw new FormatException("the latest proposals cannot be read");
 
-        for (; !encoded.IsEmpty; encoded = encoded[(2 * sizeof(long))..])
+        for (; !encoded.IsEmpty; encoded = encoded[RecordSize..])
         {
             Add(BinaryPrimitives.ReadInt64LittleEndian(encoded),
                 BinaryPrimitives.ReadInt64LittleEndian(encoded[sizeof(long)..]));
         }
+    }
+
+    private static int IndexOf(List<EntryName> runs, long run)
+    {
+        int index = runs.Count - 1;
+        while (index >= 0 && runs[index].Run != run)
+            index--;
+
+        return index;
     }
 }

@@ -6,9 +6,10 @@ namespace Raft.Storage;
 /// Those who wait for a leader to confirm how far the group is: any member asks, and asks the next leader when one is
 /// lost. Under the lock of consensus.
 /// </summary>
-internal sealed class ConfirmedReads<TWaiter>(IDriverHost<TWaiter> host)
+internal sealed class ConfirmedReads<TWaiter>(IDriverHost<TWaiter> host, TimeProvider time)
 {
     private readonly Queue<(long ReadId, TWaiter Reader)> _waiting = new();
+    private readonly StallTimer _stall = new(time);
     private long _readId;
 
     // The leader that was to confirm them is gone, and another one has to be asked.
@@ -72,6 +73,17 @@ internal sealed class ConfirmedReads<TWaiter>(IDriverHost<TWaiter> host)
     {
         if (_areLost && !isPatient)
             GiveUp();
+    }
+
+    /// <summary>Gives up the reads whose deadline has passed (<see cref="StallTimer"/>); true if there were any.</summary>
+    public bool Expire(TimeSpan timeout, bool isPaused)
+    {
+        long completed = IsEmpty ? _readId : _waiting.Peek().ReadId - 1;
+        long expired = _stall.Sample(completed, _readId, timeout, isPaused);
+        while (!IsEmpty && _waiting.Peek().ReadId <= expired)
+            host.Lose(_waiting.Dequeue().Reader, ProposalFate.Unknown);
+
+        return expired > completed;
     }
 
     public void GiveUp()

@@ -43,7 +43,7 @@ internal sealed class ForwardedIntake<TWaiter>(
             }
 
             ProposalRefusal reason = Append(server, log, entry, mayKeep, out EntryId id);
-            if (reason == ProposalRefusal.Unknown)
+            if (reason == ProposalRefusal.None)
             {
                 run.Take(number);
                 Owe(from, id);
@@ -90,17 +90,17 @@ internal sealed class ForwardedIntake<TWaiter>(
         }
     }
 
-    /// <returns><see cref="ProposalRefusal.Unknown"/>: it was appended.</returns>
+    /// <returns><see cref="ProposalRefusal.None"/>: it was appended.</returns>
     private ProposalRefusal Append(RaftServer server, RaftLog log, in ForwardedEntry entry, bool mayKeep, out EntryId id)
     {
         id = default;
         ProposalRefusal reason = rules.Judge(server, log, entry.Condition, names.Proper(entry.Payload.Span));
-        if (reason != ProposalRefusal.Unknown)
+        if (reason != ProposalRefusal.None)
             return reason;
 
         return server.Propose(mayKeep ? entry.Payload : packer.Pack(entry.Payload.Span), out id) switch
         {
-            ProposeResult.Accepted => ProposalRefusal.Unknown,
+            ProposeResult.Accepted => ProposalRefusal.None,
             ProposeResult.TooLarge => ProposalRefusal.TooLarge,
             _ => ProposalRefusal.PutOff,
         };

@@ -15,7 +15,7 @@ internal interface IDriverHost<TWaiter>
     /// <summary>The last entry that the state machine has finished. Any thread.</summary>
     long Applied { get; }
 
-    /// <summary>How long those that outlive a leader wait for the next one.</summary>
+    /// <summary>How long a proposal or a read waits without progress, or for the next leader.</summary>
     TimeSpan Patience { get; }
 
     /// <summary>
@@ -23,6 +23,11 @@ internal interface IDriverHost<TWaiter>
     /// (<see cref="EntryNames"/>).
     /// </summary>
     bool OutlivesLeader(in TWaiter waiter);
+
+    /// <summary>
+    /// Whether a proposal that could not be sent at once is no longer wanted. Asked only while no leader can commit it.
+    /// </summary>
+    bool IsWithdrawn(in TWaiter waiter) => false;
 
     /// <summary>The next committed entry.</summary>
     /// <param name="entry">What was proposed, without a name.</param>

@@ -25,10 +25,10 @@ internal interface IProposalRules<TWaiter>
     /// <exception cref="FormatException">The frame is damaged.</exception>
     IFrameField ReadCondition(ref ByteReader reader);
 
-    /// <summary>On the leader: about a proposal of another member.</summary>
-    /// <returns><see cref="ProposalRefusal.Unknown"/>: it may enter the log.</returns>
+    /// <summary>On the leader: the admission check for every forwarded, queued or re-proposed payload.</summary>
+    /// <returns><see cref="ProposalRefusal.None"/>: it may enter the log.</returns>
     ProposalRefusal Judge(RaftServer server, RaftLog log, IFrameField? condition, ReadOnlySpan<byte> payload);
 
-    /// <summary>On the leader: about one of its own that waited for it to lead.</summary>
+    /// <summary>On the leader: the further check for a queued proposal of its own whose payload was admitted.</summary>
     ProposalRefusal Judge(RaftServer server, RaftLog log, in TWaiter waiter);
 }

@@ -18,7 +18,8 @@ internal readonly record struct NamedProposal<T>(long Number, EntryId Entry, Rea
 /// <remarks>Under the lock of consensus.</remarks>
 internal sealed class NamedProposals<T>
 {
-    private readonly Queue<(long Number, byte Reason)> _refusals = new();
+    // By number: a refusal that was lost is repeated after later ones have arrived.
+    private readonly PriorityQueue<byte, long> _refusals = new();
     private Queue<NamedProposal<T>> _sent = new();
     private Queue<NamedProposal<T>> _waiting = new();
     private long _numbers;
@@ -39,6 +40,18 @@ internal sealed class NamedProposals<T>
 
     /// <summary>The name of the oldest one that was sent.</summary>
     public long OldestNumber => _sent.TryPeek(out NamedProposal<T> oldest) ? oldest.Number : 0;
+
+    /// <summary>Bytes of the oldest proposal; 0 if there is none.</summary>
+    public int OldestLength => Count > 0 ? Oldest.Payload.Length : 0;
+
+    /// <summary>How many proposals have left the queue.</summary>
+    public long Completed { get; private set; }
+
+    /// <summary>Whether some proposals are not sent yet, or have to be sent again.</summary>
+    public bool AnyUnsent => _waiting.Count > 0;
+
+    /// <summary>Whether some proposals went to the leader of another term than this one.</summary>
+    public bool AnySentBefore(long term) => _sentIn != 0 && _sentIn != term;
 
     /// <summary>Adds a proposal. Its payload is retained until its fate is known.</summary>
     public void Add(ReadOnlyMemory<byte> payload, T waiter)
@@ -112,7 +125,7 @@ internal sealed class NamedProposals<T>
     }
 
     /// <summary>The leader will never take a proposal.</summary>
-    public void Refused(long number, byte reason) => _refusals.Enqueue((number, reason));
+    public void Refused(long number, byte reason) => _refusals.Enqueue(reason, number);
 
     /// <summary>
     /// The oldest proposal, if it was refused: in their order, so that nobody is answered before who asked earlier.
@@ -130,14 +143,14 @@ internal sealed class NamedProposals<T>
         if (oldest == 0)
             return false;
 
-        while (_refusals.TryPeek(out (long Number, byte Reason) refusal) && refusal.Number < oldest)
+        while (_refusals.TryPeek(out _, out long stale) && stale < oldest)
             _refusals.Dequeue();
 
-        bool isRefused = _refusals.TryPeek(out (long Number, byte Reason) own) && own.Number == oldest;
+        bool isRefused = _refusals.TryPeek(out byte given, out long number) && number == oldest;
         if (!isRefused && oldest >= applied)
             return false;
 
-        reason = isRefused ? own.Reason : (byte)0;
+        reason = isRefused ? given : (byte)0;
         waiter = TakeOldest();
         return true;
     }
@@ -205,6 +218,7 @@ internal sealed class NamedProposals<T>
     {
         PayloadBlock.Release(proposal.Payload);
         Bytes -= proposal.Payload.Length;
+        Completed++;
         if (Count == 0)
             _sentIn = 0;
     }

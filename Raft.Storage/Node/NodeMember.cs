@@ -320,7 +320,7 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         RaftServer server, RaftLog log, IFrameField? condition, ReadOnlySpan<byte> payload) => Admit(payload.Length);
 
     ProposalRefusal IProposalRules<Request>.Judge(RaftServer server, RaftLog log, in Request waiter) =>
-        IsGathering ? ProposalRefusal.PutOff : waiter.TryBegin() ? ProposalRefusal.Unknown : ProposalRefusal.Aborted;
+        IsGathering ? ProposalRefusal.PutOff : waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
 
     public NodeAnswer Judge(in Greeting greeting) => _gate.Judge(greeting);
 
@@ -396,7 +396,7 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         id = default;
         return server.Role != RaftRole.Leader ? ProposeResult.NotLeader : Admit(payload.Length) switch
         {
-            ProposalRefusal.Unknown => server.Propose(payload, out id),
+            ProposalRefusal.None => server.Propose(payload, out id),
             ProposalRefusal.DiskIsFull => ProposeResult.NoRoom,
             _ => ProposeResult.NotLeader,
         };
@@ -404,7 +404,7 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
 
     /// <summary>Whether this leader may take an entry.</summary>
     private ProposalRefusal Admit(int length) => IsGathering ? ProposalRefusal.PutOff
-        : Room.HasRoomFor(length) ? ProposalRefusal.Unknown : ProposalRefusal.DiskIsFull;
+        : Room.HasRoomFor(length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
 
     private void UpdateOffice() =>
         Office.Update(State.Role == RaftRole.Leader && !IsGathering ? State.Term : 0);

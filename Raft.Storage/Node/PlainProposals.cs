@@ -13,7 +13,9 @@ internal sealed class PlainProposals(IPeerLinks links)
     private readonly Dictionary<long, (int Leader, Request Request)> _passedOn = [];
     private EntryId _newest;
     private long _committed;
-    private long _numbers;
+
+    // Starts at random, so that a late answer to an earlier run of this node matches no proposal of this run.
+    private long _numbers = Random.Shared.NextInt64(long.MaxValue / 2);
 
     /// <summary>Passes a proposal on to the leader.</summary>
     public ProposeResult PassOn(int leader, byte[] payload, Request request)

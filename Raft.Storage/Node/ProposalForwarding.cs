@@ -17,17 +17,28 @@ internal sealed class ProposalForwarding<TWaiter>(
     private const int Pause = 10;
     private const int LongestSilence = 1000;
 
+    private const int MaxResendWindow = 1 << 30;
+
     private readonly NamedProposals<TWaiter> _proposals = new();
     private readonly List<ForwardedEntry> _frame = [];
+    private readonly StallTimer _stall = new(time);
     private IFrameQueue? _queue;
     private IFrameLane? _lane;
     private IPeerLink? _laneOwner;
     private bool _isLongUnderWay;
+    private bool _isDelayed;
+    private volatile bool _reachesLeader = true;
     private long _term;
     private long _askAgainAt;
     private long _stuckSince = time.Milliseconds();
     private long _heardAt;
     private bool _hasHeard;
+    private long _silenceLimit = LongestSilence;
+
+    // Proposals are sent again in slow start: one frame, then twice as much whenever all that was sent is resolved. A
+    // leader that is only slow has the originals, and must not be sent the whole backlog at every retry.
+    private long _resendWindow;
+    private long _resendBudget;
 
     /// <summary>This run of this node, which entries name.</summary>
     public long Run { get; private set; }
@@ -37,6 +48,9 @@ internal sealed class ProposalForwarding<TWaiter>(
 
     /// <summary>Bytes whose fate is not known.</summary>
     public long Bytes => _proposals.Bytes;
+
+    /// <summary>Whether this node led, or had a connection to a leader, at the last tick. Any thread.</summary>
+    public bool ReachesLeader => _reachesLeader;
 
     /// <summary>This node is a member.</summary>
     public void Begin(int nodeId) => Run = EntryNames.NewRun(nodeId);
@@ -60,13 +74,19 @@ internal sealed class ProposalForwarding<TWaiter>(
     public void Forward(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
     {
         if (_proposals.Count == 0)
+        {
+            _isDelayed = false;
             return;
+        }
 
+        _isDelayed |= _proposals.AnySentBefore(server.Term);
         AnswerRefused(0); // a refusal may have come, or what stood before one been answered
         if (server.Role == RaftRole.Leader)
             Append(server, log, pending);
         else if (server.Leader != 0 && links.LinkTo(server.Leader) is { Queue: { } queue } link)
             Send(link, queue, server.Term);
+
+        _isDelayed = _proposals.AnyUnsent;
     }
 
     /// <summary>An entry is applied: gives who waits for it, if this member owes somebody the answer.</summary>
@@ -110,32 +130,37 @@ internal sealed class ProposalForwarding<TWaiter>(
     public void Look(RaftServer server)
     {
         long now = time.Milliseconds();
-        if (server.Role == RaftRole.Leader || (server.Leader != 0 && links.LinkTo(server.Leader)?.Queue is not null))
+        _reachesLeader = server.Role == RaftRole.Leader
+            || (server.Leader != 0 && links.LinkTo(server.Leader)?.Queue is not null);
+        if (_reachesLeader)
             _stuckSince = now;
         else if (!IsPatient)
             GiveUp();
 
         _heardAt = _hasHeard ? now : _heardAt;
+        _silenceLimit = _hasHeard || !IsAny ? LongestSilence : _silenceLimit;
         _hasHeard = false;
 
         // Its refusal may be lost, as that comes on another connection. It takes nothing twice.
-        double longest = _isLongUnderWay ? host.Patience.TotalMilliseconds : LongestSilence;
+        double longest = _isLongUnderWay ? StallTimer.Limit(host.Patience, _proposals.OldestLength) / 2 : _silenceLimit;
         if (_proposals.AnySent && now - _heardAt > longest)
-            (_queue, _heardAt) = (null, now);
+            (_queue, _heardAt, _silenceLimit) = (null, now, 2 * _silenceLimit);
+    }
+
+    /// <summary>Gives up the proposals whose deadline has passed (<see cref="StallTimer"/>); true if there were any.</summary>
+    public bool Expire(TimeSpan timeout, bool isPaused, long uncommittedBytes)
+    {
+        long completed = _proposals.Completed;
+        long expired = _stall.Sample(
+            completed, completed + _proposals.Count, timeout, isPaused, uncommittedBytes + _proposals.OldestLength);
+        if (expired > completed)
+            GiveUp(expired);
+
+        return expired > completed;
     }
 
     /// <summary>Answers everything: what may take effect yet as unknown.</summary>
-    public void GiveUp()
-    {
-        _lane?.Dispose();
-        while (_proposals.TryAbandon(out TWaiter waiter, out bool mayHappen))
-        {
-            if (mayHappen)
-                host.Lose(waiter, ProposalFate.Unknown);
-            else
-                host.Refuse(waiter, ProposalRefusal.Unknown);
-        }
-    }
+    public void GiveUp() => GiveUp(through: long.MaxValue);
 
     /// <summary>
     /// A snapshot up to an entry replaces the state: the replies to proposals that it holds do not come. Others go on.
@@ -146,17 +171,33 @@ internal sealed class ProposalForwarding<TWaiter>(
             host.Lose(waiter, ProposalFate.Unknown);
     }
 
+    private void GiveUp(long through)
+    {
+        _lane?.Dispose();
+        while (_proposals.Completed < through && _proposals.TryAbandon(out TWaiter waiter, out bool mayHappen))
+        {
+            if (mayHappen)
+                host.Lose(waiter, ProposalFate.Unknown);
+            else
+                host.Refuse(waiter, ProposalRefusal.Unspecified);
+        }
+    }
+
     private void Append(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
     {
         while (_proposals.TryPeek(server.Term, out NamedProposal<TWaiter> next))
         {
             TWaiter waiter = next.Waiter;
-            ProposalRefusal reason = rules.Judge(server, log, waiter);
+            ProposalRefusal reason = _isDelayed && host.IsWithdrawn(waiter) ? ProposalRefusal.Withdrawn
+                : rules.Judge(server, log, condition: null, names.Proper(next.Payload.Span));
+            if (reason == ProposalRefusal.None)
+                reason = rules.Judge(server, log, waiter);
+
             if (reason == ProposalRefusal.PutOff)
             {
                 break;
             }
-            else if (reason != ProposalRefusal.Unknown)
+            else if (reason != ProposalRefusal.None)
             {
                 host.Refuse(waiter, reason);
             }
@@ -190,13 +231,29 @@ internal sealed class ProposalForwarding<TWaiter>(
                 _proposals.Rewind(); // what was under way may be lost with the old connection
 
             _isLongUnderWay = false;
+            _resendBudget = _resendWindow = FrameBytes;
+        }
+        else if (_resendBudget <= 0 && !_proposals.AnySent)
+        {
+            _resendBudget = _resendWindow = Math.Min(2 * _resendWindow, MaxResendWindow);
         }
 
         _isLongUnderWay &= _proposals.AnySent;
         int length = 0;
         while (!_isLongUnderWay && _proposals.TryPeek(term, out NamedProposal<TWaiter> next))
         {
-            if (!rules.TryDescribe(next.Waiter, wasSent: next.Number > 0, out IFrameField? condition))
+            bool wasSent = next.Number > 0;
+            if (wasSent && _resendBudget <= 0)
+                break;
+
+            if (!wasSent && _isDelayed && host.IsWithdrawn(next.Waiter))
+            {
+                host.Refuse(next.Waiter, ProposalRefusal.Withdrawn);
+                _proposals.Drop();
+                continue;
+            }
+
+            if (!rules.TryDescribe(next.Waiter, wasSent, out IFrameField? condition))
             {
                 host.Refuse(next.Waiter, ProposalRefusal.Aborted);
                 _proposals.Drop();
@@ -214,6 +271,7 @@ internal sealed class ProposalForwarding<TWaiter>(
                 length = 0;
             }
 
+            _resendBudget -= wasSent ? entry.Payload.Length : 0;
             names.SetNumber(next.Payload, _proposals.Send(term));
             if (isLong)
             {
@@ -252,7 +310,7 @@ internal sealed class ProposalForwarding<TWaiter>(
 
     private void SendFrame(IFrameQueue queue, long term)
     {
-        // Nothing may stand before it, and yet the leader have put off what did: that was given up.
+        // If earlier proposals were abandoned, mark this frame as the first, so that the leader reopens the session.
         bool isFirst = queue != _queue || term != _term
             || names.NumberOf(_frame[0].Payload.Span) == _proposals.OldestNumber;
         ForwardingCodec.Write(queue, new ForwardingHead(term, Run, _proposals.OldestNumber, isFirst), _frame);
@@ -264,6 +322,6 @@ internal sealed class ProposalForwarding<TWaiter>(
     private void AnswerRefused(long applied)
     {
         while (_proposals.TryTakeRefused(applied, out TWaiter waiter, out byte reason))
-            host.Refuse(waiter, (ProposalRefusal)reason);
+            host.Refuse(waiter, reason == 0 ? ProposalRefusal.Unspecified : (ProposalRefusal)reason);
     }
 }

@@ -3,8 +3,8 @@ namespace Raft.Storage;
 /// <summary>Why a leader does not append what another member proposes. On the wire: the numbers never change.</summary>
 internal enum ProposalRefusal : byte
 {
-    /// <summary>The leader's answer was lost; it appended later ones. Or there was no leader.</summary>
-    Unknown = 0,
+    /// <summary>The proposal is accepted. Never sent.</summary>
+    None = 0,
 
     /// <summary>Not now: it is to be sent again, with all behind it.</summary>
     PutOff = 1,
@@ -20,4 +20,10 @@ internal enum ProposalRefusal : byte
 
     /// <summary>The data exceed what the leader may hold.</summary>
     OutOfMemory = 5,
+
+    /// <summary>Its proposer no longer wants it (<see cref="IDriverHost{TWaiter}.IsWithdrawn"/>). Never sent.</summary>
+    Withdrawn = 254,
+
+    /// <summary>No leader received it in time, or the leader's reason for refusing it was lost. Never sent.</summary>
+    Unspecified = 255,
 }

@@ -43,6 +43,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly MemberProgress _progress;
     private readonly SpareVoters _spare;
     private readonly LastCommit _lastCommit;
+    private readonly StallTimer _commitStall;
+    private long _resolved;
+    private long _timeouts;
     private MemberFiles? _files;
     private bool _hasWon;
     private volatile bool _owesReplication;
@@ -61,7 +64,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _spare = new SpareVoters(time, () => Steps.Step(askSpare));
         Action<RaftServer> tellCommit = server => _lastCommit!.Tell(server);
         _lastCommit = new LastCommit(time, () => Steps.Step(tellCommit));
-        Reads = new ConfirmedReads<TWaiter>(host);
+        _commitStall = new StallTimer(time);
+        Reads = new ConfirmedReads<TWaiter>(host, time);
         Forwarding = new ProposalForwarding<TWaiter>(_links, _names, rules, host, time);
     }
 
@@ -78,6 +82,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     /// <summary>Entries proposed here, as the leader, for which somebody waits. Any thread.</summary>
     public int PendingCount => _pending.Count;
+
+    /// <summary>How often requests were given up because they made no progress. Any thread.</summary>
+    public long Timeouts => Volatile.Read(ref _timeouts);
 
     /// <summary>Role, term and leader as of the last change. Any thread.</summary>
     public RaftChange State => _state.Change;
@@ -207,6 +214,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         {
             Forwarding.Look(server);
             Reads.Look(Forwarding.IsPatient);
+            EnforceDeadlines(server);
         });
     }
 
@@ -292,6 +300,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         EntryName name = entry.Type == EntryType.Application ? _names.Take(ref payload) : default;
         while (_pending.TryResolve(entry.Id, out TWaiter pending, out ProposalFate fate))
         {
+            _resolved++;
             if (fate == ProposalFate.Committed)
                 waiter = pending;
             else
@@ -465,6 +474,26 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         if (QueueTo(to, PeerFrame.AppendRequest) is { } queue)
             PeerCodec.Write(queue, _links.LinkTo(to)!.Appends.Sort(message, SaveTurn), SaveTurn);
+    }
+
+    /// <summary>
+    /// Gives up requests that make no progress although a leader is known: it may not hear this node, keep deferring its
+    /// proposals, or be unable to commit. Time spent waiting for this node's own state machine does not count.
+    /// </summary>
+    private void EnforceDeadlines(RaftServer server)
+    {
+        TimeSpan timeout = _host.Patience;
+        long bytes = server.WaitingBytes;
+        long expired = _commitStall.Sample(_resolved, _resolved + _pending.Count, timeout, _holdsBack, bytes);
+        bool hasExpired = expired > _resolved;
+        for (; _resolved < expired && _pending.TryAbandon(out TWaiter late); _resolved++)
+            _host.Lose(late, ProposalFate.Unknown);
+
+        // What is queued comes after what is pending, and is answered after it.
+        hasExpired |= Forwarding.Expire(timeout, isPaused: _holdsBack || _pending.Count > 0, bytes);
+        hasExpired |= Reads.Expire(timeout, isPaused: _holdsBack);
+        if (hasExpired)
+            Volatile.Write(ref _timeouts, _timeouts + 1);
     }
 
     private void AskSpareVoters()

@@ -24,7 +24,8 @@ internal sealed class AppliedProposalsTests
         proposals.Add((9 * Node) + 5, 900);
         new AppliedProposalsPart(proposals).Restore(extras);
         Assert.That(proposals.Latest((7 * Node) + 1), Is.EqualTo(13));
-        Assert.That(proposals.Latest((8 * Node) + 5), Is.Zero);
+        Assert.That(proposals.Latest((8 * Node) + 5), Is.EqualTo(900));
+        Assert.That(proposals.Latest((8 * Node) + 7), Is.Zero);
         Assert.That(proposals.Latest((8 * Node) + 6), Is.EqualTo(2));
         Assert.That(proposals.Latest((9 * Node) + 5), Is.Zero, "the state is that of the snapshot");
     }

@@ -51,11 +51,20 @@ internal sealed class LoneDriver : IDriverHost<string>, IProposalRules<string>, 
     /// <summary>What this node decides as the leader, where it does not take a proposal.</summary>
     public Dictionary<string, ProposalRefusal> Verdicts { get; } = [];
 
+    /// <summary>Payloads for which this node has no disk space as the leader.</summary>
+    public HashSet<string> Inadmissible { get; } = [];
+
+    /// <summary>Proposals that are no longer wanted.</summary>
+    public HashSet<string> Withdrawn { get; } = [];
+
     /// <summary>Whether waiters go on with the next leader.</summary>
     public bool Outlives { get; set; } = true;
 
     /// <summary>How far the state machine has come.</summary>
     public long Applied { get; set; }
+
+    /// <summary>Whether the state machine finishes each entry as it is handed over.</summary>
+    public bool AppliesAtOnce { get; init; }
 
     public long Term => Driver.State.Term;
 
@@ -187,8 +196,11 @@ internal sealed class LoneDriver : IDriverHost<string>, IProposalRules<string>, 
 
     bool IDriverHost<string>.OutlivesLeader(in string waiter) => Outlives;
 
+    bool IDriverHost<string>.IsWithdrawn(in string waiter) => Withdrawn.Contains(waiter);
+
     void IDriverHost<string>.Apply(in LogEntry entry, EntryName name, in string waiter)
     {
+        Applied = AppliesAtOnce ? entry.Index : Applied;
         if (waiter is not null)
             Told.Add($"{waiter} applied");
     }
@@ -235,7 +247,8 @@ internal sealed class LoneDriver : IDriverHost<string>, IProposalRules<string>, 
     IFrameField IProposalRules<string>.ReadCondition(ref ByteReader reader) => throw new NotSupportedException();
 
     ProposalRefusal IProposalRules<string>.Judge(
-        RaftServer server, RaftLog log, IFrameField? condition, ReadOnlySpan<byte> payload) => ProposalRefusal.Unknown;
+        RaftServer server, RaftLog log, IFrameField? condition, ReadOnlySpan<byte> payload) =>
+        Inadmissible.Contains(Encoding.Latin1.GetString(payload)) ? ProposalRefusal.DiskIsFull : ProposalRefusal.None;
 
     ProposalRefusal IProposalRules<string>.Judge(RaftServer server, RaftLog log, in string waiter) =>
         Verdicts.GetValueOrDefault(waiter);

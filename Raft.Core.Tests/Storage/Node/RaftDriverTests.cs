@@ -106,7 +106,7 @@ internal sealed class RaftDriverTests
         Assert.That(_node.Told, Is.Empty);
 
         _node.Pass(TimeSpan.FromMilliseconds(100));
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a lost: Unknown", "b refused: Unknown" }));
+        Assert.That(_node.Told, Is.EqualTo(new[] { "a lost: Unknown", "b refused: Unspecified" }));
     }
 
     [Test]

@@ -23,9 +23,9 @@ internal sealed class ForwardingRules(WatchCheck watchCheck, FullDisk fullDisk, 
         condition is WatchCondition watched && !watchCheck.IsClean(watched, server, log) ? ProposalRefusal.Aborted
             : !fullDisk.Takes(payload) ? ProposalRefusal.DiskIsFull
             : host.IsOutOfMemory && fullDisk.AddsData(payload) ? ProposalRefusal.OutOfMemory
-            : ProposalRefusal.Unknown;
+            : ProposalRefusal.None;
 
     public ProposalRefusal Judge(RaftServer server, RaftLog log, in Proposer waiter) =>
         waiter.Watches is { } watches && !watchCheck.IsClean(watches, server, log)
-            ? ProposalRefusal.Aborted : ProposalRefusal.Unknown;
+            ? ProposalRefusal.Aborted : ProposalRefusal.None;
 }
