@@ -41,6 +41,7 @@ internal sealed class ClientConnection : IGroupClient
     private bool _waitForTurn;
     private volatile bool _isHeldBack;
     private bool _closing;
+    private bool _hasLeftWhileHeld;
     private bool _hasNoPlace;
     private PeerIntroduction? _peer;
     private ReplicaFeeding? _replica;
@@ -282,6 +283,12 @@ internal sealed class ClientConnection : IGroupClient
     /// </summary>
     public void StageWaiting(Command command, ReadOnlyMemory<byte> bytes)
     {
+        if (_hasLeftWhileHeld)
+        {
+            StageClose(default); // it would take an element that was pushed after its client had left
+            return;
+        }
+
         _staged.Add(new StagedRequest(RequestKind.Write, command,
             Asked(RequestKind.Write, bytes))
         { Database = NextDatabase, MayWait = true });
@@ -529,6 +536,7 @@ internal sealed class ClientConnection : IGroupClient
         {
             _services.Pause.Count(-1);
             _isHeldBack = false;
+            _hasLeftWhileHeld = Requests.IsGone;
         }
     }
 

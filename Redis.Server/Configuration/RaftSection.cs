@@ -83,7 +83,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly IntegerOption _proxyResponseTimeout = table.Add(Milliseconds(
         "raft.proxy-response-timeout", 10000,
-        "How long a request waits while there is no leader, or for the answer of another group."));
+        "How long a request waits for a leader, for its answer, or for the answer of another group."));
 
     public TimeSpan ProxyResponseTimeout => TimeSpan.FromMilliseconds(_proxyResponseTimeout.Value);
 

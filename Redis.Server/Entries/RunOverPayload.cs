@@ -4,7 +4,8 @@ namespace Redis.Server.Entries;
 
 /// <summary>
 /// Ends the waits of a node's clients, because the node is gone or has started again: kind, its id (4 bytes), the run
-/// whose clients go on waiting, or 0 (8 bytes). From <see cref="Data.GroupVersion.Names"/> on.
+/// whose clients go on waiting, or 0 (8 bytes). From <see cref="Data.GroupVersion.Names"/> on. It also confirms the
+/// suspended waiters of that run (<see cref="Data.GroupVersion.SuspendedWaits"/>).
 /// </summary>
 internal static class RunOverPayload
 {

@@ -84,6 +84,9 @@ internal sealed class Application : IScriptHost, IDisposable
     /// <summary>Clients of this node whose commands wait. Application's turn only.</summary>
     public int BlockedClients => _late.Count;
 
+    /// <summary>Those clients, by the entries of their commands. Application's turn only.</summary>
+    public LateReplies LateReplies => _late;
+
     /// <summary>
     /// When the state next needs a tick although no client asks for anything: the deadline of a waiting command or the
     /// expiry of a key, in cluster time; long.MaxValue: never. Any thread.
@@ -214,14 +217,7 @@ internal sealed class Application : IScriptHost, IDisposable
     /// Ends the wait of a client's command, if it waits: answers whether it did. One that is still on its way is ended
     /// as well, unless it is the client that has left: then what it finds decides. Application's turn only.
     /// </summary>
-    public bool Unblock(RequestStream stream, UnblockReason reason)
-    {
-        if ((reason == UnblockReason.Disconnected ? stream.Awaited : stream.Unblockable) is not { } entry)
-            return false;
-
-        stream.HasLeftWaiting |= reason == UnblockReason.Disconnected;
-        return _host.ProposeAnywhere(UnblockPayload.Build(entry, reason), _ => { });
-    }
+    public bool Unblock(RequestStream stream, UnblockReason reason) => _late.Unblock(stream, reason);
 
     /// <summary>The state is that of a snapshot. Application's turn, or before the first work.</summary>
     public void StartFrom(RaftSnapshot snapshot)
@@ -424,8 +420,10 @@ internal sealed class Application : IScriptHost, IDisposable
             stream.DeferHead(_runner.Context.Slots is null ? default : entry.Payload.ToArray());
             _late.Add(entry.Id, stream);
             _waiterRights.Look(entry.Id, stream);
-            if (stream.HasEnded)
-                Unblock(stream, UnblockReason.Disconnected); // the client left before its command was applied
+        }
+        else if (stream is null && _runner.Context.Waiting.IsWaiting)
+        {
+            _late.Orphans?.OnWaiterWithoutClient(work.Number);
         }
         else if (stream is not null && !isElsewhere
             && !(_runner.Context.Slots is not null && _host.TryHoldReply(stream, _reply)))

@@ -145,7 +145,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
         context.BeginEntry(entry.Id, entry.Time);
         if (entry.Type == EntryType.Noop)
         {
-            context.Waiting.UnblockUnnamed();
+            context.Waiting.BeginTerm();
             context.Shards.BeginTerm();
         }
 
@@ -263,7 +263,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
                     break;
                 case EntryPayload.RunOver:
                     (int node, long except) = RunOverPayload.Read(payload);
-                    context.Waiting.EndRuns(node, except);
+                    context.Waiting.EndRuns(node, except, context.Guard is { } guard ? guard.RefusalOf : null);
                     break;
                 case EntryPayload.ScriptAnswer:
                     break; // it is the answer to an earlier script (ScriptAnswers)

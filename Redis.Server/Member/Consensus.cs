@@ -3,7 +3,6 @@ using Raft.Storage;
 using Redis.Server.Configuration;
 using Redis.Server.Data;
 using Redis.Server.Entries;
-using Redis.Server.Protocol;
 
 namespace Redis.Server.Member;
 
@@ -27,6 +26,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     private readonly ClientRequests _requests;
     private readonly ReadRequests _reads;
     private readonly DiskRoom _room;
+    private readonly FullDisk _fullDisk;
     private int _ticking;
 
     public Consensus(
@@ -35,6 +35,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
         RaftSection options, DriverParts parts)
     {
         _room = room;
+        _fullDisk = fullDisk;
         _host = host;
         _proxy = proxy;
         _tracing = parts.Tracing;
@@ -44,7 +45,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
         _mesh = mesh;
         _clock = clock;
         _options = options;
-        _driver = new RaftDriver<Proposer>(this, new ForwardingRules(watchCheck, fullDisk, host), parts);
+        _driver = new RaftDriver<Proposer>(this, new ForwardingRules(watchCheck, fullDisk), parts);
         _steps = _driver.Steps;
         _reads = new ReadRequests(_driver, application, admission, host, options);
         _requests = new ClientRequests(_driver, _reads, new RequestPacker(_packer), application, proxy, admission,
@@ -76,6 +77,12 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
 
     /// <summary>This run of this node (<see cref="NamedPayload"/>).</summary>
     public long Run => _driver.Forwarding.Run;
+
+    /// <inheritdoc cref="ProposalForwarding{TWaiter}.ReachesLeader"/>
+    public bool ReachesLeader => _driver.Forwarding.ReachesLeader;
+
+    /// <inheritdoc cref="RaftDriver{TWaiter}.Timeouts"/>
+    public long Timeouts => _driver.Timeouts;
 
     /// <summary>Where the leader is; null: none is known.</summary>
     public string? LeaderAddress => Read(static (server, _) => server.Configuration.Find(server.Leader)?.Address, null);
@@ -217,10 +224,36 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
         || (_host.KnowsNames && _driver.Forward(payload, new Proposer(null, 0, done), needsLeader: true));
 
     /// <summary>
+    /// As <see cref="ProposeAnywhere"/>, but without a leader the entry waits for one, ahead of later writes of clients.
+    /// </summary>
+    public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => _host.KnowsNames
+        ? _driver.Forward(payload, new Proposer(null, 0, done), needsLeader: false) : ProposePayload(payload, done);
+
+    /// <summary>
     /// Proposes another entry for the request whose turn it is: its command goes on waiting. On the application's turn.
     /// </summary>
-    public void Resume(RequestStream stream, byte[] payload) =>
-        _driver.Forward(payload, new Proposer(stream, stream.Taken + 1, null), needsLeader: false);
+    /// <remarks>
+    /// This node was taken for dead, so it may have been paused, with the end of the client's connection still unread.
+    /// A round trip to the leader comes first, during which the network thread finds that out.
+    /// </remarks>
+    public void Resume(RequestStream stream, byte[] payload)
+    {
+        Proposer waiter = new(stream, stream.Taken + 1, null, stream.LastUnderWay.Command);
+        _driver.CatchUp(new Proposer(null, 0, OnCaughtUp, IsPatient: true), needsLeader: false);
+
+        void OnCaughtUp(ProposalFate fate)
+        {
+            if (fate == ProposalFate.Committed && !stream.IsGone)
+            {
+                _driver.Forward(payload, waiter, needsLeader: false);
+                return;
+            }
+
+            ((IDriverHost<Proposer>)this).Refuse(
+                waiter, stream.IsGone ? ProposalRefusal.Withdrawn : ProposalRefusal.Unspecified);
+            _application.Signal();
+        }
+    }
 
     /// <summary>
     /// Runs an action on the application's turn once all is applied here that was committed by now, or with false when
@@ -278,6 +311,10 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     bool IDriverHost<Proposer>.OutlivesLeader(in Proposer waiter) =>
         waiter.IsPatient || (waiter.Stream is not null && _host.AnswersClients);
 
+    /// <summary>A blocking command whose client has left would take an element that was pushed after that.</summary>
+    bool IDriverHost<Proposer>.IsWithdrawn(in Proposer waiter) =>
+        waiter.Stream is { IsGone: true, LastUnderWay.MayWait: true } stream && waiter.Number == stream.Added;
+
     void IDriverHost<Proposer>.Apply(in LogEntry entry, EntryName name, in Proposer waiter) =>
         _application.Add(Work.Apply(
             entry, waiter.Stream, name, waiter.Done is { } done ? Call(done, ProposalFate.Committed) : null));
@@ -290,12 +327,15 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     {
         if (waiter.Stream is { } stream)
         {
+            if (reason == ProposalRefusal.Withdrawn)
+                stream.HasLeftWaiting = true;
+
             _application.Add(Work.Resolve(stream, waiter.Number, reason switch
             {
                 ProposalRefusal.Aborted => WatchCheck.Aborted(stream),
                 ProposalRefusal.TooLarge => Admission.Refusal(ProposeResult.TooLarge),
-                ProposalRefusal.DiskIsFull => FullDisk.RefusalOf(waiter.Command),
-                ProposalRefusal.OutOfMemory => _host.MemoryRefusal,
+                ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory => _fullDisk.ReplyTo(waiter.Command, reason),
+                ProposalRefusal.Withdrawn => LateReplies.NullReply(stream),
                 _ => Admission.NoLeader,
             }));
         }

@@ -62,8 +62,12 @@ internal sealed class NodeHealth : IDisposable
         NodeState.Loading => "loading",
         _ when _consensus.State.Leader == 0 => "electing",
         _ when !_bootstrapping.HasEnded => "joining",
-        _ => Volatile.Read(ref _caughtUpAfter) == Volatile.Read(ref _changes) ? "" : "behind",
+        _ when !_consensus.ReachesLeader => "disconnected",
+        _ => Volatile.Read(ref _caughtUpAfter) == Setbacks ? "" : "behind",
     };
+
+    /// <summary>Counts what requires catching up anew: changes of leader, and requests that timed out.</summary>
+    private long Setbacks => Volatile.Read(ref _changes) + _consensus.Timeouts;
 
     public void Start() => _ = RunAsync(_ended.Token);
 
@@ -73,14 +77,14 @@ internal sealed class NodeHealth : IDisposable
         _ended.Dispose();
     }
 
-    /// <summary>Catches up anew after each change of leader: this node may have missed much before it.</summary>
+    /// <summary>Catches up anew after each of the <see cref="Setbacks"/>: this node may have missed much.</summary>
     private async Task RunAsync(CancellationToken ended)
     {
         try
         {
             while (true)
             {
-                long changes = Volatile.Read(ref _changes);
+                long changes = Setbacks;
                 if (_admission.State != NodeState.Up)
                     Volatile.Write(ref _caughtUpAfter, -1); // a snapshot is loaded, and there is more behind it
                 else if (_caughtUpAfter != changes && IsVoter && await IsPromptAsync(ended).ConfigureAwait(false))

@@ -74,7 +74,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             new SlotRedirection(context.Shards, context.Table),
             new WatchCheck(Application, context.Table),
             _room,
-            new FullDisk(_room, context.Table),
+            new FullDisk(_room, context.Table, this),
             () => _time.Now,
             options.Raft,
             new DriverParts(Mesh, new MemberSigns(Clocks, _room, turns: null), new PayloadPacker(isPooled: true),
@@ -91,7 +91,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
                 group, Application, Self, NodeClient, ShardProposals, context.Shards, options.Raft, groupLogger));
         MemberAddresses = new MemberAddresses(Consensus, Mesh, Self, NodeClient, options, _logger);
         _dead = new DeadMembers(Consensus, Mesh, Self, options, _logger);
-        _orphans = new OrphanedWaits(Application, Consensus, Self, context);
+        _orphans = new OrphanedWaits(Application, Consensus, Self, context, options.Raft, time);
+        Application.LateReplies.Orphans = _orphans;
         Retirement = new Retirement(Consensus, Self, options, NodeClient, _logger);
         Snapshots = new SnapshotTaking(Application, Consensus, Self, _room, context, options, _logger);
         SnapshotLoading loading = new(context, Application, options, _logger);

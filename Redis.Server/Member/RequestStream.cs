@@ -90,6 +90,12 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : IClie
         set => _awaited = value is { } entry ? new StrongBox<EntryId>(entry) : null;
     }
 
+    /// <summary>Whether the client has closed its connection, or was killed. Any thread.</summary>
+    public bool IsGone => HasEnded || IsMuted;
+
+    /// <summary>The request that CLIENT UNBLOCK was last called for, and how it is to end. Application only.</summary>
+    public (long Number, UnblockReason Reason) RequestedUnblock { get; set; }
+
     /// <summary>Ends a WAIT early; null if there is none. Any thread.</summary>
     public TaskCompletionSource<UnblockReason>? Wait { get; set; }
 

@@ -123,6 +123,9 @@ internal static class GroupVersion
     /// </summary>
     public const int Names = 3;
 
+    /// <summary>After an election a blocked command is served only once its node has confirmed that it still waits.</summary>
+    public const int SuspendedWaits = 4;
+
     /// <summary>What this program understands: release 0.3.0.</summary>
     public const int Newest = 4;
 }

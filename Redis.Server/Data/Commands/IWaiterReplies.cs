@@ -33,6 +33,11 @@ internal interface IWaiterReplies
     {
     }
 
+    /// <summary>The waiters are suspended until their nodes confirm them.</summary>
+    void Suspended()
+    {
+    }
+
     /// <summary>It has found nothing for it, and goes on waiting: no reply is to be sent.</summary>
     void GoOnWaiting()
     {

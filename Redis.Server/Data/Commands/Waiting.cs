@@ -121,7 +121,7 @@ internal sealed class Waiting
             foreach (BlockedClient client in waiting)
             {
                 _context.Select(client.Database);
-                if (client.IsInGroup || _context.Keyspace.Peek(key).Type == client.Type)
+                if (!client.IsSuspended && (client.IsInGroup || _context.Keyspace.Peek(key).Type == client.Type))
                     Serve(client, key);
             }
         }
@@ -172,13 +172,27 @@ internal sealed class Waiting
     public void UnblockAll() => Unblock(static _ => true);
 
     /// <summary>
-    /// Ends the waits of clients that are connected to nobody knows which node, with the first entry of a new leader:
-    /// those of an earlier release were connected to the old one.
+    /// The first entry of a new leader is applied. Waiters that name no node (release 0.1.0) were clients of the old
+    /// leader, and end. The others are suspended until their nodes confirm them: a client may have left while there was
+    /// no leader to remove its waiter, and a push that was queued meanwhile would overtake the removal.
     /// </summary>
-    public void UnblockUnnamed() => Unblock(static client => client.Run == 0);
+    public void BeginTerm()
+    {
+        Unblock(static client => client.Run == 0);
+        if (_context.Version < GroupVersion.SuspendedWaits || _clients.Count == 0)
+            return;
 
-    /// <summary>A node is gone, or has started again: its clients wait no longer, but for those of one run.</summary>
-    public void EndRuns(int node, long except)
+        foreach (BlockedClient client in _clients.InOrderOfArrival)
+            client.IsSuspended = true;
+
+        Replies!.Suspended();
+    }
+
+    /// <summary>Ends the waits of a node's clients, except those of its current run, which are confirmed.</summary>
+    /// <param name="node">The node.</param>
+    /// <param name="except">Its current run; 0 if the node is gone.</param>
+    /// <param name="refusal">Why a waiter's keys cannot be changed now; null if nothing restricts that.</param>
+    public void EndRuns(int node, long except, Func<BlockedClient, string?>? refusal = null)
     {
         foreach (BlockedClient client in _clients.InOrderOfArrival
             .Where(client => client.Run != except && client.Node == node).ToArray())
@@ -186,6 +200,14 @@ internal sealed class Waiting
             _clients.Remove(client);
             Replies!.Interrupted(client);
         }
+
+        bool IsConfirmed(BlockedClient client) => client.IsSuspended && client.Run == except;
+
+        // A key that appeared during the suspension may have been locked since, to move to another group.
+        if (refusal is not null)
+            EndWhere(client => IsConfirmed(client) ? refusal(client) : null);
+
+        _clients.Reactivate(_clients.InOrderOfArrival.Where(IsConfirmed));
     }
 
     private void Unblock(Func<BlockedClient, bool> which)

@@ -21,6 +21,9 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
     // And the runs of their nodes, 8 bytes each. Only where one is known.
     private const string RunsField = "raft-blocked-runs";
 
+    // And one byte each, 1 if the waiter is suspended. Only where one is.
+    private const string SuspendedField = "raft-blocked-suspended";
+
     public void Save(RdbExtras extras)
     {
         using MemoryStream bytes = new();
@@ -48,6 +51,8 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         SaveRefusals(extras);
         SaveTokens(extras);
         SaveRuns(extras);
+        if (clients.InOrderOfArrival.Any(static client => client.IsSuspended))
+            extras.Add(SuspendedField, [.. clients.InOrderOfArrival.Select(static one => (byte)(one.IsSuspended ? 1 : 0))]);
         if (!clients.InOrderOfArrival.Any(static client => client.Database > 0))
             return;
         byte[] databases = new byte[clients.Count * sizeof(int)];
@@ -65,6 +70,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         using BinaryReader reader = new(new MemoryStream(bytes));
         byte[]? databases = extras.Find(DatabasesField);
         byte[]? runs = extras.Find(RunsField);
+        byte[]? suspended = extras.Find(SuspendedField);
         using BinaryReader? refusals = extras.Find(RefusalsField) is { } errors
             ? new BinaryReader(new MemoryStream(errors)) : null;
         try
@@ -78,6 +84,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
                         ? 0 : BinaryPrimitives.ReadInt32LittleEndian(databases.AsSpan(i * sizeof(int))),
                     Refusal = refusals?.ReadBytes(ReadLength(refusals)) ?? [],
                     Run = runs is null ? 0 : BinaryPrimitives.ReadInt64LittleEndian(runs.AsSpan(i * sizeof(long))),
+                    IsSuspended = suspended is not null && suspended.AsSpan(i, 1)[0] != 0,
                 });
             }
 

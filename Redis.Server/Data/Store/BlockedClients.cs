@@ -43,6 +43,9 @@ internal sealed record BlockedClient(
     /// <summary>That node.</summary>
     public int Node => EntryNames.NodeOf(Run);
 
+    /// <summary>Whether it is skipped until its node confirms it (<see cref="Waiting.BeginTerm"/>).</summary>
+    public bool IsSuspended { get; set; }
+
     /// <summary>The error that it gets when its turn comes; empty: none.</summary>
     public byte[] Refusal { get; set; } = [];
 
@@ -296,6 +299,22 @@ internal sealed class BlockedClients
         }
 
         return true;
+    }
+
+    /// <summary>Ends the suspension of waiters: they are served after the entry, if their keys allow it.</summary>
+    public void Reactivate(IEnumerable<BlockedClient> clients)
+    {
+        HashSet<List<BlockedClient>> queued = [];
+        foreach (BlockedClient client in clients)
+        {
+            client.IsSuspended = false;
+            Dict<List<BlockedClient>> byKey = _byKey[client.Database];
+            foreach (byte[] key in client.Keys)
+            {
+                if (queued.Add(byKey.ValueAt(byKey.IndexOf(key))))
+                    _ready.Enqueue((client.Database, key));
+            }
+        }
     }
 
     private void MakeReady(int database, byte[] key)

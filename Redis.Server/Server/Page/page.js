@@ -62,7 +62,7 @@ function stateOf(member, leader) {
       "warn"];
   }
   const words = { uninitialized: "belongs to no cluster", joining: "joins the cluster", loading: "loads its data",
-    electing: "looks for a leader", behind: "catches up" };
+    electing: "looks for a leader", disconnected: "cannot reach the leader", behind: "catches up" };
   return [words[health.split(" ").at(-1)] ?? health, "warn"];
 }
 
