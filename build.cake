@@ -38,9 +38,14 @@ Task("Clean")
 });
 
 Task("Build")
-    .Description("Builds all projects; warnings are errors. With --built it counts as done.")
+    .Description("Builds all projects with the analyzers; warnings are errors. With --built it counts as done.")
     .WithCriteria(() => !HasArgument("built"))
-    .Does(() => DotNetBuild(solution, new DotNetBuildSettings { Configuration = configuration, NoLogo = true }));
+    .Does(() => DotNetBuild(solution, new DotNetBuildSettings
+    {
+        Configuration = configuration,
+        NoLogo = true,
+        MSBuildSettings = new DotNetMSBuildSettings().WithProperty("RunAnalyzers", "true"),
+    }));
 
 Task("Format")
     .Description("Formats the sources.")
@@ -444,7 +449,6 @@ void PublishServers(IEnumerable<string> names)
             ArgumentCustomization = arguments => arguments
                 .Append("--artifacts-path").AppendQuoted(build.FullPath)
                 .Append(IsNative(platform) ? "-p:PublishAot=true" : "-p:PublishSingleFile=true -p:PublishReadyToRun=true -p:DebugType=embedded")
-                .Append("-p:RunAnalyzers=false") // the target Build has run them
                 .Append("-p:GenerateDocumentationFile=false -p:NuGetLockFilePath=obj/publish.lock.json"),
         });
         var suffix = platform.StartsWith("win") ? ".exe" : "";

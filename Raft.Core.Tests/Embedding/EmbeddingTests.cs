@@ -7,6 +7,7 @@ namespace Raft.Core.Tests.Embedding;
 public sealed class EmbeddingTests
 {
     [Test]
+    [Category("Long")]
     public void NetworkCounterLosesNothingWithANode()
     {
         using TemporaryDirectory directory = new();
@@ -17,6 +18,7 @@ public sealed class EmbeddingTests
     }
 
     [Test]
+    [Category("Long")]
     public async Task ConfigurationServiceTellsEveryChangeAlthoughANodeIsKilled()
     {
         using TemporaryDirectory directory = new();

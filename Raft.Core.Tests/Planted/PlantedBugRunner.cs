@@ -90,7 +90,7 @@ internal sealed class PlantedBugRunner
         if (!Build(bug, isInCore ? [_core] : [_core, _storage]))
             return Tell(bug, false, "does not build");
 
-        string? how = isInCore ? HuntInCore() : HuntInNodes() ?? HuntInStorage();
+        string? how = (isInCore ? HuntInCore() : HuntInNodes()) ?? HuntInStorage();
         return Tell(bug, how is not null, how ?? "SURVIVED");
     }
 

@@ -3,13 +3,13 @@ using NUnit.Framework;
 namespace Raft.Core.Tests.Simulation;
 
 /// <summary>
-/// A quick look at the first schedules, without shrinking: an answer within a second for who changes the algorithm, and
+/// A quick look at the first schedules, without shrinking: an answer within seconds for who changes the algorithm, and
 /// for mutation testing, which asks it of every mutant. What lies deeper is found by
 /// <see cref="SimulationProperties"/>.
 /// </summary>
 public sealed class FirstSeedsTests
 {
-    private const int Seeds = 40;
+    private const int Seeds = 100;
 
     [Test]
     public void ClusterIsSafeUnderFaultsAndLiveAfterThem()

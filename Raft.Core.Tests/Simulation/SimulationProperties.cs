@@ -10,6 +10,7 @@ namespace Raft.Core.Tests.Simulation;
 /// seeds are fixed, so that a run of the suite is repeatable; the soak target looks at new ones.
 /// </summary>
 [Parallelizable(ParallelScope.All)]
+[Category("Long")]
 public sealed class SimulationProperties
 {
     private const long LeastSteps = 1_000_000;
@@ -18,9 +19,9 @@ public sealed class SimulationProperties
     private static readonly long[] StepsOfPart = new long[SuiteSeeds.Parts];
 
     [TestCase(0)]
-    [TestCase(1, Category = "Long")]
-    [TestCase(2, Category = "Long")]
-    [TestCase(3, Category = "Long")]
+    [TestCase(1)]
+    [TestCase(2)]
+    [TestCase(3)]
     public void ClusterIsSafeUnderFaultsAndLiveAfterThem(int part)
     {
         int next = part * SuiteSeeds.PerPart;

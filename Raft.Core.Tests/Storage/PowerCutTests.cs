@@ -73,6 +73,12 @@ internal sealed class PowerCutTests
     ];
 
     [Test]
+    public void Torn_writes_lose_nothing_acknowledged(
+        [Values(nameof(Appends), nameof(SnapshotsTaken), nameof(Votes))] string workload) =>
+        Nothing_acknowledged_is_lost_and_nothing_else_is_half_there(workload, CrashKind.Torn);
+
+    [Category("Long")]
+    [Test]
     public void Nothing_acknowledged_is_lost_and_nothing_else_is_half_there(
         [ValueSource(nameof(Workloads))] string workload, [Values(CrashKind.Lost, CrashKind.Torn)] CrashKind kind)
     {

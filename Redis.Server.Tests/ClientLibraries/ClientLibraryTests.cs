@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.ClientLibraries;
 /// </summary>
 [TestFixture(false, TestName = "ClientLibraryTests")]
 [TestFixture(true, TestName = "ClientLibraryTests over TLS")]
+[Category("Long")]
 internal sealed class ClientLibraryTests(bool isSecure) : ClientCluster(isSecure)
 {
     [Test]

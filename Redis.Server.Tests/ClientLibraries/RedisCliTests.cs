@@ -13,6 +13,7 @@ namespace Redis.Server.Tests.ClientLibraries;
 /// </summary>
 [TestFixture(false, TestName = "RedisCliTests")]
 [TestFixture(true, TestName = "RedisCliTests over TLS")]
+[Category("Long")]
 internal sealed class RedisCliTests(bool isSecure)
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);

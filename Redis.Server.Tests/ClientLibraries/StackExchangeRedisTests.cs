@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.ClientLibraries;
 /// </summary>
 [TestFixture(false, TestName = "StackExchangeRedisTests")]
 [TestFixture(true, TestName = "StackExchangeRedisTests over TLS")]
+[Category("Long")]
 internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isSecure)
 {
     private ConfigurationOptions Options

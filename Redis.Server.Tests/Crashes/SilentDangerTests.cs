@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Crashes;
 /// <summary>
 /// What an operator does without knowing that data is at stake: each is noticed and told, and no data is lost.
 /// </summary>
+[Category("Long")]
 internal sealed class SilentDangerTests
 {
     private TestCluster _cluster = null!;

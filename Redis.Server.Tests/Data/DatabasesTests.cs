@@ -56,6 +56,7 @@ internal sealed class DatabasesTests
     }
 
     [Test]
+    [Category("Long")]
     public void AWrite_CostsNoMoreBesideManyDatabases()
     {
         Databases few = new(), many = new();

@@ -52,6 +52,7 @@ internal sealed class DictTests
     }
 
     [Test]
+    [Category("Long")]
     public async Task Its_size_may_be_asked_by_another_thread_while_it_grows()
     {
         Dict<int> dict = new();

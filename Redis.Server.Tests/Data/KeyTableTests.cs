@@ -65,6 +65,7 @@ internal sealed class KeyTableTests
     }
 
     [Test]
+    [Category("Long")]
     public void Room_that_many_removed_keys_leave_is_given_back()
     {
         RecordArena records = new();

@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Data;
 internal sealed class ListPackTests
 {
     /// <summary>Each number is one change: what to do, where, and with which element.</summary>
-    [FsCheck.NUnit.Property(MaxTest = 300, EndSize = 200)]
+    [FsCheck.NUnit.Property(MaxTest = 20, EndSize = 200)]
     public void Behaves_as_a_list(int[] script)
     {
         ListPack pack = ListPack.Create();
@@ -47,6 +47,11 @@ internal sealed class ListPackTests
         Assert.That(pack.Count, Is.EqualTo(60_000));
         Assert.That(ListPack.TryLoad(pack.Bytes.ToArray(), out _));
     }
+
+    [FsCheck.NUnit.Property(MaxTest = 300, EndSize = 200)]
+    [Category("Long")]
+    public void Behaves_as_a_list_in_many_runs(int[] script) =>
+        Behaves_as_a_list(script);
 
     /// <summary>Whatever a payload says, loading it neither fails hard nor lets a walk leave the array.</summary>
     [FsCheck.NUnit.Property(MaxTest = 2000)]

@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Data;
 internal sealed class QuickListTests
 {
     /// <summary>Each number is one change: what to do, where, and with which element.</summary>
-    [FsCheck.NUnit.Property(MaxTest = 300, EndSize = 300)]
+    [FsCheck.NUnit.Property(MaxTest = 20, EndSize = 300)]
     public void Behaves_as_a_list(int[] script, byte fillChoice)
     {
         int fill = new[] { -2, -1, -5, 1, 2, 5, 100 }[fillChoice % 7];
@@ -20,6 +20,11 @@ internal sealed class QuickListTests
         Verify(clone, model);
         Assert.That(clone.MemoryBytes, Is.LessThanOrEqualTo(list.MemoryBytes));
     }
+
+    [FsCheck.NUnit.Property(MaxTest = 300, EndSize = 300)]
+    [Category("Long")]
+    public void Behaves_as_a_list_in_many_runs(int[] script, byte fillChoice) =>
+        Behaves_as_a_list(script, fillChoice);
 
     private static void Change(QuickList list, List<byte[]> model, int step, DataOptions options)
     {

@@ -41,6 +41,7 @@ internal sealed class SendQueueTests
     }
 
     [Test]
+    [Category("Long")]
     public async Task WhatIsAppendedDuringASend_LeavesBehindIt_InOrder([Values(1, 5_000, 300_000)] int length)
     {
         SendQueue queue = new(_transport, _ => { });

@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.Operations;
 
 /// <summary>The data directory of a Redis with "appendonly yes" begins a cluster with all that it held.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class AppendOnlyTests() : FreshCluster(0)
 {
     private static readonly DateTime Earlier = DateTime.UtcNow.AddMinutes(-10);

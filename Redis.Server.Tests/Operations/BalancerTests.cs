@@ -9,6 +9,7 @@ namespace Redis.Server.Tests.Operations;
 
 /// <summary>docs/deploy/haproxy.cfg in front of three nodes.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class BalancerTests
 {
     private const string Name = "haproxy";

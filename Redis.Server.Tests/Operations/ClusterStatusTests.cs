@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Operations;
 
 /// <summary>status tells of members by nobody's word but their own; its exit code says whether one leads.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ClusterStatusTests() : FreshCluster(3)
 {
     [Test]

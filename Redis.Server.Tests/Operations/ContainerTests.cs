@@ -15,6 +15,7 @@ namespace Redis.Server.Tests.Operations;
 /// <summary>What goes into the image, and the files that start it, tried without a container engine.</summary>
 [TestFixture]
 [UnsupportedOSPlatform("windows")] // the files are for Linux
+[Category("Long")]
 internal sealed class ContainerTests
 {
     private string _root = null!;

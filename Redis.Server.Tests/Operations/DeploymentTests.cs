@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Operations;
 
 /// <summary>What docs/deployment.md says beside its steps, which DeploymentWalkTests goes.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class DeploymentTests() : FreshCluster(0)
 {
     [Test]

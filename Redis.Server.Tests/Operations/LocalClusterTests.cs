@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.Operations;
 
 /// <summary>local-cluster as a newcomer runs it: real processes on real ports.</summary>
 [NonParallelizable]
+[Category("Long")]
 internal sealed partial class LocalClusterTests
 {
     private static readonly string Program = Path.Combine(AppContext.BaseDirectory,

@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Operations;
 
 /// <summary>recover asks before it does anything, and never touches the survivor's files.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class RecoveryTests() : FreshCluster(1)
 {
     [Test]

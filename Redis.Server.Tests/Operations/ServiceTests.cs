@@ -13,6 +13,7 @@ namespace Redis.Server.Tests.Operations;
 
 /// <summary>The node as a systemd service: what it tells systemd, and the unit file.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ServiceTests
 {
     [Test]

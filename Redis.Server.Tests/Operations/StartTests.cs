@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Operations;
 
 /// <summary>What keeps a node from starting, what does not, and what it says.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class StartTests
 {
     /// <summary>Of the range for documentation: no machine has it, and binding fails as for ::1 without IPv6.</summary>

@@ -13,11 +13,11 @@ namespace Redis.Server.Tests.Oracle;
 /// Several clients, some of them waiting: each gets the same replies at the same step as from a real redis-server.
 /// After each step PINGs on a connection of their own tell that redis-server has written what the step causes.
 /// </summary>
-[TestFixture]
-internal sealed class BlockingDifferentialTests
+[TestFixture(50)]
+[TestFixture(300, Category = "Long")]
+internal sealed class BlockingDifferentialTests(int runs)
 {
     private const int Clients = 5;
-    private const int Scripts = 300;
 
     private static readonly Gen<byte[][]> Key = Words.OneOf("a", "b", "c");
     private static readonly Gen<byte[][]> NoTimeout = Words.Often((20, Words.OneOf("0", "0.0", "1000")),
@@ -59,7 +59,7 @@ internal sealed class BlockingDifferentialTests
         });
         try
         {
-            property.Check(Config.QuickThrowOnFailure.WithMaxTest(Scripts).WithReplay(20_260_103, 1));
+            property.Check(Config.QuickThrowOnFailure.WithMaxTest(runs).WithReplay(20_260_103, 1));
         }
         catch (Exception) when (difference != null)
         {

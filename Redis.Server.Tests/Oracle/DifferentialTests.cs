@@ -10,13 +10,13 @@ namespace Redis.Server.Tests.Oracle;
 /// Every family alone and all of them mixed: generated sequences give the same replies and leave the same dataset as a
 /// real redis-server, in RESP2 and RESP3. A failure prints the shrunk sequence as redis-cli lines and FsCheck's seed.
 /// </summary>
-[TestFixture(OracleRelease.Redis70)]
-[TestFixture(OracleRelease.Redis88, Category = "Long")]
-internal sealed class DifferentialTests(OracleRelease release)
+[TestFixture(OracleRelease.Redis70, 40)]
+[TestFixture(OracleRelease.Redis70, 400, Category = "Long")]
+[TestFixture(OracleRelease.Redis88, 400, Category = "Long")]
+internal sealed class DifferentialTests(OracleRelease release, int runs)
 {
-    private const int Sequences = 400;
     private const int MaxLength = 100;
-    private const int LeastCommands = 100_000;
+    private const int LeastCommandsPerRun = 250;
 
     // The default run is the same every time; REDIS_ORACLE_SEED=<number> explores, and =<number>,<number> repeats a
     // failure.
@@ -39,7 +39,7 @@ internal sealed class DifferentialTests(OracleRelease release)
         TestContext.Progress.WriteLine(
             string.Create(CultureInfo.InvariantCulture, $"{sum:N0} generated commands compared with {release}."));
         if (_compared.Count == Families.Count + 1)
-            Assert.That(sum, Is.GreaterThanOrEqualTo(LeastCommands));
+            Assert.That(sum, Is.GreaterThanOrEqualTo(LeastCommandsPerRun * runs));
     }
 
     [TestCaseSource(nameof(Families))]
@@ -66,7 +66,7 @@ internal sealed class DifferentialTests(OracleRelease release)
         });
         try
         {
-            property.Check(Config.QuickThrowOnFailure.WithMaxTest(Sequences).WithStartSize(100).WithEndSize(100)
+            property.Check(Config.QuickThrowOnFailure.WithMaxTest(runs).WithStartSize(100).WithEndSize(100)
                 .WithReplay(Seed[0], Seed.Length > 1 ? Seed[1] : 1));
         }
         catch (Exception failure) when (difference != null)

@@ -19,6 +19,7 @@ internal sealed class EncodingTests
         [ListFamily.Instance, HashFamily.Instance, SetFamily.Instance, SortedSetFamily.Instance];
 
     [TestCaseSource(nameof(Families))]
+    [Category("Long")]
     public void Bytes_are_those_of_a_DUMP_payload(CommandFamily family)
     {
         using OracleConnection oracle = OracleServer.Connect(2);

@@ -10,10 +10,10 @@ namespace Redis.Server.Tests.Oracle;
 /// <summary>
 /// Every command tells the same keyspace events, in the same order, and dirties the same keys as redis-server 7.0.
 /// </summary>
-[TestFixture]
-internal sealed class EventTests
+[TestFixture(6)]
+[TestFixture(60, Category = "Long")]
+internal sealed class EventTests(int runs)
 {
-    private const int Sequences = 60;
     private const int Length = 40;
 
     /// <summary>Since 7.2 a consumer is there from its first command on; in 7.0, from its first entry on.</summary>
@@ -26,7 +26,7 @@ internal sealed class EventTests
     {
         using EventOracle oracle = new();
         IEnumerable<Request[]> sequences = Gen.ArrayOf(family.Requests, Length)
-            .Sample(50, new Rnd(20_260_101UL), Sequences);
+            .Sample(50, new Rnd(20_260_101UL), runs);
         int events = 0;
         foreach (Request[] sequence in sequences)
         {

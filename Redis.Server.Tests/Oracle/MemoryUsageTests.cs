@@ -22,6 +22,7 @@ internal sealed class MemoryUsageTests
     [TestCase("sets", "SADD", 1000, 20)]
     [TestCase("small sorted sets", "ZADD", 5, 10)]
     [TestCase("sorted sets", "ZADD", 1000, 20)]
+    [Category("Long")]
     public void A_key_takes_about_as_much_as_in_Redis(string what, string command, int count, int length,
         double least = 0.5, double most = 2)
     {

@@ -16,6 +16,7 @@ internal sealed class StreamPayloadTests
     [TestCase(7, 4096)]
     [TestCase(0, 200)]
     [TestCase(200, 0)]
+    [Category("Long")]
     public void The_same_history_makes_the_same_bytes(int maxEntries, int maxBytes)
     {
         using OracleConnection oracle = OracleServer.Connect(2);

@@ -9,11 +9,10 @@ namespace Redis.Server.Tests.Oracle;
 /// <summary>
 /// What counts as a change of a watched key is what it is in Redis: each command, on a key that its arguments name.
 /// </summary>
-[TestFixture]
-internal sealed class WatchDifferentialTests
+[TestFixture(5)]
+[TestFixture(40, Category = "Long")]
+internal sealed class WatchDifferentialTests(int runs)
 {
-    private const int Sequences = 40;
-
     private static IReadOnlyList<CommandFamily> Families => AllFamilies.List;
 
     [TestCaseSource(nameof(Families))]
@@ -22,7 +21,7 @@ internal sealed class WatchDifferentialTests
         using OracleConnection writer = OracleServer.Connect(2), watcher = OracleServer.Connect(2);
         Gen<Request[]> sequences = Gen.Choose(1, 40).SelectMany(length => Gen.ArrayOf(family.Requests, length));
         Prop.ForAll(Arb.From(sequences), sequence => Compare(sequence, writer, watcher)).Check(
-            Config.QuickThrowOnFailure.WithMaxTest(Sequences).WithStartSize(100).WithEndSize(100)
+            Config.QuickThrowOnFailure.WithMaxTest(runs).WithStartSize(100).WithEndSize(100)
                 .WithReplay(20_260_101, 1));
     }
 

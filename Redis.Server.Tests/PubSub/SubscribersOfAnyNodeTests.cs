@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.PubSub;
 /// Any node has subscribers, whoever leads: they hear what is published in its order, all of it and once.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-keyspace-events", "KEA")
 {
     private static readonly string[][] Kinds = [["SUBSCRIBE", "news"], ["PSUBSCRIBE", "n*"], ["SSUBSCRIBE", "news"]];

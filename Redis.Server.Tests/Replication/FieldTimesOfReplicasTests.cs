@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.Replication;
 
 /// <summary>When fields of hashes expire, replicas and copies know, too, as far as their Redis has that.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class FieldTimesOfReplicasTests() : FreshCluster(0)
 {
     private const string Time = "4102444800000";

@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Scripting;
 
 /// <summary>Scripts that run long on three nodes: others are told BUSY, a kill ends them on all nodes alike.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class BusyScriptTests
 {
     private const string Busy =

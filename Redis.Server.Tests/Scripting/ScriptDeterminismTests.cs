@@ -40,6 +40,7 @@ internal sealed class ScriptDeterminismTests
     ];
 
     [TestCaseSource(nameof(Orders))]
+    [Category("Long")]
     public void Orders_and_names_of_objects_are_the_same(string script)
     {
         using LocalExecutor fresh = new(), worn = new();

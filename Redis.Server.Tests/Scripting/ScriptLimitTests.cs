@@ -43,6 +43,7 @@ internal sealed class ScriptLimitTests
     [TestCase("local t = {} for i = 1, 1e9 do t[i] = {i} end")]
     [TestCase("return string.rep('x', 1e10)")]
     [TestCase("local t = {} while true do t[#t + 1] = string.rep('x', 1e6) .. #t end")]
+    [Category("Long")]
     public void A_script_that_takes_all_memory_fails(string script)
     {
         using LocalExecutor local = new() { ScriptInstructions = 100_000_000 };

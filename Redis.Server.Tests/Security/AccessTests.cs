@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Security;
 /// What is asked of clients on one node and not on the others: whoever comes through those is asked all the same, and
 /// operators hear of it.
 /// </summary>
+[Category("Long")]
 internal sealed class AccessTests
 {
     private TestCluster _cluster = null!;
@@ -23,7 +24,6 @@ internal sealed class AccessTests
         _cluster.Dispose();
     }
 
-    [Category("Long")]
     [Test]
     public async Task APasswordOnTheLeaderAlone_IsAskedOfFollowersClients_AndTheDifferenceIsSaid()
     {

@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Security;
 
 /// <summary>A node whose users live in a file: they are its own, as in Redis.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class AclFileTests
 {
     private const string Start =

@@ -4,6 +4,7 @@ using Redis.Server.Tests.Cluster;
 namespace Redis.Server.Tests.Security;
 
 /// <summary>A cluster that was formed without a password gets one while it runs, as a Redis does.</summary>
+[Category("Long")]
 internal sealed class LaterPasswordTests
 {
     [Test]

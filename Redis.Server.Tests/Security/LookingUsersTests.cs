@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Security;
 
 /// <summary>Who may only look reads no password, whatever it looks at.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed partial class LookingUsersTests
 {
     private const string Secret = "hush-hush";

@@ -9,6 +9,7 @@ namespace Redis.Server.Tests.Security;
 /// A password is bytes, and the same ones on every way in and out. Words of a request are bytes here, a char each.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class PasswordBytesTests
 {
     private static readonly string Umlaut = Bytes("Schlüssel");

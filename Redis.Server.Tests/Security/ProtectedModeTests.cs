@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Security;
 /// <summary>protected-mode, seen from this machine and from another one.</summary>
 [TestFixture]
 [UnsupportedOSPlatform("windows")]
+[Category("Long")]
 internal sealed class ProtectedModeTests
 {
     private const string Request = "printf 'GET /metrics HTTP/1.1\\r\\n\\r\\n'";

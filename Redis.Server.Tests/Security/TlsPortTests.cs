@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Security;
 /// <summary>
 /// Nodes with a port for TLS and one without: a client is sent to ports of its own kind, and a cluster can change over.
 /// </summary>
+[Category("Long")]
 internal sealed class TlsPortTests
 {
     [Test]

@@ -14,6 +14,7 @@ namespace Redis.Server.Tests.Server;
 /// answers; a block leaves the options as it found them.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed partial class IntrospectionConversationTests() : SingleNode("--enable-debug-command", "yes")
 {
     private static IEnumerable<string> Files =>

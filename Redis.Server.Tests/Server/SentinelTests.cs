@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Server;
 
 /// <summary>Every node answers what a Redis Sentinel would: on its port for clients, and on sentinel-port.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class SentinelTests() : SharedCluster(
     3, "--sentinel-port", TestNode.ItsSecondPort, "--raft.follower-proxy", "no")
 {

@@ -23,6 +23,7 @@ internal sealed class AgreementTests
 
     /// <summary>Its log begins anew, so an entry may have the index that the last change had in the log before.</summary>
     [Test]
+    [Category("Long")]
     public void A_restored_group_refuses_a_plan_from_before_it_heard([Range(0, 12)] int entriesBefore)
     {
         using SimulatedGroups groups = new(new Random(1), 3);

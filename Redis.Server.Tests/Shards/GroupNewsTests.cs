@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Shards;
 
 /// <summary>What concerns all groups, on three groups of one node: messages, users, functions, scripts.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class GroupNewsTests
 {
     private const string Library = "#!lua name=mine\nredis.register_function('mine', function() return 7 end)";

@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Shards;
 
 /// <summary>Requests with a token (RAFT.ONCE) while their slot goes to another group.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class OnceMoveTests
 {
     private static readonly string[] Count = ["RAFT.ONCE", "count", "INCR", "{a}count"];

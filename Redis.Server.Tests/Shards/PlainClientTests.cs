@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.Shards;
 /// raft.follower-proxy with two groups of three nodes: a client that knows one Redis finds it at any node.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed partial class PlainClientTests
 {
     private const string Here = "key3"; // slot 935

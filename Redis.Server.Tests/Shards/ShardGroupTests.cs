@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Shards;
 
 /// <summary>Two groups as RedisRaft's operators and any cluster client see them.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ShardGroupTests
 {
     private const string A = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";

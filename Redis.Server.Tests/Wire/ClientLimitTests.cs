@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.Wire;
 /// <summary>Clients that are too many, too slow, or unwanted.</summary>
 [TestFixture]
 [NonParallelizable]
+[Category("Long")]
 internal sealed class ClientLimitTests : SingleNode
 {
     private const int Megabyte = 1024 * 1024;

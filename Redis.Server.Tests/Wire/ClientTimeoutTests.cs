@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Wire;
 
 /// <summary>timeout and client-query-buffer-limit: who asks nothing, or too much at once, is disconnected.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ClientTimeoutTests : SingleNode
 {
     [Test]

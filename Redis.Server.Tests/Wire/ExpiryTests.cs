@@ -35,6 +35,7 @@ internal sealed class ExpiryTests : SingleNode
     }
 
     [Test]
+    [Category("Long")]
     public async Task TimePasses_WhileNobodyWrites()
     {
         using TestClient client = await ConnectAsync();

@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Wire;
 
 /// <summary>What a request costs a node all in all, from the socket to the socket.</summary>
 [NonParallelizable]
+[Category("Long")]
 internal sealed class SteadyPathTests() : FreshCluster(0)
 {
     [Test]

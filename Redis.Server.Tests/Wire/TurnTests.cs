@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Wire;
 
 /// <summary>However much one client asks for in one go, the others are answered in between.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class TurnTests : SingleNode
 {
     [TestCase("WATCH", 40_000)]

@@ -1,6 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>The seeds of the default suite. A planted bug has to be found with these, and no more.</summary>
+/// <summary>The seeds of the test suite. A planted bug has to be found with these, and no more.</summary>
 internal static class SuiteSeeds
 {
     /// <summary>How many parts of the suite run side by side.</summary>

@@ -6,6 +6,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Hosting;
 
 /// <summary>Whether a node is ready, and whether it is alive, as a host asks.</summary>
+[Category("Long")]
 public sealed class HealthCheckTests
 {
     [Test]

@@ -4,6 +4,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>What an operator has when machines are lost or move.</summary>
+[Category("Long")]
 public sealed class DisasterTests
 {
     [Test]

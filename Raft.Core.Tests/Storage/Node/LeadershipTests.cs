@@ -4,6 +4,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>What a program does on the one node that leads.</summary>
+[Category("Long")]
 public sealed class LeadershipTests
 {
     [Test]

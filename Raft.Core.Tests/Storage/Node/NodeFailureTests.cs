@@ -7,6 +7,7 @@ namespace Raft.Core.Tests.Storage.Node;
 /// What a node promises while others fail or it lags behind: proposals count once, votes are on disk before they count,
 /// and a snapshot is of one moment.
 /// </summary>
+[Category("Long")]
 public sealed class NodeFailureTests
 {
     /// <summary>Callers at a node that lives notice no more than a pause, and nothing is done twice or lost.</summary>

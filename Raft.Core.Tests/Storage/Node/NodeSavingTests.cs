@@ -5,6 +5,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>When nodes save their state machines, and what goes on meanwhile; also on disks that are nearly full.</summary>
+[Category("Long")]
 public sealed class NodeSavingTests
 {
     private const int Megabyte = 1 << 20;

@@ -15,14 +15,19 @@ public sealed class NodeSimulationTests
 
     [TestCase(0)]
     [TestCase(1)]
-    [TestCase(2, Category = "Long")]
-    [TestCase(3, Category = "Long")]
-    [TestCase(4, Category = "Long")]
+    [TestCase(2)]
+    [TestCase(3)]
+    [TestCase(4)]
+    [Category("Long")]
     public void NodesKeepTheirPromises(int part)
     {
         for (int seed = part * SeedsOfPart; seed < (part + 1) * SeedsOfPart; seed++)
             Assert.That(NodeWorld.Play(NodeWorldSettings.Draw(seed)), Is.Null, $"seed {seed}");
     }
+
+    [Test]
+    public void NodesKeepTheirPromises_WithTheFirstSeeds([Range(0, 5)] int seed) =>
+        Assert.That(NodeWorld.Play(NodeWorldSettings.Draw(seed)), Is.Null);
 
     [Test]
     public void WithoutFaultsNobodyWaits() =>

@@ -21,6 +21,7 @@ public sealed class NodeTlsTests
 
     [TestCase(false, TestName = "A node without a certificate stays outside")]
     [TestCase(true, TestName = "A node with a certificate of another authority stays outside")]
+    [Category("Long")]
     public async Task Strangers_stay_outside(bool hasCertificate)
     {
         using X509Certificate2 authority = TestCertificates.Authority();

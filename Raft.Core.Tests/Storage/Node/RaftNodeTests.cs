@@ -28,6 +28,7 @@ public sealed class RaftNodeTests
     /// A follower answers when it has applied the entry, and must not wait for the next heartbeat to hear that it may.
     /// </summary>
     [Test]
+    [Category("Long")]
     public async Task A_follower_does_not_wait_for_a_heartbeat()
     {
         await using TestCluster cluster = new(3);
@@ -64,6 +65,7 @@ public sealed class RaftNodeTests
 
     /// <summary>The one that founds could answer alone. What it did would be lost with its disk.</summary>
     [Test]
+    [Category("Long")]
     public async Task Nothing_is_proposed_before_all_first_members_are_there()
     {
         await using TestCluster cluster = new(3);
@@ -92,6 +94,7 @@ public sealed class RaftNodeTests
     }
 
     [Test]
+    [Category("Long")]
     public async Task Without_a_majority_nothing_is_answered()
     {
         await using TestCluster cluster = new(3);
@@ -213,6 +216,7 @@ public sealed class RaftNodeTests
     }
 
     [Test]
+    [Category("Long")]
     public async Task Nodes_leave_and_are_removed()
     {
         await using TestCluster cluster = new(3);
@@ -237,6 +241,7 @@ public sealed class RaftNodeTests
     /// The node that founded has lost its disk. It must not begin a second cluster, nor vote as if it remembered.
     /// </summary>
     [Test]
+    [Category("Long")]
     public async Task A_founder_without_its_disk_joins_as_a_new_node()
     {
         await using TestCluster cluster = new(3);

@@ -25,6 +25,7 @@ public sealed class TestClusterTests
     }
 
     [Test]
+    [Category("Long")]
     public async Task A_node_that_is_cut_off_answers_nothing_until_it_is_back()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
@@ -71,6 +72,7 @@ public sealed class TestClusterTests
 
     /// <summary>Nothing happens by itself: an hour passes in a moment, and no moment passes unasked.</summary>
     [Test]
+    [Category("Long")]
     public async Task A_test_drives_the_time()
     {
         ManualTime time = new();

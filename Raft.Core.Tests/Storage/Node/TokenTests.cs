@@ -31,6 +31,7 @@ public sealed class TokenTests
     }
 
     [Test]
+    [Category("Long")]
     public async Task Nothing_counts_twice_while_leaders_stop()
     {
         await using TestCluster cluster = new(3);

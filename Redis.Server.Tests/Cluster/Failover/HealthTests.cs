@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Cluster;
 
 /// <summary>RAFT.HEALTH, by which load balancers and probes judge a node.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class HealthTests
 {
     [Test]

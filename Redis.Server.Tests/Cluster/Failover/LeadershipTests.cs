@@ -9,6 +9,7 @@ namespace Redis.Server.Tests.Cluster;
 /// Who leads, how it is handed over, and what the others answer meanwhile that send clients to the leader.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-proxy", "no")
 {
     private const string Silent = "-ERR the node is no voter or does not answer";

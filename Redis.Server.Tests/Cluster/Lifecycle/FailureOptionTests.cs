@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Cluster;
 /// The options that slow down or break parts of a node on purpose, and commands past or through the log.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class FailureOptionTests() : SharedCluster(1)
 {
     [Test]

@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Cluster;
 
 /// <summary>What a node answers while it loads its snapshot, which key-load-delay draws out.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class LoadingTests
 {
     private const int Keys = 4000;
@@ -69,7 +70,6 @@ internal sealed class LoadingTests
     }
 
     /// <summary>It starts at another address, and waits in vain for an answer from the old one.</summary>
-    [Category("Long")]
     [Test]
     public async Task ANodeThatGetsASnapshotWhileItStarts_IsNotUpBeforeThatIsLoaded()
     {

@@ -4,6 +4,7 @@ using Redis.Server.Operations;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>The life of the process: exit codes, the data directory's lock, restarts, damage.</summary>
+[Category("Long")]
 internal sealed class ProcessTests() : FreshCluster(0)
 {
     private delegate void SpanAction(Span<byte> bytes);

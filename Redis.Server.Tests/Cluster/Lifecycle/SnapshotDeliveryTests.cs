@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Cluster;
 /// A new node gets the snapshot over a link that stops halfway. However it goes on, no byte comes twice: what the node
 /// stored in all is the length of the file.
 /// </summary>
+[Category("Long")]
 internal sealed class SnapshotDeliveryTests
 {
     private const int Values = 200;
@@ -44,7 +45,6 @@ internal sealed class SnapshotDeliveryTests
         Assert.That(_relay.Connections, Is.GreaterThan(connections));
     }
 
-    [Category("Long")]
     [Test]
     public async Task ANewLeader_GoesOn_WhereTheOldOneStopped()
     {
@@ -56,7 +56,6 @@ internal sealed class SnapshotDeliveryTests
         await AssertDeliveredOnceAsync(newcomer);
     }
 
-    [Category("Long")]
     [Test]
     public async Task AStateThatWasSavedAgain_AsOtherBytes_IsDelivered()
     {

@@ -11,6 +11,7 @@ namespace Redis.Server.Tests.Cluster;
 /// <summary>A process that may open few files (ulimit -n): clients get what the node does not need.</summary>
 [TestFixture]
 [Platform(Exclude = "Win")]
+[Category("Long")]
 internal sealed class FewFilesTests
 {
     private const int Files = 256;

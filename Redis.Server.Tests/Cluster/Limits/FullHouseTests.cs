@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Cluster;
 
 /// <summary>Nodes whose places are all taken by clients (maxclients).</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class FullHouseTests
 {
     private const int Places = 12;

@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Cluster;
 /// <summary>A command that runs long occupies the data, not the cluster.</summary>
 [TestFixture]
 [NonParallelizable]
+[Category("Long")]
 internal sealed class LongCommandTests
 {
     [Test]

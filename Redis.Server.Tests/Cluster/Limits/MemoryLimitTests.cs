@@ -10,11 +10,11 @@ namespace Redis.Server.Tests.Cluster;
 /// no data.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class MemoryLimitTests
 {
     private const int Limit = 1_000_000;
 
-    [Category("Long")]
     [Test]
     public async Task Nodes_WithDifferentLimits_HoldTheSameData_NearThem()
     {
@@ -72,7 +72,6 @@ internal sealed class MemoryLimitTests
         Assert.That(await client.AskAsync("DEL", "large"), Is.EqualTo(":1"));
     }
 
-    [Category("Long")]
     [Test]
     public async Task WhereTheProcessHasNoMemoryForThem_ALongRequestOrReplyEndsItsClient_AndTheLogSaysWhy()
     {

@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Cluster;
 /// <summary>What one slow member, or too much work for all, does to the rest: it waits, and memory stays.</summary>
 [TestFixture]
 [NonParallelizable]
+[Category("Long")]
 internal sealed class OverloadTests
 {
     private const int Megabyte = 1024 * 1024;

@@ -6,6 +6,7 @@ using Redis.Server.Links;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>Where members say that they are, and what others make of it.</summary>
+[Category("Long")]
 internal sealed class AddressTests
 {
     private readonly List<TestNode> _nodes = [];
@@ -54,7 +55,6 @@ internal sealed class AddressTests
         Assert.That(nodes, Does.Contain($" ::1:{leader.Port}@{leader.Port} master "));
     }
 
-    [Category("Long")]
     [Test]
     public async Task AMemberThatComesBackElsewhere_TellsTheOthers_LeaderOrNot()
     {

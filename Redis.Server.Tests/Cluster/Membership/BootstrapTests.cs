@@ -5,6 +5,7 @@ using Redis.Server.Operations;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>raft.bootstrap: nodes started alike become one cluster, and never two.</summary>
+[Category("Long")]
 internal sealed class BootstrapTests
 {
     private string _root = null!;
@@ -32,7 +33,6 @@ internal sealed class BootstrapTests
         Directory.Delete(_root, recursive: true);
     }
 
-    [Category("Long")]
     [Test]
     public async Task TheLastOneOfTheList_IsWaitedFor_HoweverOftenOthersStartAnew()
     {

@@ -4,6 +4,7 @@ namespace Redis.Server.Tests.Cluster;
 
 /// <summary>raft.remove-dead-after.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class DeadMemberTests
 {
     [Test]

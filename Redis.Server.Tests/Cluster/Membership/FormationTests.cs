@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Cluster;
 
 /// <summary>From a node on its own to a cluster: RAFT.CLUSTER INIT and JOIN, and INFO raft on the way.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class FormationTests() : FreshCluster(0)
 {
     private const string ClusterId = "0123456789abcdef0123456789abcdef";

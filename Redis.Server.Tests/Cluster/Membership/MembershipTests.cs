@@ -4,6 +4,7 @@ using Redis.Server.Operations;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>RAFT.NODE ADD and REMOVE.</summary>
+[Category("Long")]
 internal sealed class MembershipTests() : FreshCluster(3)
 {
     [Test]
@@ -33,7 +34,6 @@ internal sealed class MembershipTests() : FreshCluster(3)
     /// The leader may die, or the node, between the change of members and the answer. The node asks again, and must not
     /// leave a member behind that nobody is.
     /// </summary>
-    [Category("Long")]
     [Test]
     public async Task ANodeThatNeverHeardOfItsPlace_GetsItWhenItAsksAgain()
     {

@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Cluster;
 [TestFixture]
 [UnsupportedOSPlatform("windows")]
 [Platform(Exclude = "Win")]
+[Category("Long")]
 internal sealed class UnnamedAddressTests
 {
     private const string Start = "redis-raft-server --dir /var/lib/redis-raft --protected-mode no";

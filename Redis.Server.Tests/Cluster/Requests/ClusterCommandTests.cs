@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Cluster;
 
 /// <summary>CLUSTER shows the group as one shard with every slot, so that cluster clients find the leader.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ClusterCommandTests() : SharedCluster(3)
 {
     [Test]
@@ -155,7 +156,6 @@ internal sealed class ClusterCommandTests() : SharedCluster(3)
         Assert.That(await client.AskAsync("CLUSTER", "COUNTKEYSINSLOT", "16384"), Is.EqualTo("-ERR Invalid slot"));
     }
 
-    [Category("Long")]
     [Test]
     public async Task KeysOfAllSlots_AreCounted_WhileOthersAreServed()
     {

@@ -8,6 +8,7 @@ using Redis.Server.Tests.Oracle;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>raft.follower-proxy: a client of a follower finds there what it would find at the leader.</summary>
+[Category("Long")]
 internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-proxy", "yes")
 {
     [Test]
@@ -391,7 +392,6 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
         Assert.That(await other.AskAsync("DEL", "queue"), Is.EqualTo(":1"));
     }
 
-    [Category("Long")]
     [Test]
     public async Task NoReply_ReachesAnotherRequest_WhenLeadersAreKilled()
     {

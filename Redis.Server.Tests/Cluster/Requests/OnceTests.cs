@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Cluster;
 
 /// <summary>Requests with a token (RAFT.ONCE) that are sent again to other nodes, leaders and processes.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class OnceTests()
     : SharedCluster(3, "--enable-debug-command", "yes", "--raft.follower-proxy", "yes")
 {

@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Cluster;
 /// Only the node that owes a reply makes it: what it draws by lot for that must not show in the data.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class RandomRepliesTests() : FreshCluster(3, "--enable-debug-command", "yes")
 {
     [TestCase("SRANDMEMBER", "set")]

@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Cluster;
 /// Options that decide data hold for the whole group, and what the group says of itself in Redis's words.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class SharedOptionTests() : SharedCluster(3, "--enable-debug-command", "yes")
 {
     [Test]

@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Cluster;
 
 /// <summary>Commands that wait, and what clients watch, when nodes come from snapshots and leadership moves.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class WaitingAcrossNodesTests() : SharedCluster(3, "--enable-debug-command", "yes")
 {
     [Test]

@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Documents.Walks;
 /// <summary>docs/quick-start.md as it stands there, on an empty machine.</summary>
 [TestFixture]
 [UnsupportedOSPlatform("windows")]
+[Category("Long")]
 internal sealed partial class QuickStartWalkTests
 {
     private const string Starting = "Start a cluster";

@@ -11,6 +11,7 @@ namespace Redis.Server.Tests.Documents.Walks;
 /// </summary>
 [TestFixture]
 [UnsupportedOSPlatform("windows")]
+[Category("Long")]
 internal sealed partial class StackWalkTests
 {
     private const string Containers = "Run in containers";

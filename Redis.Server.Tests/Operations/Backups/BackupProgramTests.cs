@@ -9,6 +9,7 @@ namespace Redis.Server.Tests.Operations.Backups;
 /// <summary>Backups that a program of the operator's keeps, also where it fails.</summary>
 [TestFixture]
 [UnsupportedOSPlatform("windows")]
+[Category("Long")]
 internal sealed class BackupProgramTests() : SharedCluster(1)
 {
     private string _directory = "";
