@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace Raft.Storage;
 
 /// <summary>
@@ -279,7 +277,7 @@ internal sealed class LogSyncer : IDisposable
             SyncSegment(); // whatever the option says: recovery relies on it
 
         _segment = _segments.GetOrCreate(position.Segment);
-        _entered = Stopwatch.GetTimestamp();
+        _entered = Platform.Timestamp;
         _written = position;
     }
 
@@ -293,20 +291,20 @@ internal sealed class LogSyncer : IDisposable
 
     private void SyncSegment()
     {
-        long started = Stopwatch.GetTimestamp();
+        long started = Platform.Timestamp;
         _segment!.File.Sync();
-        Statistics.Count(Stopwatch.GetElapsedTime(started));
+        Statistics.Count(Platform.ElapsedSince(started));
         _unsynced = 0;
         _synced = _written;
     }
 
     private void CheckPresence()
     {
-        if (Stopwatch.GetElapsedTime(_presenceChecked) >= PresenceCheckInterval)
+        if (Platform.ElapsedSince(_presenceChecked) >= PresenceCheckInterval)
         {
             _directory.EnsurePresent();
             _room.Look();
-            _presenceChecked = Stopwatch.GetTimestamp();
+            _presenceChecked = Platform.Timestamp;
         }
     }
 
@@ -327,7 +325,7 @@ internal sealed class LogSyncer : IDisposable
             return;
 
         uint next = _segment.Sequence + 1;
-        bool isFilled = _written.Offset <= _options.MaxFillRate * Stopwatch.GetElapsedTime(_entered).TotalSeconds;
+        bool isFilled = _written.Offset <= _options.MaxFillRate * Platform.ElapsedSince(_entered).TotalSeconds;
         if (_segments.Find(next) is null && Interlocked.Exchange(ref _isPreparing, 1) == 0)
             Prepare(next, isFilled);
     }

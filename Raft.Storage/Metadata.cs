@@ -1,5 +1,3 @@
-using System.Security.Cryptography;
-
 namespace Raft.Storage;
 
 /// <summary>What a node must not forget besides its log (Raft paper, figure 2: persistent state).</summary>
@@ -22,5 +20,5 @@ public sealed record Metadata(long Term, int VotedFor, int NodeId, string Cluste
 
     /// <summary>An id that no other cluster has.</summary>
     internal static string NewClusterId() =>
-        Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(MaxClusterIdLength / 2));
+        Convert.ToHexStringLower(Platform.RandomBytes(MaxClusterIdLength / 2));
 }

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.Security.Cryptography;
 using System.Text;
 
 namespace Raft.Storage;
@@ -113,7 +112,7 @@ public sealed class MetadataFile : IDisposable
         long id;
         do
         {
-            id = BinaryPrimitives.ReadInt64LittleEndian(RandomNumberGenerator.GetBytes(sizeof(long)));
+            id = BinaryPrimitives.ReadInt64LittleEndian(Platform.RandomBytes(sizeof(long)));
         }
         while (id == 0);
         return id;

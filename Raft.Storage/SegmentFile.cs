@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.Security.Cryptography;
 using System.Text;
 
 namespace Raft.Storage;
@@ -85,7 +84,7 @@ internal sealed class SegmentFile : IDisposable
     /// <summary>Makes a segment of a spare file, whose name was synced before.</summary>
     public static SegmentFile Reuse(DataDirectory directory, RaftLogOptions options, uint sequence, string spare)
     {
-        uint salt = (uint)RandomNumberGenerator.GetInt32(1, int.MaxValue);
+        uint salt = (uint)Platform.RandomInt32(1, int.MaxValue);
         using (IDiskFile file = directory.Disk.Open(spare, DiskOpen.ReadWrite))
             WriteHeader(file, options, sequence, salt);
 

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace Raft.Storage;
 
 /// <summary>How often the log was synced and how long that took. Counted by the syncer, read by anyone.</summary>
@@ -35,7 +33,7 @@ public sealed class SyncStatistics
         get
         {
             long started = Volatile.Read(ref _running);
-            return started == 0 ? TimeSpan.Zero : Stopwatch.GetElapsedTime(started);
+            return started == 0 ? TimeSpan.Zero : Platform.ElapsedSince(started);
         }
     }
 
@@ -50,7 +48,7 @@ public sealed class SyncStatistics
         Volatile.Write(ref _maxTicks, 0);
     }
 
-    internal void Begin() => Volatile.Write(ref _running, Stopwatch.GetTimestamp());
+    internal void Begin() => Volatile.Write(ref _running, Platform.Timestamp);
 
     internal void End() => Volatile.Write(ref _running, 0);
 

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
+using Raft.Storage;
 using Redis.Server.Clients;
 using Redis.Server.Configuration;
 using Redis.Server.Data;
@@ -43,14 +44,14 @@ internal sealed class Node : INode
     private readonly NodeMetrics _metrics;
     private readonly PrometheusText _figures;
     private readonly MetricsEndpoint _endpoint;
-    private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly Completion _ended = new();
 
-    public Node(ServerOptions options, ILoggerFactory loggers, LogSink sink)
+    public Node(ServerOptions options, ILoggerFactory loggers, LogSink? sink)
     {
         _options = options;
         State state = State.New(options);
         UserDirectory users = state.Users;
-        CommandContext context = state.Context;
+        CommandContext context = Context = state.Context;
         options.Table.OnApply(
             option => option.Name == "requirepass", _ => ConfiguredUsers.Reconfigure(users, options.Security));
         ILogger scriptLog = loggers.CreateLogger<Scripting.Scripts>();
@@ -59,7 +60,7 @@ internal sealed class Node : INode
         TransportDialer dial = (address, cancellation) =>
             tls.DialAsync(address, options.Raft.ConnectionTimeout, options.PeersUseTls, cancellation);
         _host = new RaftHost(options, context, users, dial, loggers);
-        _host.Consensus.StateChanged += change => sink.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
+        _host.Consensus.StateChanged += change => sink?.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
         Joining joining = new(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, _host.States,
             options, loggers.CreateLogger<Joining>());
         _bootstrapping = new Bootstrapping(_host.Consensus, _host.Admission, _host.Self, _host.Mesh, _host.NodeClient,
@@ -138,6 +139,11 @@ internal sealed class Node : INode
 
     /// <summary>All rows of the command table.</summary>
     public static IEnumerable<Command> Commands => [.. ReplicatedCommands.Rows, .. ReplicaOfCommands.Rows, .. BackupCommands.Rows, .. LocalRows];
+
+    public RaftHost Host => _host;
+
+    /// <summary>The replicated state.</summary>
+    public CommandContext Context { get; }
 
     public Task Ended => EndedAsync();
 
@@ -319,7 +325,7 @@ internal sealed class Node : INode
         await (await Task.WhenAny(_ended.Task, _host.Ended).ConfigureAwait(false)).ConfigureAwait(false);
 
     /// <summary>The parts of a node that need no connections.</summary>
-    private sealed record State(CommandTable Table, UserDirectory Users, UserEntries UserEntries,
+    internal sealed record State(CommandTable Table, UserDirectory Users, UserEntries UserEntries,
         CommandContext Context)
     {
         public static State New(ServerOptions options)

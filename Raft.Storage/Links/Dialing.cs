@@ -18,6 +18,9 @@ internal static class Dialing
     public static async Task<Transport> ConnectAsync(string host, int port, TimeSpan timeout,
         SslClientAuthenticationOptions? tls, CancellationToken cancellation, bool isApart = false)
     {
+        if (Platform.Simulation is { } simulation)
+            return await simulation.ConnectAsync(host, port, timeout, cancellation).ConfigureAwait(false);
+
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {

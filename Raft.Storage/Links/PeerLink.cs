@@ -71,14 +71,14 @@ internal sealed class PeerLink : IPeerLink, IDisposable
     /// <summary>Whether the node has been away for longer than it takes to start again. Any thread.</summary>
     public bool IsMissed =>
         !IsConnected && Volatile.Read(ref _missedSince) is > 0 and long since
-            && Environment.TickCount64 - since > Patience;
+            && Platform.TickCount - since > Patience;
 
     public long ConnectionsMade { get; private set; }
 
     public long ConnectionsFailed { get; private set; }
 
     /// <summary>Seconds since the link was last made or lost; -1 before the first attempt ended.</summary>
-    public long SecondsInState => _connectedSince == 0 ? -1 : (Environment.TickCount64 - _connectedSince) / 1000;
+    public long SecondsInState => _connectedSince == 0 ? -1 : (Platform.TickCount - _connectedSince) / 1000;
 
     /// <summary>Bytes that wait to be sent.</summary>
     public long Waiting => Way?.Waiting ?? 0;
@@ -167,7 +167,7 @@ internal sealed class PeerLink : IPeerLink, IDisposable
             _held = null;
             _queue?.Close();
             _queue = null;
-            _connectedSince = Environment.TickCount64;
+            _connectedSince = Platform.TickCount;
             transport?.Close();
         }
     }
@@ -181,7 +181,7 @@ internal sealed class PeerLink : IPeerLink, IDisposable
         ConnectionsMade++;
         _tracing.Write(
             RaftTrace.Connection, $"connected to node {NodeId} at {Address}, for the {ConnectionsMade}. time");
-        _connectedSince = Environment.TickCount64;
+        _connectedSince = Platform.TickCount;
         Volatile.Write(ref _missedSince, 0);
         _attempts = 0;
         _dialing.Succeeded();
@@ -211,7 +211,7 @@ internal sealed class PeerLink : IPeerLink, IDisposable
     private string NextAddress()
     {
         if (_missedSince == 0)
-            Volatile.Write(ref _missedSince, Environment.TickCount64);
+            Volatile.Write(ref _missedSince, Platform.TickCount);
 
         IReadOnlyList<string> places = _addresses;
         if (IsMissed)

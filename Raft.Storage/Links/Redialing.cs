@@ -25,7 +25,7 @@ internal sealed class Redialing(int nodeId, ILogger logger)
     public async Task RunAsync(Func<Task> hold, Func<TimeSpan> rest, Action removed, CancellationToken stop)
     {
         // Who starts this may hold locks, or be a program's only thread.
-        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        await Platform.Yield();
         while (!stop.IsCancellationRequested)
         {
             try
@@ -44,7 +44,7 @@ internal sealed class Redialing(int nodeId, ILogger logger)
                     Note(exception);
             }
 
-            await Task.Delay(rest(), stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Platform.Delay(rest(), stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

@@ -34,7 +34,7 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
     private bool _busy;
     private bool _closed;
     private bool _endWhenSent;
-    private TaskCompletionSource? _emptied;
+    private Completion? _emptied;
 
     /// <summary>Bytes appended and not yet sent. Any thread.</summary>
     public long Waiting => Volatile.Read(ref _waiting);
@@ -146,7 +146,7 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
             if (_closed || _waiting == 0)
                 return Task.CompletedTask;
 
-            _emptied ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            _emptied ??= new Completion();
             return _emptied.Task;
         }
     }
@@ -218,7 +218,7 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
                 if (inTurn >= MostInTurn && !part.IsEmpty)
                 {
                     inTurn = 0;
-                    await Task.Yield();
+                    await Platform.Yield();
                 }
             }
         }

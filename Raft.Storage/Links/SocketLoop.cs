@@ -88,7 +88,7 @@ internal sealed class SocketLoop
     public static bool PutOff(ITurnEnd work)
     {
         if (_own is not { _isEnding: false } loop)
-            return false;
+            return Platform.Simulation?.TryDefer(work) == true;
 
         long now = Stopwatch.GetTimestamp();
         if (Stopwatch.GetElapsedTime(loop._began, now) > LongestTurn)

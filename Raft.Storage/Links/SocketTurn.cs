@@ -20,7 +20,7 @@ internal struct SocketTurn
     /// <param name="bytes">What has been received and waits to be dealt with. The turn begins with the first: the time
     /// before it is nobody's, and who gave way for that would be overtaken.</param>
     public ValueTask GoOnAsync(int bytes) =>
-        bytes == 0 ? ValueTask.CompletedTask : GoOnAsync(bytes, Environment.TickCount64);
+        bytes == 0 ? ValueTask.CompletedTask : GoOnAsync(bytes, Platform.TickCount);
 
     /// <inheritdoc cref="GoOnAsync(int)"/>
     internal ValueTask GoOnAsync(int bytes, long now)
@@ -42,5 +42,5 @@ internal struct SocketTurn
         return bytes;
     }
 
-    private static async ValueTask YieldAsync() => await Task.Yield();
+    private static async ValueTask YieldAsync() => await Platform.Yield();
 }

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
-using System.Security.Cryptography;
 
 namespace Raft.Storage;
 
@@ -25,7 +24,7 @@ internal sealed class EntryNames(byte[] mark)
     /// <summary>
     /// A name for a run of a node, from its start to its end, that no other run has: the node is its upper half.
     /// </summary>
-    public static long NewRun(int nodeId) => ((long)nodeId << 32) | (uint)RandomNumberGenerator.GetInt32(int.MaxValue);
+    public static long NewRun(int nodeId) => ((long)nodeId << 32) | (uint)Platform.RandomInt32(0, int.MaxValue);
 
     /// <summary>Whose run it is.</summary>
     public static int NodeOf(long run) => (int)(run >> 32);

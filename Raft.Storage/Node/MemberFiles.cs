@@ -19,7 +19,7 @@ internal sealed class MemberFiles : IDisposable
     public MemberFiles(string path, string logName, string snapshotName, IDisk? disk = null)
     {
         _logName = logName;
-        _directory = DataDirectory.Open(path, disk ?? new PosixDisk());
+        _directory = DataDirectory.Open(path, disk ?? Platform.Simulation?.Disk ?? new PosixDisk());
         try
         {
             _metadata = MetadataFile.Open(_directory);
@@ -71,7 +71,8 @@ internal sealed class MemberFiles : IDisposable
     {
         (string clusterId, int nodeId) = (Identity.ClusterId, Identity.NodeId);
         RaftLogOptions options = new() { ClusterId = clusterId, NodeId = nodeId, FileName = _logName };
-        Log = RaftLog.Open(_directory, settings(options));
+        options = settings(options);
+        Log = RaftLog.Open(_directory, Platform.Simulation?.Configure(options) ?? options);
         foreach (string warning in Log.Warnings)
             logger.LogWarning("{Warning}", warning);
 

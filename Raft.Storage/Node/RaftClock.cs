@@ -21,7 +21,12 @@ internal sealed class RaftClock : INodeClock
     }
 
     /// <summary>Milliseconds since the Unix epoch: what entries are stamped with.</summary>
-    public static long Now => DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+    public static long Now => Platform.UtcNow.ToUnixTimeMilliseconds();
+
+    /// <summary>Starts a clock: this one, or in a simulation one that runs on a timer.</summary>
+    public static INodeClock Start(Func<TimeSpan> interval, Action tick, string name = "raft clock") =>
+        Platform.Simulation is { } simulation
+            ? new TimerClock(simulation.Time, interval, tick) : new RaftClock(interval, tick, name);
 
     public void Wake() => _wake.Set();
 

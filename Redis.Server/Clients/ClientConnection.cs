@@ -236,7 +236,7 @@ internal sealed class ClientConnection : IGroupClient
         Session.IsAuthenticated = false;
         _services.Clients.Remove(this);
         Output.ShutdownWhenSent();
-        _ = Task.Delay(GraceForReplies).ContinueWith(_ => Kill(), TaskScheduler.Default);
+        Platform.Delay(GraceForReplies).ConfigureAwait(false).GetAwaiter().OnCompleted(Kill);
     }
 
     /// <summary>
@@ -340,7 +340,7 @@ internal sealed class ClientConnection : IGroupClient
         if (_input.Length == 0)
             drained.TrySetResult();
         else
-            ThreadPool.UnsafeQueueUserWorkItem(static waiting => waiting.TrySetResult(), drained, preferLocal: false);
+            Platform.Queue(static waiting => waiting.TrySetResult(), drained);
     }
 
     /// <summary>Says that the connection ends because this process has no memory for something. Any thread.</summary>
@@ -393,7 +393,7 @@ internal sealed class ClientConnection : IGroupClient
 
             if (_closing || _peer is not null)
             {
-                await DrainedAsync(TaskCreationOptions.RunContinuationsAsynchronously).ConfigureAwait(false);
+                await DrainedAsync(continuesInline: false).ConfigureAwait(false);
             }
             else if (_waitForTurn || Requests.InFlight > _window.Size
                 || _bytesTaken - _bytesAnswered > MaxInFlightBytes)
@@ -553,17 +553,17 @@ internal sealed class ClientConnection : IGroupClient
         }
     }
 
-    private Task DrainedAsync(TaskCreationOptions options = TaskCreationOptions.None)
+    private Task DrainedAsync(bool continuesInline = true)
     {
         if (Requests.InFlight == 0)
             return Task.CompletedTask;
 
-        TaskCompletionSource drained = new(options);
+        TaskCompletionSource drained = continuesInline ? new TaskCompletionSource() : new Completion();
         _drained = drained;
         Interlocked.MemoryBarrier(); // the application reads the field after it has counted its last reply
         if (Requests.InFlight == 0)
             drained.TrySetResult();
 
-        return drained.Task;
+        return drained is Completion completion ? completion.Task : drained.Task;
     }
 }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Raft.Storage;
 using Redis.Server.Member;
 using Redis.Server.PubSub;
 using Redis.Server.Tracking;
@@ -24,7 +25,7 @@ internal static class ClientDescription
         ClientSession session = client.Session;
         Subscriptions subscriptions = client.Local.Subscriptions;
         TransactionQueue transaction = client.Transaction;
-        long now = Environment.TickCount64;
+        long now = Platform.TickCount;
         (int used, int free) = client.QueryBuffer;
         long waiting = client.Output.Waiting;
         long beyond = Math.Max(0, waiting - ReplyBuffer);

@@ -64,7 +64,7 @@ internal sealed class ClientInput(Transport transport, ClientSession session)
     /// <summary>Takes the received bytes; false if the client sends no more.</summary>
     public bool Add(int received)
     {
-        session.LastActiveAt = Environment.TickCount64;
+        session.LastActiveAt = Platform.TickCount;
         _buffer.Add(received);
         _bytes += received;
         _reads++;

@@ -1,3 +1,5 @@
+using Raft.Storage;
+
 namespace Redis.Server.Clients;
 
 /// <summary>What CLIENT PAUSE holds back.</summary>
@@ -18,13 +20,14 @@ internal enum PauseKind
 internal sealed class ClientPause : IDisposable
 {
     private readonly Lock _lock = new();
-    private readonly Timer _timer;
-    private TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly ITimer _timer;
+    private Completion _ended = new();
     private volatile PauseKind _kind;
     private long _until;
     private int _heldBack;
 
-    public ClientPause() => _timer = new Timer(_ => EndIfDue());
+    public ClientPause() => _timer =
+        Platform.Time.CreateTimer(_ => EndIfDue(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
 
     public PauseKind Kind => _kind;
 
@@ -36,10 +39,11 @@ internal sealed class ClientPause : IDisposable
     {
         lock (_lock)
         {
-            long until = Environment.TickCount64 + Math.Min(milliseconds, int.MaxValue);
+            long until = Platform.TickCount + Math.Min(milliseconds, int.MaxValue);
             _until = _kind == PauseKind.None ? until : Math.Max(until, _until);
             _kind = kind > _kind ? kind : _kind;
-            _timer.Change(Math.Max(0, _until - Environment.TickCount64), Timeout.Infinite);
+            _timer.Change(
+                TimeSpan.FromMilliseconds(Math.Max(0, _until - Platform.TickCount)), Timeout.InfiniteTimeSpan);
         }
     }
 
@@ -51,7 +55,7 @@ internal sealed class ClientPause : IDisposable
         {
             _kind = PauseKind.None;
             ended = _ended;
-            _ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            _ended = new Completion();
         }
 
         ended.TrySetResult();
@@ -74,10 +78,10 @@ internal sealed class ClientPause : IDisposable
         bool isDue;
         lock (_lock)
         {
-            long left = _until - Environment.TickCount64;
+            long left = _until - Platform.TickCount;
             isDue = _kind != PauseKind.None && left <= 0;
             if (_kind != PauseKind.None && !isDue)
-                _timer.Change(left, Timeout.Infinite);
+                _timer.Change(TimeSpan.FromMilliseconds(left), Timeout.InfiniteTimeSpan);
         }
 
         if (isDue)

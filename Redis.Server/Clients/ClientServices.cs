@@ -120,7 +120,7 @@ internal sealed class ClientServices
 
     public CrossProtocolScripting CrossProtocol => field ??= new CrossProtocolScripting(Logger);
 
-    public PeerRefusals Refusals => field ??= new PeerRefusals(Options, () => Environment.TickCount64, Logger);
+    public PeerRefusals Refusals => field ??= new PeerRefusals(Options, () => Platform.TickCount, Logger);
 
     public ClientRegistry Clients { get; } = new();
 

@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Security;
 
 namespace Redis.Server.Clients;
@@ -17,11 +18,11 @@ internal sealed class ClientSession
     /// <summary>host:port of this end.</summary>
     public required string LocalAddress { get; init; }
 
-    public long CreatedAt { get; } = Environment.TickCount64;
+    public long CreatedAt { get; } = Platform.TickCount;
 
-    public long AgeSeconds => (Environment.TickCount64 - CreatedAt) / 1000;
+    public long AgeSeconds => (Platform.TickCount - CreatedAt) / 1000;
 
-    public long LastActiveAt { get; set; } = Environment.TickCount64;
+    public long LastActiveAt { get; set; } = Platform.TickCount;
 
     public string Name { get; set; } = "";
 

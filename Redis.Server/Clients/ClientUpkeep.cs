@@ -21,10 +21,10 @@ internal sealed class ClientUpkeep(
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
 
     private readonly ClientEviction _eviction = new(clients, options, logger);
-    private RaftClock? _clock;
+    private INodeClock? _clock;
     private int _ticks;
 
-    public void Start() => _clock = new RaftClock(static () => Interval, LookAfterAll, "upkeep");
+    public void Start() => _clock = RaftClock.Start(static () => Interval, LookAfterAll, "upkeep");
 
     public void Dispose() => _clock?.Dispose();
 
@@ -41,7 +41,7 @@ internal sealed class ClientUpkeep(
     private void EndIdleAndSlow()
     {
         long idle = (long)options.ClientTimeout.TotalMilliseconds;
-        long now = Environment.TickCount64;
+        long now = Platform.TickCount;
         foreach (ClientConnection client in clients.InAnyOrder)
         {
             if (idle > 0 && now - client.Session.LastActiveAt > idle && client.MayTimeOut)

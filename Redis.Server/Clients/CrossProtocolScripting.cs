@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Raft.Storage;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Clients;
@@ -18,7 +19,7 @@ internal sealed class CrossProtocolScripting(ILogger logger)
     /// <summary>Logs it, once a minute. Any thread.</summary>
     public void Note(string address)
     {
-        long now = Environment.TickCount64;
+        long now = Platform.TickCount;
         long warnedAt = Volatile.Read(ref _warnedAt);
         if (now - warnedAt >= SilenceBetweenWarnings
             && Interlocked.CompareExchange(ref _warnedAt, now, warnedAt) == warnedAt)

@@ -159,6 +159,13 @@ internal sealed class Listener : IDisposable
 
     private void Bind(string address, int port, bool withTls)
     {
+        if (Platform.Simulation is { } simulation)
+        {
+            IDisposable listener = simulation.Listen(port, transport => Welcome(transport, isTcp: true));
+            _bound.Add(new BoundAddress(address, port, withTls, listener));
+            return;
+        }
+
         Socket? socket = new BindAddress(address).Listen(port, _services.Options.TcpBacklog, _services.Logger);
         Open(new BoundAddress(address, port, withTls, socket));
     }
@@ -188,7 +195,7 @@ internal sealed class Listener : IDisposable
     private void Open(BoundAddress bound)
     {
         _bound.Add(bound);
-        if (bound.Socket is { } socket)
+        if (bound.Socket is Socket socket)
         {
             string tls = bound.WithTls ? ", TLS" : "";
             _services.Logger.LogInformation("Ready to accept connections on {Address}{Tls}", socket.LocalEndPoint, tls);
@@ -337,7 +344,7 @@ internal sealed class Listener : IDisposable
     /// <summary>
     /// One address that is listened on; without a socket where the address is not this machine's and may be missing.
     /// </summary>
-    private sealed record BoundAddress(string Address, int Port, bool WithTls, Socket? Socket)
+    private sealed record BoundAddress(string Address, int Port, bool WithTls, IDisposable? Socket)
     {
         public bool Is((string Address, int Port, bool WithTls) other) => (Address, Port, WithTls) == other;
     }

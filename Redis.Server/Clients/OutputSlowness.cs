@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Configuration;
 
 namespace Redis.Server.Clients;
@@ -21,7 +22,7 @@ internal sealed class OutputSlowness
             return false;
         }
 
-        long now = Environment.TickCount64;
+        long now = Platform.TickCount;
         if (_beyondSoftSince < 0)
             _beyondSoftSince = now;
 

@@ -1,4 +1,4 @@
-using System.Diagnostics;
+using Raft.Storage;
 
 namespace Redis.Server.Clients;
 
@@ -26,11 +26,11 @@ internal sealed class ReplyTimes
     public long Begin()
     {
         _isDue = false;
-        return Stopwatch.GetTimestamp();
+        return Platform.Timestamp;
     }
 
     /// <summary>It is answered.</summary>
-    public void End(long begun) => Add((long)Stopwatch.GetElapsedTime(begun).TotalMicroseconds);
+    public void End(long begun) => Add((long)Platform.ElapsedSince(begun).TotalMicroseconds);
 
     /// <summary>One time, in microseconds.</summary>
     public void Add(long time)

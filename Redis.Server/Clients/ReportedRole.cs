@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Configuration;
 using Redis.Server.Member;
 
@@ -39,7 +40,7 @@ internal sealed class ReportedRole(ClientServices services)
     private bool ServesWrites =>
         services.Options.Raft.FollowerProxy && services.Host.Admission.State == NodeState.Up
         && (services.Host.Consensus.State.Leader != 0
-            || Environment.TickCount64 - Volatile.Read(ref _leaderKnownAt)
+            || Platform.TickCount - Volatile.Read(ref _leaderKnownAt)
                 < services.Options.Raft.ProxyResponseTimeout.TotalMilliseconds);
 
     /// <summary>Whether the reply describes this node as a follower of the leader.</summary>
@@ -69,7 +70,7 @@ internal sealed class ReportedRole(ClientServices services)
     public void OnTick()
     {
         if (services.Host.Consensus.State.Leader != 0)
-            Volatile.Write(ref _leaderKnownAt, Environment.TickCount64);
+            Volatile.Write(ref _leaderKnownAt, Platform.TickCount);
 
         (bool Serves, FollowerRole Option) current = (ServesWrites, services.Options.Raft.FollowerRole);
         if (current == _announced && !(current.Serves && _hasReportedOutage))

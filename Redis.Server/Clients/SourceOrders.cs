@@ -47,7 +47,7 @@ internal sealed class SourceOrders(
 
     private byte[] RefuseSentinel(ClientConnection client, string wanted)
     {
-        long now = Environment.TickCount64;
+        long now = Platform.TickCount;
         if (now - Interlocked.Read(ref _toldAt) >= Silence)
         {
             Interlocked.Exchange(ref _toldAt, now);
@@ -69,7 +69,7 @@ internal sealed class SourceOrders(
 
     private async Task AskForOfficeAsync(string leader, int self)
     {
-        using CancellationTokenSource limit = new(options.Raft.ProxyResponseTimeout);
+        using CancellationTokenSource limit = Platform.NewTimeout(options.Raft.ProxyResponseTimeout);
         try
         {
             await nodes.AskAsync(leader, ["RAFT.TRANSFER_LEADER", $"{self}"], limit.Token)

@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Member;
 using Redis.Server.Protocol;
 
@@ -17,7 +18,7 @@ internal sealed class SubscriptionStarts(Application application, Consensus cons
     /// <summary>Calls <paramref name="subscribe"/>, which writes the reply, when the subscription can begin.</summary>
     public void Add(ClientConnection client, Action<RespWriter> subscribe)
     {
-        _waiting.Add(new Start(client, subscribe, Environment.TickCount64 + (long)patience().TotalMilliseconds));
+        _waiting.Add(new Start(client, subscribe, Platform.TickCount + (long)patience().TotalMilliseconds));
         _isAnyWaiting = true;
         Ask();
     }
@@ -64,7 +65,7 @@ internal sealed class SubscriptionStarts(Application application, Consensus cons
 
     private bool GaveUp(Start start)
     {
-        if (!start.Client.Requests.HasEnded && Environment.TickCount64 < start.Deadline)
+        if (!start.Client.Requests.HasEnded && Platform.TickCount < start.Deadline)
             return false;
 
         application.Complete(start.Client.Requests, reply =>

@@ -65,7 +65,7 @@ internal static class PeerHandshake
     {
         transport.LimitSilence(identity.Patience);
         // The machine of a process that hangs acknowledges for it what is sent.
-        using CancellationTokenSource limit = new(identity.Patience);
+        using CancellationTokenSource limit = Platform.NewTimeout(identity.Patience);
         using CancellationTokenRegistration closing = limit.Token.Register(transport.Close);
         try
         {

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Raft.Storage;
 using Redis.Server.Configuration;
 using Redis.Server.Links;
 using Redis.Server.Security;
@@ -40,7 +41,7 @@ internal sealed class AccessComparison(
         {
             while (true)
             {
-                await Task.Delay(_found.Count == _said.Count ? Interval : WhenInDoubt, _stop.Token)
+                await Platform.Delay(_found.Count == _said.Count ? Interval : WhenInDoubt, _stop.Token)
                     .ConfigureAwait(false);
                 GroupView group = GroupView.Of(consensus, self);
                 if (admission.State == NodeState.Up && group.Leader is not null)
@@ -95,7 +96,7 @@ internal sealed class AccessComparison(
     private async Task<AccessDemand?> AskAsync(Raft.Core.Member member)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
-        limit.CancelAfter(options.Raft.ResponseTimeout);
+        Platform.CancelAfter(limit, options.Raft.ResponseTimeout);
         try
         {
             RespReply reply = await client.AskAsync(member.Address, ["RAFT.ACCESS"], limit.Token)

@@ -376,7 +376,7 @@ internal sealed class Application : IScriptHost, IDisposable
             if (onLoan)
                 return false;
 
-            Thread.Sleep((int)Math.Ceiling(ApplyDelay.TotalMilliseconds));
+            Platform.Sleep((int)Math.Ceiling(ApplyDelay.TotalMilliseconds));
             _runner.Meter.Pause();
         }
 

@@ -20,7 +20,7 @@ internal sealed class DeadMembers(
 
     public void Look()
     {
-        long now = Environment.TickCount64;
+        long now = Platform.TickCount;
         if (now < _nextLook || _isRemoving)
             return;
 

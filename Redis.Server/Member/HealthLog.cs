@@ -28,10 +28,10 @@ internal sealed class HealthLog(ServerOptions options, Consensus consensus, Peer
     /// <param name="syncs">Of the log.</param>
     public void Look(RaftStatus? status, SyncStatistics? syncs)
     {
-        if (status is null || syncs is null || Environment.TickCount64 - _lookedAt < Interval.TotalMilliseconds)
+        if (status is null || syncs is null || Platform.TickCount - _lookedAt < Interval.TotalMilliseconds)
             return;
 
-        _lookedAt = Environment.TickCount64;
+        _lookedAt = Platform.TickCount;
         _clock.Look();
         LookAtDisk(syncs);
         LookForRoom(status.Snapshot?.Size ?? 0);

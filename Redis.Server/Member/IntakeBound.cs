@@ -1,3 +1,5 @@
+using Raft.Storage;
+
 namespace Redis.Server.Member;
 
 /// <summary>
@@ -9,7 +11,7 @@ internal sealed class IntakeBound
     // Far below what Raft refuses (RaftOptions.MaxUncommittedBytes).
     private const long Much = 256L << 20;
 
-    private volatile TaskCompletionSource? _room;
+    private volatile Completion? _room;
     private long _largest;
     private long _heldBack;
 
@@ -31,7 +33,7 @@ internal sealed class IntakeBound
             if (waitingBytes > Much + _largest)
             {
                 Volatile.Write(ref _heldBack, _heldBack + 1);
-                _room = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+                _room = new Completion();
             }
         }
         else if (waitingBytes <= (Much / 2) + _largest)

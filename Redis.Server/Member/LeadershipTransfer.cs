@@ -15,14 +15,14 @@ internal sealed class LeadershipTransfer(Consensus consensus, PeerMesh mesh, Nod
     /// </summary>
     public async Task BeforeStopAsync(TimeSpan limit)
     {
-        long end = Environment.TickCount64 + (long)limit.TotalMilliseconds;
+        long end = Platform.TickCount + (long)limit.TotalMilliseconds;
         while (Successor() is > 0 and int successor)
         {
             Task transfer = RunAsync(successor);
-            while (!transfer.IsCompleted && Environment.TickCount64 < end && mesh.IsConnected(successor))
-                await Task.WhenAny(transfer, Task.Delay(Pause)).ConfigureAwait(false);
+            while (!transfer.IsCompleted && Platform.TickCount < end && mesh.IsConnected(successor))
+                await Task.WhenAny(transfer, Platform.Delay(Pause)).ConfigureAwait(false);
 
-            if (transfer.IsCompleted || Environment.TickCount64 >= end)
+            if (transfer.IsCompleted || Platform.TickCount >= end)
                 return;
         }
     }
@@ -30,7 +30,7 @@ internal sealed class LeadershipTransfer(Consensus consensus, PeerMesh mesh, Nod
     /// <summary>Null once the target (0: any voter) leads; otherwise why not.</summary>
     public async Task<string?> RunAsync(int target)
     {
-        TaskCompletionSource<int> elected = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        Completion<int> elected = new();
         consensus.StateChanged += Watch;
         try
         {
@@ -45,10 +45,10 @@ internal sealed class LeadershipTransfer(Consensus consensus, PeerMesh mesh, Nod
                 return leads ? "the node is no voter or does not answer" : "not leader";
 
             TimeSpan limit = options.ElectionTimeout * 2;
-            long end = Environment.TickCount64 + (long)limit.TotalMilliseconds;
-            while (await Task.WhenAny(elected.Task, Task.Delay(Pause)).ConfigureAwait(false) != elected.Task)
+            long end = Platform.TickCount + (long)limit.TotalMilliseconds;
+            while (await Task.WhenAny(elected.Task, Platform.Delay(Pause)).ConfigureAwait(false) != elected.Task)
             {
-                if (Environment.TickCount64 >= end || IsGivenUp())
+                if (Platform.TickCount >= end || IsGivenUp())
                     return "transfer timed out";
             }
 

@@ -11,7 +11,7 @@ internal sealed class LivingMajority(Consensus consensus, PeerMesh mesh)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
 
-    private readonly long _began = Environment.TickCount64;
+    private readonly long _began = Platform.TickCount;
     private long _round;
 
     /// <summary>Why a cluster cannot be without a member, whatever an operator may wish; null when it can.</summary>
@@ -35,7 +35,7 @@ internal sealed class LivingMajority(Consensus consensus, PeerMesh mesh)
             if (isSettled)
                 return objection;
 
-            await Task.Delay(Pause).ConfigureAwait(false);
+            await Platform.Delay(Pause).ConfigureAwait(false);
         }
 
         return null;
@@ -49,7 +49,7 @@ internal sealed class LivingMajority(Consensus consensus, PeerMesh mesh)
         if (server.Role != RaftRole.Leader || server.Configuration.Find(nodeId) is not { IsVoter: true })
             return (true, null);
 
-        bool isOver = Environment.TickCount64 - _began > server.Options.ElectionTimeout.TotalMilliseconds;
+        bool isOver = Platform.TickCount - _began > server.Options.ElectionTimeout.TotalMilliseconds;
         int[] rest = [.. Rest(server.Configuration, nodeId)];
         PeerStatus[] unheard =
             [.. server.Status().Peers.Where(peer => rest.Contains(peer.Id) && !HasAnswered(peer))];

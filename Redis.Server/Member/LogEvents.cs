@@ -53,7 +53,7 @@ internal sealed class LogEvents(
             for (TimeSpan left = options.Raft.ElectionTimeout; left > TimeSpan.Zero
                 && consensus.State.Leader is 0; left -= PollInterval)
             {
-                await Task.Delay(PollInterval).ConfigureAwait(false);
+                await Platform.Delay(PollInterval).ConfigureAwait(false);
             }
 
             fail(exception);

@@ -37,7 +37,7 @@ internal sealed class MemberAddresses(
     /// <summary>Called by the clock: looks for a member whose address differs from the configuration.</summary>
     public void Look()
     {
-        long now = Environment.TickCount64;
+        long now = Platform.TickCount;
         if (now < Interlocked.Read(ref _nextLook))
             return;
 
@@ -52,7 +52,7 @@ internal sealed class MemberAddresses(
     /// <summary>Null when the process that drew this number is at an address; otherwise what is wrong.</summary>
     public async Task<string?> FindStrangerAsync(string address, string instance)
     {
-        using CancellationTokenSource limit = new(options.Raft.ConnectionTimeout);
+        using CancellationTokenSource limit = Platform.NewTimeout(options.Raft.ConnectionTimeout);
         try
         {
             RespReply answer = await nodeClient.AskAsync(
@@ -78,7 +78,7 @@ internal sealed class MemberAddresses(
                 : await FindStrangerAsync(address, self.Instance).ConfigureAwait(false);
         }
 
-        using CancellationTokenSource limit = new(options.Raft.ConnectionTimeout);
+        using CancellationTokenSource limit = Platform.NewTimeout(options.Raft.ConnectionTimeout);
         try
         {
             await nodeClient.MeetAsync(self.ForPeers, nodeId, address, limit.Token).ConfigureAwait(false);
@@ -140,7 +140,7 @@ internal sealed class MemberAddresses(
 
         _failure = failure;
         TimeSpan pause = failure.Length > 0 ? PauseAfterFailure : Interval;
-        Interlocked.Exchange(ref _nextLook, Environment.TickCount64 + (long)pause.TotalMilliseconds);
+        Interlocked.Exchange(ref _nextLook, Platform.TickCount + (long)pause.TotalMilliseconds);
     }
 
     /// <summary>Null when it is done or under way.</summary>
@@ -158,7 +158,7 @@ internal sealed class MemberAddresses(
             return result is ProposeResult.InvalidChange ? "it is no longer a member" : null;
         }
 
-        using CancellationTokenSource limit = new(options.Raft.ProxyResponseTimeout);
+        using CancellationTokenSource limit = Platform.NewTimeout(options.Raft.ProxyResponseTimeout);
         string id = moved.Id.ToString(CultureInfo.InvariantCulture);
         try
         {

@@ -1,5 +1,6 @@
 using System.Text;
 using Raft.Core;
+using Raft.Storage;
 
 namespace Redis.Server.Member;
 
@@ -19,7 +20,7 @@ internal sealed class NodeHealth : IDisposable
     private readonly Admission _admission;
     private readonly Bootstrapping _bootstrapping;
     private readonly CancellationTokenSource _ended = new();
-    private readonly SemaphoreSlim _changed = new(0);
+    private Completion _changed = new();
     private volatile bool _wasReady;
     private long _changes;
     private long _caughtUpAfter = -1;
@@ -32,7 +33,7 @@ internal sealed class NodeHealth : IDisposable
         consensus.StateChanged += _ =>
         {
             Interlocked.Increment(ref _changes);
-            _changed.Release();
+            Interlocked.Exchange(ref _changed, new Completion()).SetResult();
         };
     }
 
@@ -84,6 +85,7 @@ internal sealed class NodeHealth : IDisposable
         {
             while (true)
             {
+                Completion changed = Volatile.Read(ref _changed);
                 long changes = Setbacks;
                 if (_admission.State != NodeState.Up)
                     Volatile.Write(ref _caughtUpAfter, -1); // a snapshot is loaded, and there is more behind it
@@ -92,7 +94,9 @@ internal sealed class NodeHealth : IDisposable
 
                 bool isReady = Lack.Length == 0;
                 _wasReady |= isReady;
-                await _changed.WaitAsync(isReady ? PauseWhenReady : Pause, ended).ConfigureAwait(false);
+                await Task.WhenAny(changed.Task, Platform.Delay(isReady ? PauseWhenReady : Pause, ended))
+                    .ConfigureAwait(false);
+                ended.ThrowIfCancellationRequested();
             }
         }
         catch (OperationCanceledException)
@@ -106,12 +110,12 @@ internal sealed class NodeHealth : IDisposable
 
     private async Task<bool> IsPromptAsync(CancellationToken ended)
     {
-        TaskCompletionSource<bool> reached = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        Completion<bool> reached = new();
         if (!_consensus.CatchUp(reached.SetResult))
             return false;
 
-        long asked = Environment.TickCount64;
+        long asked = Platform.TickCount;
         return await reached.Task.WaitAsync(ended).ConfigureAwait(false)
-            && Environment.TickCount64 - asked < Prompt.TotalMilliseconds;
+            && Platform.TickCount - asked < Prompt.TotalMilliseconds;
     }
 }

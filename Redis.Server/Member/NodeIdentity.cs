@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using Raft.Storage;
 using Redis.Server.Configuration;
 using Redis.Server.Links;
@@ -18,7 +17,7 @@ internal sealed class NodeIdentity(ServerOptions options, Func<MemberFiles?> fil
     public int NodeId => files()?.Identity.NodeId is > 0 and int id ? id : options.Raft.Id;
 
     /// <summary>Random for each process: tells two nodes apart, and a node before and after a restart.</summary>
-    public string Instance { get; } = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(16));
+    public string Instance { get; } = Convert.ToHexStringLower(Platform.RandomBytes(16));
 
     /// <summary>What all members understand.</summary>
     public int GroupVersion => version();

@@ -14,9 +14,9 @@ internal sealed class NodeStates(
     ClusterFounding founding, TwinCheck twins, MemberAddresses addresses, LogEvents logEvents, DiskRoom room,
     CoreOptions core, Action<Exception> fail, ServerOptions options, ILogger logger) : IDisposable
 {
-    private readonly Random _random = new();
-    private readonly TaskCompletionSource _loaded = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private Thread? _restoring;
+    private readonly Random _random = Platform.NewRandom();
+    private readonly Completion _loaded = new();
+    private BackgroundThread? _restoring;
 
     /// <summary>Null before <see cref="Open"/>.</summary>
     public MemberFiles? Files { get; private set; }
@@ -41,8 +41,7 @@ internal sealed class NodeStates(
         if (Files.IsMember)
         {
             admission.State = NodeState.Loading;
-            _restoring = new Thread(() => _ = RestoreAsync()) { Name = "restore", IsBackground = true };
-            _restoring.Start();
+            _restoring = BackgroundThread.Start("restore", () => _ = RestoreAsync());
         }
         else
         {

@@ -27,9 +27,9 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     private readonly TransportDialer _dial;
     private readonly ILogger _logger;
     private readonly CoreOptions _coreOptions;
-    private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly Completion _ended = new();
     private readonly ClusterClock _time;
-    private RaftClock? _clock;
+    private INodeClock? _clock;
     private readonly HealthLog _health;
     private readonly DeadMembers _dead;
     private readonly OrphanedWaits _orphans;
@@ -53,7 +53,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             option => option.Name is "raft.quorum-reads" or "raft.election-timeout", _coreOptions.CheckLease);
         Self = new NodeIdentity(options, () => States!.Files, () => GroupVersion);
         Meter = new CommandMeter(options);
-        TimeProvider time = BootClock.Instance;
+        TimeProvider time = Platform.Time;
         Clocks = new PeerClocks(() => RaftClock.Now + options.Raft.Failures.ClockOffset, time.Milliseconds);
         _time = new ClusterClock(() => Clocks.Agreed, time.Milliseconds);
         Application = new Application(new CommandRunner(context, Meter, _logger), users, () => _time.Now, this);
@@ -202,7 +202,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     public void Open()
     {
         States.Open();
-        _clock = new RaftClock(UntilNextTick, Tick);
+        _clock = RaftClock.Start(UntilNextTick, Tick);
     }
 
     /// <summary>Tells the other nodes the present address of this one.</summary>
@@ -223,7 +223,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         Consensus.Step(server => server.RecoverAlone());
         long last = Consensus.Read((server, _) => server.Cursors.Last, 0L);
         while (Application.AppliedIndex < last && !Ended.IsCompleted)
-            await Task.Delay(PollInterval).ConfigureAwait(false);
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
 
         Application.RunOnTurn(_following.DropCopy); // the other half of it is where the rest of the cluster was
         return Ended.IsCompleted ? "the state could not be restored"

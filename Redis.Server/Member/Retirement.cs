@@ -35,7 +35,7 @@ internal sealed class Retirement(
         if (others.Length == members.Count)
             return null;
 
-        using CancellationTokenSource limit = new(options.Raft.ResponseTimeout);
+        using CancellationTokenSource limit = Platform.NewTimeout(options.Raft.ResponseTimeout);
         while (others.Length > 0 && !limit.IsCancellationRequested)
         {
             foreach (Raft.Core.Member other in others)
@@ -55,7 +55,7 @@ internal sealed class Retirement(
                 }
             }
 
-            await Task.Delay(Pause).ConfigureAwait(false); // the leader may say so before it has applied it
+            await Platform.Delay(Pause).ConfigureAwait(false); // the leader may say so before it has applied it
         }
 
         return others.Length == 0
@@ -103,7 +103,7 @@ internal sealed class Retirement(
     {
         try
         {
-            using CancellationTokenSource limit = new(options.Raft.ResponseTimeout);
+            using CancellationTokenSource limit = Platform.NewTimeout(options.Raft.ResponseTimeout);
             await nodeClient.AskAsync(member.Address,
                 ["RAFT.NODESHUTDOWN", member.Id.ToString(CultureInfo.InvariantCulture)],
                 limit.Token).ConfigureAwait(false);

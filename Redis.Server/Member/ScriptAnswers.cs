@@ -1,4 +1,5 @@
 using Raft.Core;
+using Raft.Storage;
 using Redis.Server.Entries;
 using Redis.Server.Scripting;
 
@@ -56,7 +57,7 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IApplicationHost host)
         Answer? answer;
         while ((answer = Find(entry, number)) is null)
         {
-            long now = Environment.TickCount64;
+            long now = Platform.TickCount;
             if (now - proposedAt >= ProposeInterval)
             {
                 if (proposedAt > 0 && !isLifted)
@@ -72,10 +73,7 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IApplicationHost host)
             }
 
             lock (_lock)
-            {
-                if (Find(entry, number) is null)
-                    Monitor.Wait(_lock, WaitInterval);
-            }
+                Platform.Wait(_lock, () => Find(entry, number) is not null, WaitInterval);
 
             watch.Serve();
         }

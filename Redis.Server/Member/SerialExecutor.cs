@@ -21,7 +21,7 @@ internal sealed class SerialExecutor : IDisposable
     private static bool _isInlineForbidden;
 
     private readonly Func<bool, bool> _drain;
-    private readonly Thread _thread;
+    private readonly string _name;
     private readonly AutoResetEvent _wake = new(false); // it does not spin before it waits, which may be for hours
     private volatile bool _stopped;
     private int _state;
@@ -32,8 +32,9 @@ internal sealed class SerialExecutor : IDisposable
     public SerialExecutor(string name, Func<bool, bool> drain)
     {
         _drain = drain;
-        _thread = new Thread(RunThread) { Name = name, IsBackground = true };
-        _thread.Start();
+        _name = name;
+        if (Platform.Simulation is null)
+            new Thread(RunThread) { Name = name, IsBackground = true }.Start();
     }
 
     /// <summary>Until the result is disposed, what this thread signals runs on the dedicated thread.</summary>
@@ -52,7 +53,7 @@ internal sealed class SerialExecutor : IDisposable
 
         if (_isInlineForbidden)
         {
-            _wake.Set();
+            HandOver();
             return;
         }
 
@@ -73,11 +74,19 @@ internal sealed class SerialExecutor : IDisposable
             Interlocked.Exchange(ref _state, Running);
             if (!_drain(onLoan))
             {
-                _wake.Set(); // the state stays Running: the dedicated thread owns it now
+                HandOver(); // the state stays Running: the dedicated thread owns it now
                 return;
             }
         }
         while (Interlocked.CompareExchange(ref _state, Idle, Running) != Running);
+    }
+
+    private void HandOver()
+    {
+        if (Platform.Simulation is { } simulation)
+            simulation.Schedule(_name, () => Run(onLoan: false));
+        else
+            _wake.Set();
     }
 
     private void RunThread()

@@ -1,3 +1,5 @@
+using Raft.Storage;
+
 namespace Redis.Server.Member;
 
 /// <summary>Ways to get a turn of the application.</summary>
@@ -9,7 +11,7 @@ internal static class TurnTaking
     /// </summary>
     public static void RunOnTurn(this Application application, Action action)
     {
-        TaskCompletionSource done = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        TaskCompletionSource done = new();
         application.Post(() =>
         {
             try
@@ -22,6 +24,6 @@ internal static class TurnTaking
                 done.SetException(exception);
             }
         });
-        done.Task.GetAwaiter().GetResult();
+        Platform.Wait(done.Task);
     }
 }

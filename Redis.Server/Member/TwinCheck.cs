@@ -19,7 +19,7 @@ internal sealed class TwinCheck(
         if (string.IsNullOrEmpty(known) || mesh.OwnAddress is not { } own || HostPort.AreSame(known, own))
             return;
 
-        using CancellationTokenSource limit = new(options.Raft.ConnectionTimeout);
+        using CancellationTokenSource limit = Platform.NewTimeout(options.Raft.ConnectionTimeout);
         try
         {
             await nodeClient.MeetAsync(self.ForPeers, self.NodeId, known, limit.Token).ConfigureAwait(false);

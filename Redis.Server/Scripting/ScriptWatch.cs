@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Data;
 using Redis.Server.Protocol;
 
@@ -77,7 +78,7 @@ internal sealed class ScriptWatch(CommandContext context)
         _isReplicated = context.IsApplying && Host is not null;
         _isKilled = false;
         Ended = ScriptVerdict.GoOn;
-        _startedAt = _servedAt = Environment.TickCount64;
+        _startedAt = _servedAt = Platform.TickCount;
         if (_entry != context.Entry.Index)
         {
             _entry = context.Entry.Index;
@@ -128,7 +129,7 @@ internal sealed class ScriptWatch(CommandContext context)
     /// <summary>Answers other clients when it is time, while something waits for the script.</summary>
     public void Serve()
     {
-        long now = Environment.TickCount64;
+        long now = Platform.TickCount;
         if (Host is null || now - _servedAt < ServeInterval || now - _startedAt < Host.BusyThreshold)
             return;
         _servedAt = now;
@@ -181,6 +182,6 @@ internal sealed class ScriptWatch(CommandContext context)
         foreach (byte[] word in words)
             reply.BulkString(word);
         reply.BulkString("duration_ms"u8);
-        reply.Integer(Environment.TickCount64 - _startedAt);
+        reply.Integer(Platform.TickCount - _startedAt);
     }
 }

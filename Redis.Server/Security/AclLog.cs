@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Raft.Storage;
 
 namespace Redis.Server.Security;
 
@@ -19,13 +20,13 @@ internal sealed record AclLogEntry(AclReason Reason, AclContext Context, string 
     public long Count { get; set; } = 1;
 
     /// <summary>First and last time, as Unix time in milliseconds.</summary>
-    public long CreatedAt { get; set; } = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+    public long CreatedAt { get; set; } = Platform.UtcNow.ToUnixTimeMilliseconds();
 
-    public long UpdatedAt { get; } = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+    public long UpdatedAt { get; } = Platform.UtcNow.ToUnixTimeMilliseconds();
 
-    public long At { get; set; } = Stopwatch.GetTimestamp();
+    public long At { get; set; } = Platform.Timestamp;
 
-    public TimeSpan Age => Stopwatch.GetElapsedTime(At);
+    public TimeSpan Age => Platform.ElapsedSince(At);
 
     /// <summary>Whether another refusal is the same: then it is counted, not repeated.</summary>
     public bool IsLike(AclLogEntry other) =>

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Raft.Storage;
 
 namespace Redis.Server.Security;
 
@@ -13,9 +14,10 @@ internal sealed class CertificateWatch(Func<IReadOnlyList<CertificateTerm>> term
 
     private IReadOnlyList<CertificateTerm> _known = [];
     private DateTime _saidAt;
-    private Timer? _timer;
+    private ITimer? _timer;
 
-    public void Start() => _timer = new Timer(_ => Look(DateTime.UtcNow), null, TimeSpan.Zero, Interval);
+    public void Start() =>
+        _timer = Platform.Time.CreateTimer(_ => Look(DateTime.UtcNow), null, TimeSpan.Zero, Interval);
 
     public void Dispose() => _timer?.Dispose();
 

@@ -35,7 +35,7 @@ internal static class ServerCommands
 
     private static void Time(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        long microseconds = (DateTimeOffset.UtcNow - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
+        long microseconds = (Platform.UtcNow - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
         reply.ArrayHeader(2);
         reply.BulkInteger(microseconds / 1_000_000);
         reply.BulkInteger(microseconds % 1_000_000);

@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Data;
 using Redis.Server.Member;
 using Redis.Server.Protocol;
@@ -85,10 +86,10 @@ internal static class WaitCommands
         (bool IsLocal, int Others) has;
         do
         {
-            await Task.Delay(PollInterval).ConfigureAwait(false);
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
             has = Count(client, wanted);
         }
-        while (!wanted.IsMetBy(has) && Environment.TickCount64 < wanted.Deadline && !client.Requests.HasEnded
+        while (!wanted.IsMetBy(has) && Platform.TickCount < wanted.Deadline && !client.Requests.HasEnded
             && !unblocked.Task.IsCompleted);
         client.Requests.Wait = null;
         bool fails = !unblocked.TrySetCanceled() && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
@@ -118,12 +119,12 @@ internal static class WaitCommands
             return false;
         }
 
-        long now = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+        long now = Platform.UtcNow.ToUnixTimeMilliseconds();
         if (!WaitArguments.TryParse(args, now, reply, out WaitArguments arguments))
             return false;
 
         long deadline = arguments.Timeout == 0 ? long.MaxValue
-            : Environment.TickCount64 + Math.Min(arguments.Timeout, long.MaxValue / 2);
+            : Platform.TickCount + Math.Min(arguments.Timeout, long.MaxValue / 2);
         wanted = new Wanted(arguments, deadline, host.Application.AppliedIndex, client.Services.Replicas.Backlog.End);
         return true;
     }

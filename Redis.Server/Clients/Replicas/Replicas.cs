@@ -30,7 +30,7 @@ internal sealed class Replicas : IDisposable
     private readonly NodeClient _nodeClient;
     private readonly ServerOptions _options;
     private readonly ILogger _logger;
-    private readonly Timer _clock;
+    private readonly ITimer _clock;
     private ReplicaFeeding[] _all = [];
     private long _copies;
     private long _resumptions;
@@ -47,7 +47,7 @@ internal sealed class Replicas : IDisposable
         Feed = feed;
         Backlog.Size = () => options.Replication.BacklogSize;
         Backlog.MostBehind = () => options.OutputBufferLimits.Replica.Hard;
-        _clock = new Timer(_ => Look(), null, AskInterval, AskInterval);
+        _clock = Platform.Time.CreateTimer(_ => Look(), null, AskInterval, AskInterval);
     }
 
     public SnapshotOrders Snapshots { get; }

@@ -104,7 +104,7 @@ internal sealed class Bootstrapping : IDisposable
             {
                 await AdvanceAsync(plan, ended).ConfigureAwait(false);
                 if (_self.ClusterId.Length == 0)
-                    await Task.Delay(Pause, ended).ConfigureAwait(false);
+                    await Platform.Delay(Pause, ended).ConfigureAwait(false);
             }
 
             await IntroduceAsync(plan, ended).ConfigureAwait(false);
@@ -160,7 +160,7 @@ internal sealed class Bootstrapping : IDisposable
     private async Task<BootstrapAnswer> AskAsync(string address, CancellationToken ended)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(ended);
-        limit.CancelAfter(_options.Raft.ConnectionTimeout);
+        Platform.CancelAfter(limit, _options.Raft.ConnectionTimeout);
         try
         {
             RespReply reply = await _client.AskAsync(address, ["RAFT.BOOTSTRAP"], limit.Token)
@@ -181,21 +181,21 @@ internal sealed class Bootstrapping : IDisposable
     private async Task IntroduceAsync(IBootstrapPlan plan, CancellationToken ended)
     {
         while (_admission.State == NodeState.Loading)
-            await Task.Delay(Pause, ended).ConfigureAwait(false);
+            await Platform.Delay(Pause, ended).ConfigureAwait(false);
 
         while (_consensus.Read((server, _) => server.Configuration.UsedIds.Count == 0, true))
         {
             foreach (string address in await plan.FindAsync(ended).ConfigureAwait(false))
                 await TellWhereItIsAsync(address, ended).ConfigureAwait(false);
 
-            await Task.Delay(Pause, ended).ConfigureAwait(false);
+            await Platform.Delay(Pause, ended).ConfigureAwait(false);
         }
     }
 
     private async Task TellWhereItIsAsync(string address, CancellationToken ended)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(ended);
-        limit.CancelAfter(_options.Raft.ProxyResponseTimeout);
+        Platform.CancelAfter(limit, _options.Raft.ProxyResponseTimeout);
         try
         {
             string id = _self.NodeId.ToString(CultureInfo.InvariantCulture);
@@ -224,14 +224,14 @@ internal sealed class Bootstrapping : IDisposable
             if (leader is not null)
                 await RemoveAsync(former, leader, ended).ConfigureAwait(false);
 
-            await Task.Delay(Pause, ended).ConfigureAwait(false);
+            await Platform.Delay(Pause, ended).ConfigureAwait(false);
         }
     }
 
     private async Task RemoveAsync(int former, string leader, CancellationToken ended)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(ended);
-        limit.CancelAfter(_options.Raft.JoinTimeout);
+        Platform.CancelAfter(limit, _options.Raft.JoinTimeout);
         try
         {
             string[] request = ["RAFT.NODE", "REMOVE", former.ToString(CultureInfo.InvariantCulture)];

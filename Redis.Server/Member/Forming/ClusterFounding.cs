@@ -42,7 +42,7 @@ internal sealed class ClusterFounding(
             consensus.Step(server => server.Bootstrap(options.AdvertisedAddress));
 
         while ((movesIn ? application.AppliedIndex : consensus.Read((server, _) => server.Cursors.Committed, 0L)) == 0)
-            await Task.Delay(1).ConfigureAwait(false);
+            await Platform.Delay(TimeSpan.FromMilliseconds(1)).ConfigureAwait(false);
 
         upgrade.Offer();
         sharedOptions.Offer(); // so that they are in effect for the first command of a client

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
+using Raft.Storage;
 using Redis.Server.Configuration;
 using Redis.Server.Links;
 
@@ -48,9 +49,9 @@ internal sealed class Joining(
     {
         NodeState before = admission.State;
         admission.State = NodeState.Joining;
-        using CancellationTokenSource limit = new(options.Raft.JoinTimeout);
+        using CancellationTokenSource limit = Platform.NewTimeout(options.Raft.JoinTimeout);
         using CancellationTokenRegistration leaving =
-            cancellation.Register(() => limit.CancelAfter(options.Raft.ResponseTimeout));
+            cancellation.Register(() => Platform.CancelAfter(limit, options.Raft.ResponseTimeout));
         JoinAnswer answer = JoinAnswer.None;
         do
         {
@@ -93,13 +94,13 @@ internal sealed class Joining(
                 return;
             }
 
-            await Task.Delay(LookOut, CancellationToken.None).ConfigureAwait(false);
+            await Platform.Delay(LookOut, CancellationToken.None).ConfigureAwait(false);
         }
     }
 
     private static async Task<bool> MayGoOnAsync(CancellationToken limit, CancellationToken leaving)
     {
-        await Task.Delay(Pause, CancellationToken.None).ConfigureAwait(false);
+        await Platform.Delay(Pause, CancellationToken.None).ConfigureAwait(false);
         return !limit.IsCancellationRequested && !leaving.IsCancellationRequested;
     }
 
@@ -145,7 +146,7 @@ internal sealed class Joining(
     {
         // The leader looks for this node at its address, and has the change committed.
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        limit.CancelAfter(options.Raft.ProxyResponseTimeout);
+        Platform.CancelAfter(limit, options.Raft.ProxyResponseTimeout);
         string id = options.Raft.Id.ToString(CultureInfo.InvariantCulture);
         try
         {

@@ -1,4 +1,5 @@
 using Raft.Core;
+using Raft.Storage;
 using Redis.Server.Configuration;
 using Redis.Server.Protocol;
 using Redis.Server.Shards;
@@ -72,7 +73,7 @@ internal sealed class GroupMessengers : IDisposable
         while (!_stop.IsCancellationRequested)
         {
             Adjust();
-            if (_state.HasIdleIndex(Environment.TickCount64))
+            if (_state.HasIdleIndex(Platform.TickCount))
                 _application.Post(_state.DropIdleIndex);
 
             if (_state.Table is { } table)
@@ -85,7 +86,7 @@ internal sealed class GroupMessengers : IDisposable
                     _noting = NoteNodesAsync(table.Own);
             }
 
-            await Task.Delay(_options.Sharding || _state.IsIndexing ? LookInterval : IdleInterval, _stop.Token)
+            await Platform.Delay(_options.Sharding || _state.IsIndexing ? LookInterval : IdleInterval, _stop.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }

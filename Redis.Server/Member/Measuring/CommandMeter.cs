@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Raft.Storage;
 using Redis.Server.Configuration;
 using Redis.Server.Data;
 using Redis.Server.Protocol;
@@ -27,7 +28,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICallMeter
     public MonitorFeed Monitors { get; } = new(new SecretArguments(options.Table));
 
     /// <summary>The time before a command runs.</summary>
-    public long Start() => _ended != 0 ? _ended : Stopwatch.GetTimestamp();
+    public long Start() => _ended != 0 ? _ended : Platform.Timestamp;
 
     /// <summary>Work that follows is not part of a command's time.</summary>
     public void Pause() => _ended = 0;
@@ -45,7 +46,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICallMeter
         if (Monitors.Count > 0 && client is not null)
             Monitors.Show(command, args, client);
 
-        _ended = Stopwatch.GetTimestamp();
+        _ended = Platform.Timestamp;
         long nanoseconds = (_ended - started) * (1_000_000_000 / Stopwatch.Frequency);
         Statistics.Ran(command.Form?.Of ?? command, nanoseconds, failed, _options.LatencyTracking);
         client?.Took(nanoseconds);
@@ -57,14 +58,14 @@ internal sealed class CommandMeter(ServerOptions options) : ICallMeter
             Latency.Add(command.Has(CommandFlags.Fast) ? "fast-command" : "command", microseconds / 1000);
     }
 
-    long ICallMeter.Now => Stopwatch.GetTimestamp();
+    long ICallMeter.Now => Platform.Timestamp;
 
     void ICallMeter.Ran(Command command, CommandArgs args, long started, ReadOnlySpan<byte> reply)
     {
         if (reply is [(byte)'-', .. ReadOnlySpan<byte> error])
             Statistics.CountError(error);
 
-        long nanoseconds = (Stopwatch.GetTimestamp() - started) * (1_000_000_000 / Stopwatch.Frequency);
+        long nanoseconds = (Platform.Timestamp - started) * (1_000_000_000 / Stopwatch.Frequency);
         Statistics.Ran(command, nanoseconds, reply is [(byte)'-', ..], _options.LatencyTracking);
         NoteIfSlow(command, args, nanoseconds / 1000, ScriptIdentity.Instance);
     }

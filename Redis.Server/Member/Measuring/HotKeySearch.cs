@@ -1,4 +1,4 @@
-using System.Diagnostics;
+using Raft.Storage;
 using Redis.Server.Data;
 using Redis.Server.Protocol;
 
@@ -14,8 +14,8 @@ internal sealed class HotKeySearch
     private readonly HotKeyOptions _options;
     private readonly TopKeys? _times;
     private readonly TopKeys? _bytes;
-    private readonly long _startedAt = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
-    private readonly long _started = Stopwatch.GetTimestamp();
+    private readonly long _startedAt = Platform.UtcNow.ToUnixTimeMilliseconds();
+    private readonly long _started = Platform.Timestamp;
     private readonly Environment.ProcessCpuUsage _usedBefore = Environment.CpuUsage;
     private Environment.ProcessCpuUsage _used;
     private TimeSpan _duration;
@@ -35,7 +35,7 @@ internal sealed class HotKeySearch
     {
         get
         {
-            if (field && _options.Seconds > 0 && Stopwatch.GetElapsedTime(_started).TotalSeconds >= _options.Seconds)
+            if (field && _options.Seconds > 0 && Platform.ElapsedSince(_started).TotalSeconds >= _options.Seconds)
                 Stop();
             return field;
         }
@@ -46,7 +46,7 @@ internal sealed class HotKeySearch
     /// <summary>Keeps what has been found.</summary>
     public void Stop()
     {
-        _duration = Stopwatch.GetElapsedTime(_started);
+        _duration = Platform.ElapsedSince(_started);
         _used = Environment.CpuUsage;
         IsActive = false;
     }
@@ -80,7 +80,7 @@ internal sealed class HotKeySearch
     {
         bool isActive = IsActive;
         Environment.ProcessCpuUsage used = isActive ? Environment.CpuUsage : _used;
-        TimeSpan duration = isActive ? Stopwatch.GetElapsedTime(_started) : _duration;
+        TimeSpan duration = isActive ? Platform.ElapsedSince(_started) : _duration;
         bool tellsSlots = _options.Slots is not null, tellsSample = tellsSlots && _options.Ratio > 1;
         reply.ArrayHeader(1);
         int place = reply.BeginDeferred();

@@ -1,3 +1,5 @@
+using Raft.Storage;
+
 namespace Redis.Server.Member;
 
 /// <summary>
@@ -17,7 +19,7 @@ internal sealed class LatencyEvents
         if (!_series.TryGetValue(name, out LatencySeries? series))
             _series.Add(name, series = new LatencySeries());
 
-        series.Add(DateTimeOffset.UtcNow.ToUnixTimeSeconds(), milliseconds);
+        series.Add(Platform.UtcNow.ToUnixTimeSeconds(), milliseconds);
     }
 
     /// <summary>Forgets one class; false when there is none.</summary>

@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Data;
 using Redis.Server.Protocol;
 using Redis.Server.PubSub;
@@ -42,7 +43,7 @@ internal sealed class MonitorFeed(SecretArguments secrets) : ICallWitness
 
     private void Write(Command command, CommandArgs args, int database, string address, bool isLowerCase)
     {
-        long microseconds = (DateTimeOffset.UtcNow - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
+        long microseconds = (Platform.UtcNow - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
         Line.Clear();
         Line.Raw(System.Text.Encoding.Latin1.GetBytes($"+{microseconds / 1_000_000}.{microseconds % 1_000_000:000000} [{database} {address}]"));
         if (args.Count == 0)

@@ -1,4 +1,5 @@
 using System.Text;
+using Raft.Storage;
 using Redis.Server.Configuration;
 using Redis.Server.Data;
 using Redis.Server.Protocol;
@@ -34,7 +35,7 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
 
     public void Add(Command command, CommandArgs args, long microseconds, IClientIdentity? client)
     {
-        long now = DateTimeOffset.UtcNow.ToUnixTimeSeconds();
+        long now = Platform.UtcNow.ToUnixTimeSeconds();
         bool isLowerCase = client is { WritesLowerCase: true };
         IReadOnlyList<byte[]> words = command.Form is { } form
             ? [.. NamesOf(form.Of, isLowerCase || client is null), .. form.Arguments(args)]

@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Configuration;
 
 namespace Redis.Server.Member;
@@ -12,7 +13,7 @@ internal sealed class ElectionPause(ServerOptions options)
 
     /// <summary>Whether requests wait now.</summary>
     public bool IsOn =>
-        _period is { } period && options.Raft.FollowerProxy && Environment.TickCount64 < period.Until;
+        _period is { } period && options.Raft.FollowerProxy && Platform.TickCount < period.Until;
 
     /// <summary>No leader is known: requests wait for as long as a leader's answer may take.</summary>
     public void Begin() => Begin(options.Raft.ProxyResponseTimeout);
@@ -34,12 +35,12 @@ internal sealed class ElectionPause(ServerOptions options)
 
     private sealed class Period
     {
-        private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        private readonly Completion _ended = new();
 
         public Period(TimeSpan length)
         {
-            Until = Environment.TickCount64 + (long)length.TotalMilliseconds;
-            Ended = Task.WhenAny(_ended.Task, Task.Delay(length));
+            Until = Platform.TickCount + (long)length.TotalMilliseconds;
+            Ended = Task.WhenAny(_ended.Task, Platform.Delay(length));
         }
 
         public long Until { get; }

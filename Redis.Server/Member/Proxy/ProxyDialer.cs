@@ -13,7 +13,7 @@ internal sealed class ProxyDialer(TransportDialer dial, ILogger logger)
     /// <exception cref="IOException">The node cannot be reached, or refuses this one; the message says why.</exception>
     public async Task<Transport> DialAsync(Func<PeerIdentity> identity, Raft.Core.Member leader)
     {
-        await Task.Yield(); // not under the caller's lock
+        await Platform.Yield(); // not under the caller's lock
         try
         {
             Transport transport = await dial(leader.Address, CancellationToken.None).ConfigureAwait(false);

@@ -144,7 +144,7 @@ internal sealed class ProxyLink : IPeerReceiver
     public void Retire(TimeSpan grace)
     {
         lock (_lock)
-            _giveUpAt = Environment.TickCount64 + (long)grace.TotalMilliseconds;
+            _giveUpAt = Platform.TickCount + (long)grace.TotalMilliseconds;
     }
 
     /// <summary>
@@ -152,7 +152,7 @@ internal sealed class ProxyLink : IPeerReceiver
     /// </summary>
     public bool Tick(TimeSpan limit)
     {
-        long now = Environment.TickCount64;
+        long now = Platform.TickCount;
         bool isOver;
         lock (_lock)
         {

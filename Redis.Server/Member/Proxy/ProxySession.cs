@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Data;
 using Redis.Server.Entries;
 using Redis.Server.Security;
@@ -94,5 +95,5 @@ internal sealed class ProxySession(long id, RequestStream stream)
     }
 
     public void Ask(long inStream, bool mayWait) =>
-        Calls.Enqueue(new ProxiedCall(++_asked, inStream, Environment.TickCount64, mayWait));
+        Calls.Enqueue(new ProxiedCall(++_asked, inStream, Platform.TickCount, mayWait));
 }

@@ -1,3 +1,5 @@
+using Raft.Storage;
+
 namespace Redis.Server.Member;
 
 /// <summary>Slows loading down by so many microseconds a key, for tests (key-load-delay). One thread.</summary>
@@ -14,7 +16,7 @@ internal sealed class LoadingPace(Func<double> delay)
         _owed = microseconds == 0 ? 0 : _owed + microseconds;
         if (_owed >= ShortestSleep)
         {
-            Thread.Sleep((int)(_owed / 1000));
+            Platform.Sleep((int)(_owed / 1000));
             _owed = 0;
         }
     }

@@ -9,15 +9,14 @@ internal sealed class SnapshotInstalling(
     Consensus consensus, Application application, Admission admission, NodeIdentity self, FollowerProxy proxy,
     SnapshotLoading loading, AppliedProposals proposals, Action<Exception> fail, ServerOptions options)
 {
-    private Thread? _thread;
+    private BackgroundThread? _thread;
 
     /// <summary>On the application's turn; loading goes on on a thread of its own.</summary>
     public void Begin(SnapshotStore store, SnapshotId id)
     {
         proxy.FallBehind();
         admission.IsInstalling = true;
-        _thread = new Thread(() => Load(store, id)) { Name = "snapshot install", IsBackground = true };
-        _thread.Start();
+        _thread = BackgroundThread.Start("snapshot install", () => Load(store, id));
     }
 
     /// <summary>Waits a while for a loading that was given up.</summary>
@@ -29,7 +28,7 @@ internal sealed class SnapshotInstalling(
         {
             RaftSnapshot? installed = null;
             if (options.Raft.Failures.SnapshotDisableLoad)
-                Thread.Sleep(options.Raft.ElectionTimeout); // otherwise the leader would send it again and again
+                Platform.Sleep(options.Raft.ElectionTimeout); // otherwise the leader would send it again and again
             else
                 installed = loading.Install(store, id, self.ClusterId);
 

@@ -110,13 +110,13 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
         RdbReader reader = new(file, context.Options)
         {
             KeyRead = new LoadingPace(() => options.Raft.Failures.KeyLoadDelay).KeyLoaded,
-            Loader = static () => new KeyLoader(),
+            Loader = static () => Platform.Simulation is null ? new KeyLoader() : new DirectKeyLoader(),
             DatabaseLimit = fields is null ? options.Data.Databases : int.MaxValue,
         };
         Databases loaded = new() { Now = fields?.Time ?? RaftClock.Now };
         Progress = new LoadingProgress(reader, file.Length);
         application.RunOnTurn(context.Databases.Flush);
-        using (new Timer(_ => Report(path), null, ReportInterval, ReportInterval))
+        using (Platform.Time.CreateTimer(_ => Report(path), null, ReportInterval, ReportInterval))
             reader.Load(loaded, _stop.Token);
 
         application.RunOnTurn(() => Adopt(loaded, reader.Extras));

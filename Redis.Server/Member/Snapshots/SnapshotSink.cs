@@ -114,12 +114,14 @@ internal sealed class SnapshotSink : ISnapshotSink
         }
     }
 
+    private bool IsReadable() => _queue.Count > 0 || _isComplete || _isAborted;
+
     private bool TryTake(out byte[] bytes, out int length)
     {
         lock (_gate)
         {
-            while (_queue.Count == 0 && !_isComplete && !_isAborted)
-                Monitor.Wait(_gate);
+            while (!IsReadable())
+                Platform.Wait(_gate, IsReadable);
             bool isTaken = _queue.TryDequeue(out (byte[] Bytes, int Length) chunk);
             (bytes, length) = isTaken ? chunk : ([], 0);
             _queued -= length;

@@ -45,7 +45,7 @@ internal sealed class SnapshotTaking(
     public long LastSeconds { get; private set; } = -1;
 
     /// <summary>How long the one in progress has taken so far in seconds, or -1.</summary>
-    public long CurrentSeconds => IsInProgress ? (long)Stopwatch.GetElapsedTime(_startedAt).TotalSeconds : -1;
+    public long CurrentSeconds => IsInProgress ? (long)Platform.ElapsedSince(_startedAt).TotalSeconds : -1;
 
     /// <summary>Whether the last attempt succeeded.</summary>
     public bool LastSucceeded { get; private set; } = true;
@@ -68,7 +68,8 @@ internal sealed class SnapshotTaking(
     /// <summary>Whether one may begin that nobody asked for.</summary>
     private bool IsReady => !IsInProgress && context.Following.Copy is null
         && (LastSucceeded || context.Databases.UsedMemory < _failedMemory / 16 * 15
-            || Stopwatch.GetElapsedTime(_failedAt) > Rest + (RestFactor * Stopwatch.GetElapsedTime(_startedAt, _failedAt)));
+            || Platform.ElapsedSince(_failedAt)
+                > Rest + (RestFactor * Stopwatch.GetElapsedTime(_startedAt, _failedAt)));
 
     /// <summary>
     /// Whether the log has become too long. A peer that is just receiving the latest snapshot would have to begin anew
@@ -104,8 +105,8 @@ internal sealed class SnapshotTaking(
         if (Interlocked.Exchange(ref _busy, 1) != 0)
             return Task.FromResult<string?>(IsBusy);
 
-        TaskCompletionSource<string?> done = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        _startedAt = Stopwatch.GetTimestamp();
+        Completion<string?> done = new();
+        _startedAt = Platform.Timestamp;
         try
         {
             BackgroundThread.Start("snapshot", () => done.SetResult(Run(store, keepsTail)));
@@ -126,7 +127,7 @@ internal sealed class SnapshotTaking(
     {
         string? failure;
         while ((failure = await RunAsync(store, keepsTail).ConfigureAwait(false)) == IsBusy)
-            await Task.Delay(PollInterval).ConfigureAwait(false);
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
 
         return failure;
     }
@@ -153,11 +154,11 @@ internal sealed class SnapshotTaking(
         {
             Taken++;
             LastSavedAt = RaftClock.Now / 1000;
-            LastSeconds = (long)Stopwatch.GetElapsedTime(_startedAt).TotalSeconds;
+            LastSeconds = (long)Platform.ElapsedSince(_startedAt).TotalSeconds;
         }
         else
         {
-            _failedAt = Stopwatch.GetTimestamp();
+            _failedAt = Platform.Timestamp;
             _failedMemory = context.Databases.UsedMemory;
             logger.LogWarning("No snapshot was taken: {Reason}", failure);
         }
@@ -177,10 +178,10 @@ internal sealed class SnapshotTaking(
         try
         {
             using SnapshotStream stream = store.Create(InProgress);
-            Thread slices = BackgroundThread.Start("snapshot slices", () => Serialise(sink));
+            BackgroundThread slices = BackgroundThread.Start("snapshot slices", () => Serialise(sink));
             ulong? checksum = sink.WriteTo(stream);
             slices.Join();
-            Thread.Sleep(options.Raft.Failures.SnapshotDelay);
+            Platform.Sleep(options.Raft.Failures.SnapshotDelay);
             Dawdle();
             if (checksum is null || options.Raft.Failures.SnapshotFail)
                 return options.Raft.Failures.SnapshotFail ? "raft.snapshot-fail is set" : "it was given up";
@@ -210,9 +211,9 @@ internal sealed class SnapshotTaking(
     /// <summary>rdb-key-save-delay: as if each key took that long, until the option says otherwise.</summary>
     private void Dawdle()
     {
-        long started = Stopwatch.GetTimestamp();
-        while (Stopwatch.GetElapsedTime(started).TotalMicroseconds < options.Raft.Failures.KeySaveDelay * _keys)
-            Thread.Sleep(1);
+        long started = Platform.Timestamp;
+        while (Platform.ElapsedSince(started).TotalMicroseconds < options.Raft.Failures.KeySaveDelay * _keys)
+            Platform.Sleep(1);
     }
 
     /// <summary>Fixes the moment: everything applied so far is in the snapshot, nothing later.</summary>
@@ -281,7 +282,7 @@ internal sealed class SnapshotTaking(
                 isDone = _view?.Step(SliceBytes) ?? true; // there is none if the file could not be written
             });
             if (!isDone && (done != before || sink.IsFull))
-                Thread.Sleep(1);
+                Platform.Sleep(1);
 
             before = done;
         }

@@ -16,7 +16,7 @@ internal sealed class IncomingCopy : IDisposable
     private readonly PieceStream _pieces = new();
     private readonly CancellationTokenSource _stop = new();
     private readonly RdbReader _reader;
-    private readonly Thread _thread;
+    private readonly BackgroundThread _thread;
     private volatile Exception? _failure;
 
     /// <param name="options">Those as of the entry: they decide how values are stored.</param>

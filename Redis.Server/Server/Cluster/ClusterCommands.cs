@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Raft.Storage;
 using Redis.Server.Clients;
 using Redis.Server.Configuration;
 using Redis.Server.Data;
@@ -153,7 +154,7 @@ internal static class ClusterCommands
     }
 
     private static SlotIndex IndexOf(ClientConnection client) =>
-        client.Services.Shards.AskIndex(Environment.TickCount64);
+        client.Services.Shards.AskIndex(Platform.TickCount);
 
     private static bool IsRefused(ClientServices services, RespWriter reply)
     {

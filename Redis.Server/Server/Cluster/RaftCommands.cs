@@ -135,7 +135,7 @@ internal static class RaftCommands
     {
         using CancellationTokenSource gone = new();
         Task<string?> joining = client.Services.Joining.RunAsync(addresses, gone.Token);
-        while (await Task.WhenAny(joining, Task.Delay(LookInterval)).ConfigureAwait(false) != joining)
+        while (await Task.WhenAny(joining, Platform.Delay(LookInterval)).ConfigureAwait(false) != joining)
         {
             if (client.Requests.HasEnded)
             {

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Microsoft.Extensions.Logging;
+using Raft.Storage;
 using Redis.Server.Clients;
 using Redis.Server.Configuration;
 using Redis.Server.Data;
@@ -141,7 +142,7 @@ internal static class DebugCommands
         if (double.TryParse(Encoding.Latin1.GetString(args[2]), NumberStyles.Float, CultureInfo.InvariantCulture,
             out double seconds) && seconds > 0)
         {
-            Thread.Sleep(TimeSpan.FromSeconds(Math.Min(seconds, int.MaxValue / 1000)));
+            Platform.Sleep(TimeSpan.FromSeconds(Math.Min(seconds, int.MaxValue / 1000)));
         }
 
         reply.Ok();

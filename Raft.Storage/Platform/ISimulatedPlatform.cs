@@ -1,0 +1,44 @@
+namespace Raft.Storage;
+
+/// <summary>
+/// What a deterministic simulator puts in place of the operating system for one node. <see cref="Platform"/> describes
+/// each member. Only one thread runs at a time, and the simulator decides which.
+/// </summary>
+internal interface ISimulatedPlatform
+{
+    /// <summary>Monotonic clock, wall clock and timers.</summary>
+    TimeProvider Time { get; }
+
+    /// <summary>The seeded source of everything that is random.</summary>
+    Random Random { get; }
+
+    IDisk Disk { get; }
+
+    /// <summary>The settings of the log. The simulator does the work of its thread.</summary>
+    RaftLogOptions Configure(RaftLogOptions options);
+
+    /// <summary>Runs work later, as another thread would. The work may block.</summary>
+    /// <param name="thread">The name of that thread, by which a test can hold it up.</param>
+    /// <param name="work">The work.</param>
+    void Schedule(string thread, Action work);
+
+    /// <summary>Suspends the calling thread until the condition holds; false after the timeout.</summary>
+    bool Block(Func<bool> condition, TimeSpan timeout);
+
+    /// <summary>A task that ends like the given one, and runs its continuations under the simulator's control.</summary>
+    Task<T> Intercept<T>(Task<T> task);
+
+    /// <inheritdoc cref="Intercept{T}"/>
+    Task Intercept(Task task);
+
+    Task Delay(TimeSpan delay, CancellationToken cancellation);
+
+    /// <inheritdoc cref="SocketLoop.PutOff"/>
+    bool TryDefer(ITurnEnd work);
+
+    /// <summary>Accepts connections on a port until the result is disposed.</summary>
+    IDisposable Listen(int port, Action<Transport> accept);
+
+    /// <inheritdoc cref="Dialing.ConnectAsync"/>
+    Task<Transport> ConnectAsync(string host, int port, TimeSpan timeout, CancellationToken cancellation);
+}

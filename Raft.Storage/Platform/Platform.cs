@@ -1,0 +1,147 @@
+using System.Diagnostics;
+using System.Runtime.CompilerServices;
+using System.Security.Cryptography;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// A node's access to clocks, timers, threads and randomness. In production each member is the call of the base class
+/// library that it names. A simulator replaces them all, for the threads that it runs.
+/// </summary>
+/// <remarks>
+/// A continuation that reaches the thread pool has escaped from the simulator. So code that is simulated uses
+/// <see cref="Completion"/>, <see cref="Delay"/> and <see cref="Yield"/>, and never the pool or a timer directly.
+/// </remarks>
+internal static class Platform
+{
+    /// <summary>The simulator of the node whose code this thread runs; null in production.</summary>
+    [field: ThreadStatic]
+    public static ISimulatedPlatform? Simulation { get; set; }
+
+    /// <summary>The clock of consensus, and the source of timers.</summary>
+    public static TimeProvider Time => Simulation?.Time ?? BootClock.Instance;
+
+    /// <summary><see cref="Environment.TickCount64"/>.</summary>
+    public static long TickCount => Simulation is { } simulation
+        ? simulation.Time.Milliseconds() : Environment.TickCount64;
+
+    /// <summary><see cref="Stopwatch.GetTimestamp"/>.</summary>
+    public static long Timestamp => Simulation is { } simulation
+        ? simulation.Time.GetTimestamp() * (Stopwatch.Frequency / simulation.Time.TimestampFrequency)
+        : Stopwatch.GetTimestamp();
+
+    /// <summary><see cref="DateTimeOffset.UtcNow"/>.</summary>
+    public static DateTimeOffset UtcNow => Simulation?.Time.GetUtcNow() ?? DateTimeOffset.UtcNow;
+
+    /// <summary>The time since a <see cref="Timestamp"/>.</summary>
+    public static TimeSpan ElapsedSince(long timestamp) => Stopwatch.GetElapsedTime(timestamp, Timestamp);
+
+    /// <summary>A generator for what need not be secret, such as election timeouts.</summary>
+    public static Random NewRandom() => Simulation is { } simulation ? new(simulation.Random.Next()) : new();
+
+    /// <summary><see cref="RandomNumberGenerator.GetBytes(int)"/>.</summary>
+    public static byte[] RandomBytes(int count)
+    {
+        if (Simulation is not { } simulation)
+            return RandomNumberGenerator.GetBytes(count);
+
+        byte[] bytes = new byte[count];
+        simulation.Random.NextBytes(bytes);
+        return bytes;
+    }
+
+    /// <summary><see cref="RandomNumberGenerator.GetInt32(int, int)"/>.</summary>
+    public static int RandomInt32(int from, int to) =>
+        Simulation?.Random.Next(from, to) ?? RandomNumberGenerator.GetInt32(from, to);
+
+    /// <summary><see cref="Task.Delay(TimeSpan, CancellationToken)"/>.</summary>
+    public static Task Delay(TimeSpan delay, CancellationToken cancellation = default) =>
+        Simulation?.Delay(delay, cancellation) ?? Task.Delay(delay, cancellation);
+
+    /// <summary>Continues on the thread pool.</summary>
+    public static ConfiguredTaskAwaitable Yield() => Simulation is { } simulation
+        ? simulation.Delay(TimeSpan.Zero, CancellationToken.None).ConfigureAwait(false)
+        : Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+
+    /// <summary>Runs work on the thread pool.</summary>
+    public static void Queue<TState>(Action<TState> work, TState state)
+    {
+        if (Simulation is { } simulation)
+            simulation.Schedule("pool", Bind(work, state));
+        else
+            ThreadPool.UnsafeQueueUserWorkItem(work, state, preferLocal: false);
+    }
+
+    /// <summary>A source that is cancelled after a time.</summary>
+    public static CancellationTokenSource NewTimeout(TimeSpan timeout) =>
+        Simulation is { } simulation ? new(timeout, simulation.Time) : new(timeout);
+
+    /// <summary><see cref="CancellationTokenSource.CancelAfter(TimeSpan)"/>.</summary>
+    public static void CancelAfter(CancellationTokenSource source, TimeSpan timeout)
+    {
+        if (Simulation is { } simulation)
+            simulation.Time.CreateTimer(CancelUnlessDisposed, source, timeout, Timeout.InfiniteTimeSpan);
+        else
+            source.CancelAfter(timeout);
+    }
+
+    /// <summary><see cref="Thread.Sleep(TimeSpan)"/>.</summary>
+    public static void Sleep(TimeSpan time)
+    {
+        if (Simulation is { } simulation)
+            simulation.Block(static () => false, time);
+        else
+            Thread.Sleep(time);
+    }
+
+    /// <summary><see cref="Thread.Sleep(int)"/>.</summary>
+    public static void Sleep(int milliseconds) => Sleep(TimeSpan.FromMilliseconds(milliseconds));
+
+    /// <summary>Blocks until a task has ended, and throws what it threw.</summary>
+    public static void Wait(Task task)
+    {
+        Simulation?.Block(() => task.IsCompleted, Timeout.InfiniteTimeSpan);
+        task.GetAwaiter().GetResult();
+    }
+
+    /// <summary><see cref="Monitor.Wait(object, int)"/>, unless the condition holds.</summary>
+    /// <param name="gate">Held by the caller, and pulsed by whoever makes the condition true.</param>
+    /// <param name="condition">What the caller waits for.</param>
+    /// <param name="milliseconds">The longest wait.</param>
+    public static void Wait(object gate, Func<bool> condition, int milliseconds = Timeout.Infinite)
+    {
+        if (condition())
+            return;
+
+        if (Simulation is not { } simulation)
+        {
+            Monitor.Wait(gate, milliseconds);
+            return;
+        }
+
+        Monitor.Exit(gate);
+        try
+        {
+            simulation.Block(condition, TimeSpan.FromMilliseconds(milliseconds));
+        }
+        finally
+        {
+            Monitor.Enter(gate);
+        }
+    }
+
+    // A method of its own, so that Queue allocates no closure in production.
+    private static Action Bind<TState>(Action<TState> work, TState state) => () => work(state);
+
+    private static void CancelUnlessDisposed(object? source)
+    {
+        try
+        {
+            ((CancellationTokenSource)source!).Cancel();
+        }
+        catch (ObjectDisposedException)
+        {
+            // The operation ended in time.
+        }
+    }
+}

@@ -1,0 +1,203 @@
+using System.Runtime.ExceptionServices;
+using Raft.Storage;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// Simulated time, and the one thread of control on which all nodes run. Events run in the order of their times.
+/// </summary>
+/// <remarks>
+/// Some server code blocks: a script waits for the leader's verdict, a snapshot for the apply loop. An event that blocks
+/// keeps its stack, and the event loop continues on a spare one. The stacks are threads, of which exactly one runs at
+/// any moment, so the operating system decides nothing.
+/// </remarks>
+internal sealed class Scheduler : IDisposable
+{
+    private const int StackBytes = 8 << 20;
+
+    // Flows into every continuation, so one that reaches the thread pool is noticed there.
+    private static readonly AsyncLocal<Scheduler?> Owner = new(static change =>
+    {
+        if (change.CurrentValue is { } scheduler && Thread.CurrentThread.IsThreadPoolThread)
+            scheduler._hasEscape = true;
+    });
+
+    private readonly PriorityQueue<Event, (long Time, long Number)> _events = new();
+    private readonly List<Blocked> _blocked = [];
+    private readonly Stack<Runner> _idle = [];
+    private readonly AutoResetEvent _returned = new(false);
+    private Runner? _running;
+    private Func<bool> _isDone = static () => true;
+    private long _deadline;
+    private long _number;
+    private Exception? _failure;
+    private volatile bool _hasEscape;
+    private bool _isDisposed;
+
+    /// <summary>Time since the start.</summary>
+    public TimeSpan Now { get; private set; }
+
+    /// <summary>The name of the server's thread that the current event stands for.</summary>
+    public string CurrentThread => _running?.Name ?? "";
+
+    /// <summary>Runs work after a delay.</summary>
+    /// <param name="delay">From now.</param>
+    /// <param name="process">In which it runs; null for clients, faults and the network.</param>
+    /// <param name="work">May block.</param>
+    /// <param name="thread">The server's thread that it stands for.</param>
+    public void After(TimeSpan delay, SimulatedProcess? process, Action work, string thread = "") =>
+        _events.Enqueue(new Event(process, work, thread), ((Now + delay).Ticks, _number++));
+
+    /// <summary>Runs events until a condition holds; false if it does not within the limit.</summary>
+    /// <exception cref="SimulationException">A rule was broken.</exception>
+    public bool RunUntil(Func<bool> isDone, TimeSpan limit)
+    {
+        if (_running is not null)
+            throw new InvalidOperationException("An event cannot run the simulation.");
+
+        (_isDone, _deadline) = (isDone, (Now + limit).Ticks);
+        SwitchTo(SpareRunner());
+        _returned.WaitOne();
+        if (_hasEscape)
+        {
+            throw new SimulationException(
+                "escape", "server code ran on the thread pool: use Platform and Completion, not Task.Delay or a timer");
+        }
+
+        if (Interlocked.Exchange(ref _failure, null) is { } failure)
+            ExceptionDispatchInfo.Throw(failure);
+
+        return isDone();
+    }
+
+    /// <summary>Runs work now, as an event.</summary>
+    public void Invoke(Action work)
+    {
+        if (_running is not null)
+        {
+            work();
+            return;
+        }
+
+        bool isDone = false;
+        After(TimeSpan.Zero, null, () =>
+        {
+            isDone = true;
+            work();
+        });
+        RunUntil(() => isDone, TimeSpan.Zero);
+    }
+
+    /// <summary>Ends the current run with an exception, after the current event.</summary>
+    public void Fail(Exception exception) => _failure ??= exception;
+
+    /// <summary>Suspends the current event until a condition holds. Other events run meanwhile.</summary>
+    public void Block(Func<bool> condition)
+    {
+        Runner self = _running!;
+        _blocked.Add(new Blocked(self, condition));
+        SwitchTo(SpareRunner());
+        self.Resumed.WaitOne();
+    }
+
+    /// <summary>Ends the spare threads. All processes have ended before, so no event is blocked.</summary>
+    public void Dispose()
+    {
+        _isDisposed = true;
+        while (_idle.TryPop(out Runner? runner))
+            runner.Resumed.Set();
+
+        _returned.Dispose();
+    }
+
+    private Runner SpareRunner()
+    {
+        if (_idle.TryPop(out Runner? idle))
+            return idle;
+
+        Runner runner = new();
+        new Thread(() => RunLoop(runner), StackBytes) { Name = "simulation", IsBackground = true }.UnsafeStart();
+        return runner;
+    }
+
+    private void SwitchTo(Runner? runner)
+    {
+        _running = runner;
+        (runner?.Resumed ?? _returned).Set();
+    }
+
+    private void RunLoop(Runner self)
+    {
+        Owner.Value = this;
+        while (self.Resumed.WaitOne() && !_isDisposed)
+        {
+            Runner? next = RunEvents(self);
+            _idle.Push(self);
+            SwitchTo(next);
+        }
+
+        self.Resumed.Dispose();
+    }
+
+    /// <summary>Returns the blocked event that can continue, or null when the run is over.</summary>
+    private Runner? RunEvents(Runner self)
+    {
+        while (true)
+        {
+            try
+            {
+                if (TakeUnblocked() is { } unblocked)
+                    return unblocked;
+
+                if (_failure is not null || _isDone())
+                    return null;
+
+                if (!_events.TryPeek(out Event next, out (long Time, long) at) || at.Time > _deadline)
+                {
+                    Now = new TimeSpan(_deadline);
+                    return null;
+                }
+
+                _events.Dequeue();
+                Now = new TimeSpan(at.Time);
+                self.Name = next.Thread;
+                if (next.Process is { } process)
+                    process.Run(next.Work, next.Thread);
+                else
+                    next.Work();
+            }
+            catch (Exception exception)
+            {
+                Platform.Simulation = null;
+                Fail(exception);
+                return null;
+            }
+        }
+    }
+
+    private Runner? TakeUnblocked()
+    {
+        for (int i = 0; i < _blocked.Count; i++)
+        {
+            (Runner runner, Func<bool> condition) = _blocked[i];
+            if (condition())
+            {
+                _blocked.RemoveAt(i);
+                return runner;
+            }
+        }
+
+        return null;
+    }
+
+    private readonly record struct Event(SimulatedProcess? Process, Action Work, string Thread);
+
+    private readonly record struct Blocked(Runner Runner, Func<bool> Condition);
+
+    private sealed class Runner
+    {
+        public AutoResetEvent Resumed { get; } = new(false);
+
+        public string Name { get; set; } = "";
+    }
+}

@@ -1,0 +1,114 @@
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// Complete nodes in this process, on simulated time, disks and connections. The same settings and calls always have
+/// the same outcome. Time passes only in the methods that say so; they throw if a node stops without cause.
+/// </summary>
+internal sealed class SimulatedCluster : IDisposable
+{
+    /// <summary>The simulated time after which a test gives up waiting.</summary>
+    public static readonly TimeSpan DefaultLimit = TimeSpan.FromSeconds(60);
+
+    private readonly List<SimulatedNode> _nodes = [];
+
+    /// <summary>Creates the nodes without starting them.</summary>
+    public SimulatedCluster(ClusterSettings settings)
+    {
+        Settings = settings;
+        Random = new Random(settings.Seed);
+        Network = new SimulatedNetwork(this);
+        for (int id = 1; id <= settings.Nodes; id++)
+            _nodes.Add(new SimulatedNode(this, id));
+    }
+
+    /// <summary>Raised after each event in a node, between any two of which its state is consistent.</summary>
+    public event Action<SimulatedNode>? Stepped;
+
+    public ClusterSettings Settings { get; }
+
+    public Scheduler Scheduler { get; } = new();
+
+    public SimulatedNetwork Network { get; }
+
+    public Random Random { get; }
+
+    public TimeSpan Now => Scheduler.Now;
+
+    public IReadOnlyList<SimulatedNode> Nodes => _nodes;
+
+    /// <summary>The leader of the highest term, if a running node takes itself for one.</summary>
+    public SimulatedNode? CurrentLeader => _nodes.Where(node => node.IsLeader).MaxBy(node => node.Term);
+
+    /// <summary>The leader. Time passes until there is one.</summary>
+    public SimulatedNode Leader
+    {
+        get
+        {
+            RunUntil(() => CurrentLeader is not null);
+            return CurrentLeader!;
+        }
+    }
+
+    /// <summary>The nodes other than <see cref="Leader"/>.</summary>
+    public IReadOnlyList<SimulatedNode> Followers => [.. _nodes.Except([Leader])];
+
+    public SimulatedNode this[int id] => _nodes[id - 1];
+
+    /// <summary>Starts a cluster, and lets time pass until all nodes vote. Node 1 leads.</summary>
+    public static SimulatedCluster Start(ClusterSettings? settings = null)
+    {
+        SimulatedCluster cluster = new(settings ?? new ClusterSettings());
+        cluster.Form();
+        return cluster;
+    }
+
+    /// <summary>Starts all nodes, and lets time pass until they vote and have agreed on the newest group version.</summary>
+    public void Form()
+    {
+        _nodes.ForEach(node => node.Start());
+        RunUntil(() => _nodes.TrueForAll(node => node.Voters == _nodes.Count
+            && node.Server.Host.GroupVersion == Redis.Server.Data.GroupVersion.Newest));
+        RunFor(Settings.ElectionTimeout / 2);
+    }
+
+    /// <summary>Adds a node with an empty disk, which joins by itself once it is started.</summary>
+    public SimulatedNode AddNode()
+    {
+        _nodes.Add(new SimulatedNode(this, _nodes.Count + 1));
+        return _nodes[^1];
+    }
+
+    /// <summary>Lets time pass.</summary>
+    public void RunFor(TimeSpan time) => Scheduler.RunUntil(static () => false, time);
+
+    /// <inheritdoc cref="RunFor(TimeSpan)"/>
+    public void RunFor(int milliseconds) => RunFor(TimeSpan.FromMilliseconds(milliseconds));
+
+    /// <summary>Lets time pass until a condition holds, which is checked after every event.</summary>
+    /// <exception cref="SimulationException">It does not within the limit.</exception>
+    public void RunUntil(Func<bool> condition, TimeSpan? limit = null,
+        [System.Runtime.CompilerServices.CallerArgumentExpression(nameof(condition))] string text = "")
+    {
+        if (!condition() && !Scheduler.RunUntil(condition, limit ?? DefaultLimit))
+            throw new SimulationException("timeout", $"still false after {limit ?? DefaultLimit}: {text}");
+    }
+
+    /// <summary>Lets time pass until every running node has applied the leader's whole log.</summary>
+    public void Converge() => RunUntil(() => CurrentLeader is { } leader
+        && _nodes.TrueForAll(node => !node.IsUp || node.AppliedIndex == leader.LastIndex));
+
+    public TimeSpan RandomTime(TimeSpan most) => new(Random.NextInt64(most.Ticks + 1));
+
+    public void Trace(string line) =>
+        Settings.Trace?.Invoke(FormattableString.Invariant($"{Now.TotalMilliseconds,10:0.000} {line}"));
+
+    public void OnStepped(SimulatedNode node) => Stepped?.Invoke(node);
+
+    public void Dispose()
+    {
+        Stepped = null;
+        _nodes.ForEach(node => node.Crash());
+        Scheduler.Invoke(static () => { }); // after the clean-up of the processes
+        Scheduler.Dispose();
+    }
+}

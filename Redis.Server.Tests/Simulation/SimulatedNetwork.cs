@@ -1,0 +1,147 @@
+using System.Net.Sockets;
+using Raft.Storage;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>The connections between nodes and from clients, and their faults. Nodes are named by their ids.</summary>
+internal sealed class SimulatedNetwork
+{
+    private static readonly TimeSpan UpkeepInterval = TimeSpan.FromMilliseconds(250);
+
+    private readonly SimulatedCluster _cluster;
+    private readonly Dictionary<int, Listener> _listeners = [];
+    private readonly HashSet<(int From, int To)> _cuts = [];
+    private readonly Dictionary<(int From, int To), TimeSpan> _delays = [];
+    private readonly List<SimulatedSocket> _sockets = [];
+    private int _port;
+
+    public SimulatedNetwork(SimulatedCluster cluster)
+    {
+        _cluster = cluster;
+        Upkeep();
+    }
+
+    /// <summary>Nothing passes in this direction until <see cref="Heal"/>; as in TCP, it waits.</summary>
+    public void Cut(int from, int to) => _cuts.Add((from, to));
+
+    /// <summary>Cuts the given nodes off from all others, in both directions. Their clients still reach them.</summary>
+    public void Partition(params int[] side)
+    {
+        foreach (int inside in side)
+        {
+            foreach (SimulatedNode outside in _cluster.Nodes.Where(node => !side.Contains(node.Id)))
+            {
+                Cut(inside, outside.Id);
+                Cut(outside.Id, inside);
+            }
+        }
+    }
+
+    /// <summary>Adds to the latency in one direction until <see cref="Heal"/>.</summary>
+    public void Delay(int from, int to, TimeSpan delay) => _delays[(from, to)] = delay;
+
+    /// <summary>
+    /// Holds back what a node sends on its present connections to another, until <see cref="Heal"/>. It then arrives,
+    /// even if the sender was killed meanwhile. New connections are not affected.
+    /// </summary>
+    public void Hold(int from, int to) => Between(from, to).ForEach(socket => socket.IsHeld = true);
+
+    /// <summary>Resets the connections between two nodes.</summary>
+    public void Reset(int from, int to) => Between(from, to).ForEach(socket => socket.Reset(Latency(from, to)));
+
+    /// <summary>Ends all cuts, delays and holds.</summary>
+    public void Heal()
+    {
+        _cuts.Clear();
+        _delays.Clear();
+        foreach (SimulatedSocket socket in _sockets)
+        {
+            socket.IsHeld = false;
+            _cluster.Scheduler.After(Latency(socket.NodeId, socket.Peer.NodeId), null, socket.Arrive);
+        }
+    }
+
+    /// <summary>Bytes that one node has sent to another on the connections that are open.</summary>
+    public long BytesSent(int from, int to) => Between(from, to).Sum(socket => socket.BytesSent);
+
+    public bool IsCut(int from, int to) => _cuts.Count > 0 && _cuts.Contains((from, to));
+
+    public TimeSpan Latency(int from, int to) => _cluster.RandomTime(_cluster.Settings.NetworkLatency)
+        + (_delays.Count > 0 ? _delays.GetValueOrDefault((from, to)) : TimeSpan.Zero);
+
+    public IDisposable Listen(SimulatedProcess process, Action<Transport> accept) =>
+        _listeners[process.Node.Id] = new Listener(process, accept);
+
+    /// <summary>Connects at once; null if nobody listens.</summary>
+    public SimulatedSocket? TryConnect(SimulatedProcess? from, int to)
+    {
+        if (_listeners.GetValueOrDefault(to) is not { IsOpen: true } listener)
+            return null;
+
+        SimulatedSocket socket = SimulatedSocket.Connect(_cluster, from, 10_000 + (_port++ % 50_000), listener.Process);
+        _sockets.AddRange(socket, socket.Peer);
+        _cluster.Scheduler.After(
+            TimeSpan.Zero, listener.Process, () => listener.Accept(socket.Peer), SimulatedProcess.SocketThread);
+        return socket;
+    }
+
+    public Task<Transport> ConnectAsync(
+        SimulatedProcess from, string host, TimeSpan timeout, CancellationToken cancellation)
+    {
+        TaskCompletionSource<Transport> connected = new();
+        int self = from.Node.Id;
+        int to = _cluster.Nodes.FirstOrDefault(node => node.Host == host)?.Id ?? -1;
+        TimeSpan deadline = _cluster.Now + timeout;
+        _cluster.Scheduler.After(Latency(self, to) + Latency(to, self), from, Attempt);
+        return connected.Task;
+
+        void Attempt()
+        {
+            if (cancellation.IsCancellationRequested)
+                connected.SetCanceled(cancellation);
+            else if (_cluster.Now >= deadline)
+                connected.SetException(new IOException("no answer in time"));
+            else if (IsCut(self, to) || IsCut(to, self))
+                _cluster.Scheduler.After(TimeSpan.FromMilliseconds(50), from, Attempt);
+            else if (TryConnect(from, to) is { } socket)
+                connected.SetResult(socket);
+            else
+                connected.SetException(new SocketException((int)SocketError.ConnectionRefused));
+        }
+    }
+
+    /// <summary>A process has ended. The kernel closes its sockets, unless the whole machine has lost its power.</summary>
+    public void OnProcessEnded(SimulatedProcess process, bool hasPower)
+    {
+        foreach (SimulatedSocket socket in _sockets.Where(socket => socket.Process == process))
+        {
+            if (hasPower)
+                socket.CloseByKernel();
+            else
+                socket.Reset(_cluster.RandomTime(3 * _cluster.Settings.ElectionTimeout));
+        }
+    }
+
+    private List<SimulatedSocket> Between(int from, int to) =>
+        _sockets.FindAll(socket => socket.NodeId == from && socket.Peer.NodeId == to && !socket.IsClosed);
+
+    private void Upkeep()
+    {
+        _sockets.RemoveAll(socket => socket.IsClosed && socket.Peer.IsClosed);
+        _sockets.ForEach(socket => socket.CheckSilence());
+        _cluster.Scheduler.After(UpkeepInterval, null, Upkeep);
+    }
+
+    private sealed class Listener(SimulatedProcess process, Action<Transport> accept) : IDisposable
+    {
+        private bool _isClosed;
+
+        public SimulatedProcess Process => process;
+
+        public Action<Transport> Accept => accept;
+
+        public bool IsOpen => !_isClosed && process.IsAlive;
+
+        public void Dispose() => _isClosed = true;
+    }
+}

@@ -1,0 +1,273 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+using Raft.Core.Tests.Harness;
+using Raft.Storage;
+using Redis.Server.Configuration;
+using Redis.Server.Data;
+using Redis.Server.Scripting;
+using Timeout = System.Threading.Timeout;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>One machine: its disk, its wall clock, and the server process that runs on it.</summary>
+internal sealed class SimulatedNode(SimulatedCluster cluster, int id)
+{
+    public const int Port = 6379;
+
+    private const string InstallThread = "snapshot install";
+
+    // The option dir must name a directory that exists. No file is ever written there.
+    private static readonly string EmptyDirectory =
+        Directory.CreateDirectory(Path.Combine(AppContext.BaseDirectory, "simulated-data")).FullName;
+
+    private SimulatedProcess? _process;
+    private Node? _server;
+    private ServerOptions? _options;
+    private bool _isSyncing;
+    private bool _isApplyStalled;
+
+    public int Id => id;
+
+    public string Host => $"10.0.0.{id}";
+
+    public FaultyDisk Disk { get; } = new();
+
+    /// <summary>Added to the command line at the next start.</summary>
+    public string Options { get; set; } = "";
+
+    /// <summary>How far the wall clock is ahead.</summary>
+    public TimeSpan ClockSkew { get; set; }
+
+    /// <summary>Added to the time that each sync of the log takes.</summary>
+    public TimeSpan SyncDelay { get; set; }
+
+    /// <summary>Names of background threads that do not return from their next wait.</summary>
+    public HashSet<string> HeldThreads { get; } = [];
+
+    /// <summary>Whether the node may stop because of its disk. Any other stop fails the simulation.</summary>
+    public bool MayFailOnDisk { get; set; }
+
+    /// <summary>The warnings and errors in its log.</summary>
+    public List<string> Warnings { get; } = [];
+
+    public bool IsUp => _process is { IsAlive: true };
+
+    /// <summary>Whether one of its threads is suspended in the middle of its work.</summary>
+    public bool HasBlockedThread => _process is { BlockedThreads: > 0 };
+
+    /// <summary>The running server, to look at.</summary>
+    public Node Server => _server ?? throw new InvalidOperationException($"Node {id} was never started.");
+
+    public bool IsLeader => IsUp && Server.Host.Consensus.State.Role == RaftRole.Leader;
+
+    public long Term => Server.Host.Consensus.State.Term;
+
+    public long AppliedIndex => Server.Host.Application.AppliedIndex;
+
+    public long LastIndex => Server.Host.Consensus.Read(static (server, _) => server.Cursors.Last, 0L);
+
+    public int Voters => !IsUp ? 0 : Server.Host.Consensus.Read(
+        static (server, _) => server.Configuration.Members.Count(member => member.IsVoter), 0);
+
+    /// <summary>The digest of its data.</summary>
+    public Digest Digest => Digest.Of(Server.Context.Databases);
+
+    /// <summary>Whether it is loading a snapshot that the leader has sent.</summary>
+    public bool IsInstallingSnapshot => IsUp && Server.Host.Admission.IsInstalling;
+
+    /// <summary>Starts the process, unless it runs. It then loads its data as time passes.</summary>
+    public void Start() => cluster.Scheduler.Invoke(() =>
+    {
+        if (_process is not null)
+            return;
+
+        cluster.Trace($"n{id} starts");
+        SimulatedProcess process = _process = new SimulatedProcess(cluster, this);
+        (_isSyncing, _isApplyStalled) = (false, false);
+        process.Run(() =>
+        {
+            _options = CommandLine.Parse(Arguments(), TextReader.Null);
+            _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
+            _ = RunAsync(_server, process);
+        }, "main");
+    });
+
+    /// <summary>Ends the process: by default as kill -9 does, otherwise by a power cut.</summary>
+    public void Crash(CrashKind kind = CrashKind.Killed) => cluster.Scheduler.Invoke(() =>
+    {
+        if (_process is not { } process)
+            return;
+
+        cluster.Trace($"n{id} crashes: {kind}");
+        Node server = Server;
+        _process = null;
+        process.Kill();
+        Disk.Crash(kind, cluster.Random);
+        cluster.Network.OnProcessEnded(process, hasPower: kind == CrashKind.Killed);
+        process.CleanUp(() => server.DisposeAsync().AsTask().Wait());
+        cluster.Scheduler.After(TimeSpan.Zero, null, server.Context.Scripts.Dispose); // once its threads have unwound
+    });
+
+    public void Restart(CrashKind kind = CrashKind.Killed)
+    {
+        Crash(kind);
+        Start();
+    }
+
+    /// <summary>Stops the process as SIGSTOP does, or lets it continue.</summary>
+    public void Pause(bool isPaused = true) => _process?.IsPaused = isPaused;
+
+    /// <summary>Opens a client connection.</summary>
+    public SimulatedClient Connect() => new(cluster, this);
+
+    /// <summary>Sends one command on a new connection, and lets time pass until it is answered.</summary>
+    public string Call(string line)
+    {
+        using SimulatedClient client = Connect();
+        return client.Call(line);
+    }
+
+    /// <summary>Changes an option of the running process as CONFIG SET does, without a connection.</summary>
+    public void Configure(string name, string value) => Post(() => _options!.Table.Set([(name, value)]));
+
+    /// <summary>Runs code inside the process, as one of its threads.</summary>
+    public void Post(Action work)
+    {
+        if (_process is { } process)
+            cluster.Scheduler.After(TimeSpan.Zero, process, work);
+    }
+
+    /// <summary>Blocks the apply loop as a slow command would, or ends that. Raft continues, nothing is answered.</summary>
+    public void StallApply(bool isStalled = true)
+    {
+        _isApplyStalled = isStalled;
+        if (isStalled && _process is { } process)
+        {
+            Post(() => Server.Host.Application.Post(
+                () => process.Block(() => !_isApplyStalled, Timeout.InfiniteTimeSpan)));
+        }
+    }
+
+    /// <summary>Lets committed entries wait, or ends that. The node still answers what needs no entry.</summary>
+    public void WithholdEntries(bool isWithheld = true) => Configure("raft.log-disable-apply", isWithheld ? "yes" : "no");
+
+    /// <summary>Holds the loading of a leader's snapshot after the old data was dropped, or lets it continue.</summary>
+    public void StallSnapshotLoading(bool isStalled = true)
+    {
+        if (isStalled)
+            HeldThreads.Add(InstallThread);
+        else
+            HeldThreads.Remove(InstallThread);
+    }
+
+    /// <summary>Takes a snapshot and drops the log before it. Time passes until that is done.</summary>
+    public void Compact()
+    {
+        Task<string?>? taken = null;
+        Post(() => taken = Server.Host.SnapshotOrders.TakeAsync(keepsTail: false, waits: true));
+        cluster.RunUntil(() => taken is { IsCompleted: true });
+        if (taken!.Result is { } failure)
+            throw new SimulationException("snapshot", failure);
+    }
+
+    /// <summary>
+    /// Lets other files take all but so many bytes. Below 1 MB a leader refuses data, below 256 kB every entry, and
+    /// below 128 kB the log fails.
+    /// </summary>
+    public void FillDisk(long freeBytes) => Disk.Capacity = Disk.Paths.Sum(path => Disk[path].Length) + freeBytes;
+
+    public void FreeDisk() => Disk.Capacity = long.MaxValue;
+
+    /// <summary>The disk has lost its power in the middle of an event.</summary>
+    public void OnPowerCut()
+    {
+        _process!.Kill();
+        cluster.Scheduler.After(TimeSpan.Zero, null, () => Crash(CrashKind.Torn));
+    }
+
+    /// <summary>Does what the log's thread would do next.</summary>
+    public void AfterEvent()
+    {
+        if (!_isSyncing && Server.Host.States.Files?.Log?.Syncer is { } syncer && syncer.TakeRequest())
+        {
+            _isSyncing = true;
+            cluster.Scheduler.After(cluster.RandomTime(cluster.Settings.SyncLatency) + SyncDelay, _process, () =>
+            {
+                _isSyncing = false;
+                syncer.SyncOnce();
+            }, "log");
+        }
+
+        cluster.OnStepped(this);
+    }
+
+    private string[] Arguments()
+    {
+        long election = (long)cluster.Settings.ElectionTimeout.TotalMilliseconds;
+        IEnumerable<string> founders = cluster.Nodes.Take(cluster.Settings.Nodes).Select(node => $"{node.Host}:{Port}");
+        string line = $"--bind {Host} --protected-mode no --raft.id {id} --raft.addr {Host}:{Port} "
+            + $"--raft.bootstrap {string.Join(',', founders)} --raft.election-timeout {election} "
+            + $"--raft.request-timeout {election / 5} --raft.periodic-interval {election / 10} "
+            + $"{cluster.Settings.Options} {Options}";
+        return ["--dir", EmptyDirectory, .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries)];
+    }
+
+    /// <summary>What the process around a node does: it exits when the node ends.</summary>
+    private async Task RunAsync(Node server, SimulatedProcess process)
+    {
+        try
+        {
+            await server.StartAsync().ConfigureAwait(false);
+            await server.Ended.ConfigureAwait(false);
+        }
+        catch (Exception exception)
+        {
+            if (process.IsAlive && !(MayFailOnDisk && exception is (StorageException or IOException)))
+                cluster.Scheduler.Fail(new SimulationException("node stops", $"n{id}: {exception.Message}", exception));
+        }
+
+        if (process.IsAlive)
+        {
+            process.Kill();
+            cluster.Scheduler.After(TimeSpan.Zero, null, () => Crash());
+        }
+    }
+
+    /// <summary>Keeps warnings, and fails the simulation at an exception that the server logs as a bug.</summary>
+    private sealed class NodeLogger(SimulatedCluster cluster, SimulatedProcess process) : ILoggerFactory, ILogger
+    {
+        public ILogger CreateLogger(string categoryName) => this;
+
+        public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
+
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => null;
+
+        public bool IsEnabled(LogLevel logLevel) => process.IsAlive
+            && logLevel >= (cluster.Settings.Trace is null ? LogLevel.Warning : LogLevel.Information);
+
+        public void Log<TState>(
+            LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter)
+        {
+            if (!IsEnabled(logLevel))
+                return;
+
+            string line = formatter(state, exception);
+            cluster.Trace($"n{process.Node.Id} {line}");
+            if (logLevel >= LogLevel.Warning)
+                process.Node.Warnings.Add(line);
+
+            if (logLevel >= LogLevel.Error && exception is not (null or IOException or StorageException))
+            {
+                cluster.Scheduler.Fail(new SimulationException(
+                    "exception", $"n{process.Node.Id}: {line}: {exception.Message}", exception));
+            }
+        }
+
+        public void Dispose()
+        {
+            // It holds nothing.
+        }
+    }
+}

@@ -1,0 +1,204 @@
+using Raft.Storage;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>The operating system as one run of a node sees it, from its start to its end.</summary>
+internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
+{
+    /// <summary>The thread that receives from connections.</summary>
+    public const string SocketThread = "sockets";
+
+    // Small, so that a few requests make the log rotate and let a snapshot free it.
+    private const int SegmentBytes = 16 * 1024;
+
+    private readonly SimulatedCluster _cluster;
+    private readonly Scheduler _scheduler;
+    private readonly List<(Action Work, string Thread)> _whilePaused = [];
+    private readonly List<ITurnEnd> _deferred = [];
+    private bool _isPaused;
+    private bool _isCleaningUp;
+
+    public SimulatedProcess(SimulatedCluster cluster, SimulatedNode node)
+    {
+        (_cluster, _scheduler, Node) = (cluster, cluster.Scheduler, node);
+        Time = new SimulatedTime(_scheduler, this);
+        Disk = new ProcessDisk(this, node.Disk);
+    }
+
+    public SimulatedNode Node { get; }
+
+    public bool IsAlive { get; private set; } = true;
+
+    public int BlockedThreads { get; private set; }
+
+    public TimeProvider Time { get; }
+
+    public Random Random => _cluster.Random;
+
+    public IDisk Disk { get; }
+
+    /// <summary>Whether it is stopped as by SIGSTOP. Its events run when that ends.</summary>
+    public bool IsPaused
+    {
+        get => _isPaused;
+        set
+        {
+            _isPaused = value;
+            foreach ((Action work, string thread) in _whilePaused)
+                _scheduler.After(TimeSpan.Zero, this, work, thread);
+
+            _whilePaused.Clear();
+        }
+    }
+
+    /// <summary>Runs an event in this process.</summary>
+    public void Run(Action work, string thread)
+    {
+        if (!IsAlive)
+            return;
+
+        if (_isPaused)
+        {
+            _whilePaused.Add((work, thread));
+            return;
+        }
+
+        Enter(work);
+        if (IsAlive)
+            Node.AfterEvent();
+    }
+
+    /// <summary>From now on nothing that it does has an effect.</summary>
+    public void Kill() => IsAlive = false;
+
+    /// <summary>Lets the killed process release its memory. It waits for nothing.</summary>
+    public void CleanUp(Action dispose)
+    {
+        _isCleaningUp = true;
+        Enter(dispose);
+        _isCleaningUp = false;
+    }
+
+    public RaftLogOptions Configure(RaftLogOptions options) =>
+        options with { HasThread = false, MaxFillRate = 0, SegmentBytes = SegmentBytes };
+
+    public void Schedule(string thread, Action work) => _scheduler.After(WakeUpLatency(), this, work, thread);
+
+    public bool Block(Func<bool> condition, TimeSpan timeout)
+    {
+        string thread = _scheduler.CurrentThread;
+        if (IsAlive && timeout != TimeSpan.Zero)
+        {
+            // Also a wait that is over at once may lose the processor. That lets other events see half-done work.
+            bool isPreempted = _cluster.Random.Next(100) < _cluster.Settings.PreemptionPercent;
+            bool hasTimedOut = false;
+            if (isPreempted)
+                _scheduler.After(WakeUpLatency() * 20, this, () => isPreempted = false);
+
+            if (timeout != Timeout.InfiniteTimeSpan)
+                _scheduler.After(timeout, this, () => hasTimedOut = true);
+
+            bool MayContinue() => !IsAlive
+                || (!isPreempted && !_isPaused && !Node.HeldThreads.Contains(thread) && (hasTimedOut || condition()));
+            if (!MayContinue())
+            {
+                BlockedThreads++;
+                _scheduler.Block(MayContinue);
+                BlockedThreads--;
+            }
+        }
+
+        return condition()
+            || (IsAlive || _isCleaningUp ? false : throw new OperationCanceledException("The process has ended."));
+    }
+
+    public Task<T> Intercept<T>(Task<T> task)
+    {
+        if (task.IsCompleted)
+            return task;
+
+        TaskCompletionSource<T> inline = new();
+        task.ContinueWith(inline.SetFromTask, CancellationToken.None, TaskContinuationOptions.HideScheduler, this);
+        return inline.Task;
+    }
+
+    public Task Intercept(Task task)
+    {
+        if (task.IsCompleted)
+            return task;
+
+        TaskCompletionSource inline = new();
+        task.ContinueWith(inline.SetFromTask, CancellationToken.None, TaskContinuationOptions.HideScheduler, this);
+        return inline.Task;
+    }
+
+    public Task Delay(TimeSpan delay, CancellationToken cancellation)
+    {
+        TaskCompletionSource done = new();
+        CancellationTokenRegistration registration =
+            cancellation.Register(() => Schedule("pool", () => done.TrySetCanceled(cancellation)));
+        if (delay != Timeout.InfiniteTimeSpan)
+        {
+            _scheduler.After(delay + WakeUpLatency(), this, () =>
+            {
+                registration.Dispose();
+                done.TrySetResult();
+            });
+        }
+
+        return done.Task;
+    }
+
+    public bool TryDefer(ITurnEnd work)
+    {
+        if (!_cluster.Settings.BatchesSockets || _scheduler.CurrentThread != SocketThread)
+            return false;
+
+        if (_deferred.Count == 0)
+            Schedule("end of socket batch", RunDeferred);
+
+        if (!_deferred.Contains(work))
+            _deferred.Add(work);
+
+        return true;
+    }
+
+    public IDisposable Listen(int port, Action<Transport> accept) => _cluster.Network.Listen(this, accept);
+
+    public Task<Transport> ConnectAsync(string host, int port, TimeSpan timeout, CancellationToken cancellation) =>
+        _cluster.Network.ConnectAsync(this, host, timeout, cancellation);
+
+    protected override void QueueTask(Task task) => Schedule("pool", () => TryExecuteTask(task));
+
+    protected override bool TryExecuteTaskInline(Task task, bool taskWasPreviouslyQueued) => false;
+
+    protected override IEnumerable<Task> GetScheduledTasks() => [];
+
+    private TimeSpan WakeUpLatency() => _cluster.RandomTime(_cluster.Settings.ThreadLatency);
+
+    private void Enter(Action work)
+    {
+        ISimulatedPlatform? outer = Platform.Simulation;
+        Platform.Simulation = this;
+        try
+        {
+            work();
+        }
+        catch (Exception exception) when (!IsAlive && exception is not SimulationException)
+        {
+            // The threads of a killed process unwind.
+        }
+        finally
+        {
+            Platform.Simulation = outer;
+        }
+    }
+
+    private void RunDeferred()
+    {
+        ITurnEnd[] deferred = [.. _deferred];
+        _deferred.Clear();
+        foreach (ITurnEnd work in deferred)
+            work.EndTurn();
+    }
+}

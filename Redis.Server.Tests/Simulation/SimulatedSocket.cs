@@ -1,0 +1,256 @@
+using System.Net;
+using System.Threading.Tasks.Sources;
+using Raft.Storage;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// One end of a TCP connection: bytes arrive in order or not at all, a full window blocks the sender, and what was sent
+/// may arrive long after its sender has died.
+/// </summary>
+internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
+{
+    private readonly SimulatedCluster _cluster;
+    private readonly IPEndPoint _local;
+    private readonly Action _arrive;
+    private readonly Action _wake;
+
+    // Sent from this end and not arrived yet. An empty segment is the end of the stream.
+    private readonly Queue<(byte[] Bytes, TimeSpan At)> _inFlight = [];
+    private readonly Queue<byte[]> _received = [];
+    private ManualResetValueTaskSourceCore<int> _receive;
+    private Memory<byte>? _receiveBuffer;
+    private TaskCompletionSource? _windowOpened;
+    private TimeSpan _silenceLimit = Timeout.InfiniteTimeSpan;
+    private TimeSpan _lastArrival;
+    private int _offset;
+    private long _unread;
+    private bool _hasSentEnd;
+    private bool _hasReceivedEnd;
+    private bool _isBroken;
+
+    private SimulatedSocket(SimulatedCluster cluster, SimulatedProcess? process, int port)
+    {
+        (_cluster, Process) = (cluster, process);
+        _local = new IPEndPoint(new IPAddress([10, 0, 0, (byte)(process?.Node.Id ?? 100)]), port);
+        (_arrive, _wake) = (Arrive, Wake);
+    }
+
+    /// <summary>Null at a client's end.</summary>
+    public SimulatedProcess? Process { get; }
+
+    public SimulatedSocket Peer { get; private set; } = null!;
+
+    /// <summary>The node at this end; 0 for a client.</summary>
+    public int NodeId => Process?.Node.Id ?? 0;
+
+    /// <summary>Whether what this end sends stays in the network.</summary>
+    public bool IsHeld { get; set; }
+
+    /// <summary>Whether this end was closed or reset.</summary>
+    public bool IsClosed => _isBroken;
+
+    /// <summary>When the owner of this end read the end of the stream, or an error.</summary>
+    public TimeSpan? EndReadAt { get; private set; }
+
+    /// <summary>Bytes sent from this end.</summary>
+    public long BytesSent { get; private set; }
+
+    public override EndPoint Remote => Peer._local;
+
+    public override EndPoint Local => _local;
+
+    public override long Handle => Peer._local.Port;
+
+    /// <summary>Returns the end that dialed.</summary>
+    public static SimulatedSocket Connect(SimulatedCluster cluster, SimulatedProcess? from, int port, SimulatedProcess to)
+    {
+        SimulatedSocket near = new(cluster, from, port);
+        near.Peer = new SimulatedSocket(cluster, to, SimulatedNode.Port) { Peer = near };
+        return near;
+    }
+
+    public override ValueTask<int> ReceiveAsync(Memory<byte> buffer)
+    {
+        if (_received.Count > 0 || _hasReceivedEnd || _isBroken)
+            return Read(buffer.Span) is >= 0 and int count ? new(count) : ValueTask.FromException<int>(Broken());
+
+        _receive.Reset();
+        _receiveBuffer = buffer;
+        return new ValueTask<int>(this, _receive.Version);
+    }
+
+    public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+    {
+        if (_isBroken || _hasSentEnd || Process is { IsAlive: false })
+            return ValueTask.FromException(Broken());
+
+        if (bytes.IsEmpty)
+            return ValueTask.CompletedTask;
+
+        _unread += bytes.Length;
+        BytesSent += bytes.Length;
+        Transmit(bytes.ToArray());
+        if (_unread <= _cluster.Settings.WindowBytes || Process is null)
+            return ValueTask.CompletedTask;
+
+        _windowOpened = new TaskCompletionSource();
+        return new ValueTask(_windowOpened.Task);
+    }
+
+    public override void LimitSilence(TimeSpan limit) => _silenceLimit = limit;
+
+    /// <summary>Sends the end of the stream, and goes on receiving.</summary>
+    public void ShutdownSend()
+    {
+        if (!_hasSentEnd && !_isBroken)
+            Transmit([]);
+
+        _hasSentEnd = true;
+    }
+
+    public override void Shutdown()
+    {
+        if (Process is { IsAlive: false })
+            return;
+
+        ShutdownSend();
+        _hasReceivedEnd = true;
+        WakeLater();
+    }
+
+    public override void Close()
+    {
+        if (Process is not { IsAlive: false })
+            CloseByKernel();
+    }
+
+    /// <summary>The socket is closed, also if its process has died. What was sent still arrives.</summary>
+    public void CloseByKernel()
+    {
+        ShutdownSend();
+        Break();
+        if (Peer._windowOpened is not null)
+            _cluster.Scheduler.After(Latency(), null, Peer.Break);
+    }
+
+    /// <summary>The connection is reset. What is in flight is lost, and the other end notices after a delay.</summary>
+    public void Reset(TimeSpan peerNoticesAfter)
+    {
+        _inFlight.Clear();
+        Break();
+        _cluster.Scheduler.After(peerNoticesAfter, null, Peer.Break);
+    }
+
+    /// <summary>Delivers the segments that are due, unless the network holds them.</summary>
+    public void Arrive()
+    {
+        if (IsHeld || _cluster.Network.IsCut(NodeId, Peer.NodeId))
+            return;
+
+        bool hasArrived = false;
+        while (_inFlight.TryPeek(out (byte[] Bytes, TimeSpan At) segment) && segment.At <= _cluster.Now)
+        {
+            _inFlight.Dequeue();
+            hasArrived = true;
+            if (segment.Bytes.Length == 0)
+                Peer._hasReceivedEnd = true;
+            else if (Peer._isBroken)
+                _cluster.Scheduler.After(Latency(), null, Break);
+            else
+                Peer._received.Enqueue(segment.Bytes);
+        }
+
+        if (hasArrived)
+            Peer.WakeLater();
+    }
+
+    /// <summary>Ends the connection if the other machine has acknowledged nothing for too long (TCP_USER_TIMEOUT).</summary>
+    public void CheckSilence()
+    {
+        if (_silenceLimit > TimeSpan.Zero && !_isBroken && !IsHeld
+            && _inFlight.TryPeek(out (byte[], TimeSpan At) oldest) && _cluster.Now - oldest.At > _silenceLimit)
+        {
+            Reset(_silenceLimit);
+        }
+    }
+
+    int IValueTaskSource<int>.GetResult(short token) => _receive.GetResult(token);
+
+    ValueTaskSourceStatus IValueTaskSource<int>.GetStatus(short token) => _receive.GetStatus(token);
+
+    void IValueTaskSource<int>.OnCompleted(
+        Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
+        _receive.OnCompleted(continuation, state, token, flags);
+
+    private static IOException Broken() => new("Connection reset");
+
+    private TimeSpan Latency() => _cluster.Network.Latency(NodeId, Peer.NodeId);
+
+    private void Transmit(byte[] segment)
+    {
+        _lastArrival = new TimeSpan(Math.Max(_lastArrival.Ticks, (_cluster.Now + Latency()).Ticks));
+        _inFlight.Enqueue((segment, _lastArrival));
+        _cluster.Scheduler.After(_lastArrival - _cluster.Now, null, _arrive);
+    }
+
+    private void Break()
+    {
+        _isBroken = true;
+        WakeLater();
+    }
+
+    private void WakeLater()
+    {
+        if (_receiveBuffer is not null || _windowOpened is not null)
+            _cluster.Scheduler.After(TimeSpan.Zero, Process, _wake, SimulatedProcess.SocketThread);
+    }
+
+    /// <summary>Completes the pending calls that can be completed.</summary>
+    private void Wake()
+    {
+        if (_windowOpened is { } opened && (_isBroken || _hasSentEnd || _unread <= _cluster.Settings.WindowBytes))
+        {
+            _windowOpened = null;
+            if (_isBroken)
+                opened.SetException(Broken());
+            else
+                opened.SetResult();
+        }
+
+        if (_receiveBuffer is not { } buffer || !(_received.Count > 0 || _hasReceivedEnd || _isBroken))
+            return;
+
+        _receiveBuffer = null;
+        if (Read(buffer.Span) is >= 0 and int count)
+            _receive.SetResult(count);
+        else
+            _receive.SetException(Broken());
+    }
+
+    /// <summary>The number of bytes read; 0 at the end of the stream, -1 after a reset.</summary>
+    private int Read(Span<byte> buffer)
+    {
+        int count = 0;
+        while (count < buffer.Length && _received.TryPeek(out byte[]? segment))
+        {
+            int part = Math.Min(buffer.Length - count, segment.Length - _offset);
+            segment.AsSpan(_offset, part).CopyTo(buffer[count..]);
+            (count, _offset) = (count + part, _offset + part);
+            if (_offset == segment.Length)
+            {
+                _received.Dequeue();
+                _offset = 0;
+            }
+        }
+
+        Peer._unread -= count;
+        if (Peer._windowOpened is not null)
+            Peer.WakeLater();
+
+        if (count == 0)
+            EndReadAt ??= _cluster.Now;
+
+        return count == 0 && _isBroken && !_hasReceivedEnd ? -1 : count;
+    }
+}
