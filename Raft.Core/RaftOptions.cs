@@ -11,6 +11,11 @@ namespace Raft.Core;
 /// </remarks>
 public sealed record RaftOptions
 {
+    private const long DefaultLimit = 1L << 30;
+
+    private readonly long? _maxUncommittedBytes;
+    private readonly long? _maxEntryBytes;
+
     /// <summary>
     /// Silence from the leader after which a follower campaigns; randomised from here up to twice this. More than 0,
     /// default 1000 ms.
@@ -55,13 +60,21 @@ public sealed record RaftOptions
     /// are refused as <see cref="ProposeResult.Overloaded"/>, except that one is always taken. 0 or more, default 1
     /// GiB.
     /// </summary>
-    public long MaxUncommittedBytes { get; init; } = 1L << 30;
+    public long MaxUncommittedBytes
+    {
+        get => _maxUncommittedBytes ?? DefaultLimit;
+        init => _maxUncommittedBytes = value;
+    }
 
     /// <summary>
     /// Payload bytes of one entry; a larger one is refused as <see cref="ProposeResult.TooLarge"/>. 0 or more, default
     /// 1 GiB.
     /// </summary>
-    public long MaxEntryBytes { get; init; } = 1L << 30;
+    public long MaxEntryBytes
+    {
+        get => _maxEntryBytes ?? DefaultLimit;
+        init => _maxEntryBytes = value;
+    }
 
     /// <summary>
     /// Payload bytes, and 64 for each entry, that may be handed to <see cref="IRaftCallbacks.Apply"/> ahead of
@@ -101,9 +114,19 @@ public sealed record RaftOptions
     /// <summary>The greatest <see cref="Priority"/>.</summary>
     public const int HighestPriority = 100;
 
+    /// <summary>Returns a copy with a host's own defaults for the limits that were not set explicitly.</summary>
+    /// <param name="maxEntryBytes">The default of <see cref="MaxEntryBytes"/>.</param>
+    /// <param name="maxUncommittedBytes">The default of <see cref="MaxUncommittedBytes"/>.</param>
+    public RaftOptions WithDefaultLimits(long maxEntryBytes, long maxUncommittedBytes) => this with
+    {
+        MaxEntryBytes = _maxEntryBytes ?? maxEntryBytes,
+        MaxUncommittedBytes = _maxUncommittedBytes ?? maxUncommittedBytes,
+    };
+
+    /// <summary>Checks the values as <see cref="RaftServer"/> does, for a host that creates its server later.</summary>
     /// <exception cref="ArgumentOutOfRangeException">A value is out of its range; the exception names the
     /// option.</exception>
-    internal void Validate()
+    public void Validate()
     {
         ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(ElectionTimeout, TimeSpan.Zero, nameof(ElectionTimeout));
         ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(HeartbeatInterval, TimeSpan.Zero, nameof(HeartbeatInterval));

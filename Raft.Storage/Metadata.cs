@@ -18,6 +18,9 @@ public sealed record Metadata(long Term, int VotedFor, int NodeId, string Cluste
     /// <summary>Longest <see cref="ClusterId"/>.</summary>
     public const int MaxClusterIdLength = 32;
 
+    /// <summary>The oldest protocol version that the cluster accepts (<see cref="ClusterProtocol"/>), or 0.</summary>
+    internal int RequiredProtocol { get; init; }
+
     /// <summary>An id that no other cluster has.</summary>
     internal static string NewClusterId() =>
         Convert.ToHexStringLower(Platform.RandomBytes(MaxClusterIdLength / 2));

@@ -21,7 +21,8 @@ public sealed class MetadataFile : IDisposable
     private const int CrcOffset = Size - 4;
     private const ulong Magic = 0x0000_4154_454D_4652; // "RFMETA"
     private const ushort Version = 1;
-    private const ushort FoundingFlag = 1;
+    private const ushort VersionWithProtocol = 2; // has Metadata.RequiredProtocol, so older releases must refuse it
+    private const byte FoundingFlag = 1;
 
     private readonly DataDirectory _directory;
     private readonly IDiskFile _file;
@@ -129,8 +130,10 @@ public sealed class MetadataFile : IDisposable
         copy = copy[..Size];
         copy.Clear();
         BinaryPrimitives.WriteUInt64LittleEndian(copy, Magic);
-        BinaryPrimitives.WriteUInt16LittleEndian(copy[8..], Version);
-        BinaryPrimitives.WriteUInt16LittleEndian(copy[10..], metadata.IsFounding ? FoundingFlag : (ushort)0);
+        BinaryPrimitives.WriteUInt16LittleEndian(
+            copy[8..], metadata.RequiredProtocol == 0 ? Version : VersionWithProtocol);
+        copy[10] = metadata.IsFounding ? FoundingFlag : (byte)0;
+        copy[11] = checked((byte)metadata.RequiredProtocol);
         BinaryPrimitives.WriteUInt64LittleEndian(copy[12..], generation);
         BinaryPrimitives.WriteInt64LittleEndian(copy[20..], metadata.Term);
         BinaryPrimitives.WriteInt32LittleEndian(copy[28..], metadata.VotedFor);
@@ -170,8 +173,8 @@ public sealed class MetadataFile : IDisposable
         }
 
         ushort version = BinaryPrimitives.ReadUInt16LittleEndian(copy[8..]);
-        if (version != Version)
-            throw new StorageException($"'{_file.Path}' has format {version}; this program reads format {Version}. Start the newer version that wrote it.");
+        if (version is not (Version or VersionWithProtocol))
+            throw new StorageException($"'{_file.Path}' has format {version}; this program reads formats up to {VersionWithProtocol}. Start the newer version that wrote it.");
 
         generation = BinaryPrimitives.ReadUInt64LittleEndian(copy[12..]);
         metadata = new Metadata(
@@ -180,7 +183,10 @@ public sealed class MetadataFile : IDisposable
             BinaryPrimitives.ReadInt32LittleEndian(copy[32..]),
             Encoding.ASCII.GetString(copy[44..CrcOffset].TrimEnd((byte)0)),
             BinaryPrimitives.ReadInt64LittleEndian(copy[36..]),
-            BinaryPrimitives.ReadUInt16LittleEndian(copy[10..]) == FoundingFlag);
+            copy[10] == FoundingFlag)
+        {
+            RequiredProtocol = copy[11],
+        };
         return true;
     }
 }

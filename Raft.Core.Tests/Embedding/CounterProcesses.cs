@@ -42,10 +42,13 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
             Kill(node);
     }
 
-    private void Start(int node)
+    /// <summary>Starts a node, or restarts it; with other arguments, such as another build, if there are any.</summary>
+    public void Start(int node, params string[] instead)
     {
+        Kill(node);
+        string[] first = instead.Length > 0 ? instead : arguments;
         string[] others = [.. addresses.Where((_, other) => other != node)];
-        _nodes[node] = Process.Start(new ProcessStartInfo(program, [.. arguments, addresses[node], .. others])
+        _nodes[node] = Process.Start(new ProcessStartInfo(program, [.. first, addresses[node], .. others])
         {
             WorkingDirectory = directory,
             RedirectStandardInput = true,
@@ -53,7 +56,8 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
         });
     }
 
-    private void Ask(int node, string line, string expected)
+    /// <summary>Enters a line at a node, and throws unless it gives the expected answer.</summary>
+    public void Ask(int node, string line, string expected)
     {
         _nodes[node]!.StandardInput.WriteLine(line);
         string? answer = Answer(node);
@@ -84,7 +88,8 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
         return answer.Wait(Patience) ? answer.Result : throw new InvalidOperationException($"Node {node} says nothing.");
     }
 
-    private void Kill(int node)
+    /// <summary>Kills a node if it runs.</summary>
+    public void Kill(int node)
     {
         if (_nodes[node] is { } process)
         {

@@ -3,9 +3,17 @@ using Microsoft.Extensions.Hosting;
 namespace Raft.Storage;
 
 /// <summary>Starts and stops a node with its host, and the host with its node.</summary>
+/// <remarks>
+/// Hosted services start in the order of registration and stop in reverse. So that any of them can use the node, it
+/// opens at its own turn or at the first call, whichever is earlier, and stops after all of them. It does not always
+/// open first, because an earlier service may prepare its directory, for example from a backup.
+/// </remarks>
 /// <param name="host">The program's.</param>
-internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHostedService, IAsyncDisposable
+internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHostedLifecycleService, IAsyncDisposable
 {
+    private readonly TaskCompletionSource _ownTurn = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private Task? _opening;
+    private bool _hasLifecycle;
     private RaftNode<TResult>? _node;
     private bool _stopsHost;
 
@@ -18,28 +26,59 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
         return _node = new RaftNode<TResult>(options, stateMachine);
     }
 
-    public async Task StartAsync(CancellationToken cancellationToken)
+    public Task StartingAsync(CancellationToken cancellationToken)
     {
-        if (_node is null)
-            return;
-
-        await Task.Run(_node.Open, cancellationToken).ConfigureAwait(false);
-        if (_stopsHost)
-            _ = StopHostAsync(_node.Completion);
+        _hasLifecycle = true;
+        _opening ??= OpenAsync();
+        return Task.CompletedTask;
     }
 
-    public async Task StopAsync(CancellationToken cancellationToken)
+    public Task StartAsync(CancellationToken cancellationToken)
+    {
+        _ownTurn.TrySetResult();
+        return (_opening ??= OpenAsync()).WaitAsync(cancellationToken);
+    }
+
+    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    /// <summary>Stops the node only under a host that knows no more than <see cref="IHostedService"/>.</summary>
+    public Task StopAsync(CancellationToken cancellationToken) =>
+        _hasLifecycle ? Task.CompletedTask : StoppedAsync(cancellationToken);
+
+    public async Task StoppedAsync(CancellationToken cancellationToken)
     {
         if (_node is null)
             return;
 
         await HandOverAsync(_node, cancellationToken).ConfigureAwait(false);
-        await _node.DisposeAsync().ConfigureAwait(false);
-        if (_stopsHost)
+        await DisposeAsync().ConfigureAwait(false);
+        if (_stopsHost && _opening is { IsCompletedSuccessfully: true })
             await _node.Completion.ConfigureAwait(false); // what runs the host throws this, as for its own services
     }
 
     public ValueTask DisposeAsync() => _node?.DisposeAsync() ?? default;
+
+    private async Task OpenAsync()
+    {
+        if (_node is not { } node)
+            return;
+
+        await Task.WhenAny(_ownTurn.Task, node.Called).ConfigureAwait(false);
+        try
+        {
+            await Task.Run(node.Open).ConfigureAwait(false);
+        }
+        catch (Exception exception)
+        {
+            node.Member.Fail(exception); // calls that already wait get the cause instead of a timeout
+            throw;
+        }
+
+        if (_stopsHost)
+            _ = StopHostAsync(node.Completion);
+    }
 
     private async Task StopHostAsync(Task completion)
     {

@@ -24,6 +24,12 @@ public sealed class RaftHostOptions
     /// </summary>
     public string[] Members { get; set; } = [];
 
+    /// <inheritdoc cref="RaftNodeOptions.ClusterName"/>
+    public string ClusterName { get; set; } = "";
+
+    /// <inheritdoc cref="RaftNodeOptions.AllowDowngrade"/>
+    public bool AllowDowngrade { get; set; }
+
     /// <summary>Where it listens, as a network address and port. Default: as <see cref="Address"/> says.</summary>
     public string? Listen { get; set; }
 
@@ -43,7 +49,8 @@ public sealed class RaftHostOptions
     public long[] PassedOver { get; set; } = [];
 
     /// <summary>
-    /// A PEM file with <see cref="RaftNodeOptions.Certificate"/>. Needed with the two others; default: no TLS.
+    /// A PEM file with <see cref="RaftNodeOptions.Certificate"/>, followed by its intermediate certificates if it has
+    /// any. Needed with the two others; default: no TLS.
     /// </summary>
     public string? CertificateFile { get; set; }
 
@@ -75,6 +82,8 @@ public sealed class RaftHostOptions
             Directory = Directory.Length > 0 ? Directory : throw Missing(nameof(Directory)),
             Address = Address.Length > 0 ? Address : throw Missing(nameof(Address)),
             Members = Members.Length > 0 ? Members : throw Missing(nameof(Members)),
+            ClusterName = ClusterName ?? "",
+            AllowDowngrade = AllowDowngrade,
             Listen = Listen is null ? null : Endpoint(Listen),
             PassedOver = PassedOver,
             LoggerFactory = loggers,
@@ -110,7 +119,15 @@ public sealed class RaftHostOptions
             throw Wrong(nameof(AuthoritiesFile), $"there is no PEM certificate in '{authoritiesFile}'");
 
         X509Certificate2 certificate = X509Certificate2.CreateFromPemFile(certificateFile, keyFile);
-        return node with { Certificate = StoredKeys.With(certificate), Authorities = authorities };
+        X509Certificate2Collection chain = [];
+        chain.ImportFromPemFile(certificateFile);
+        chain.RemoveAt(0); // the node's own
+        return node with
+        {
+            Certificate = StoredKeys.With(certificate),
+            CertificateChain = chain,
+            Authorities = authorities,
+        };
     }
 
     private static IPEndPoint Endpoint(string text) =>

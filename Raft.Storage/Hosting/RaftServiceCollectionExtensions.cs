@@ -13,7 +13,8 @@ public static class RaftServiceCollectionExtensions
     /// <summary>
     /// Adds a node: <c>services.AddRaftNode&lt;Counter, long&gt;().BindConfiguration("Raft")</c>. The program gets it
     /// as <see cref="IRaftNode{TResult}"/>, and its state machine by its own type; both are singletons. Calls wait
-    /// until the host has started the node.
+    /// until the host starts. Other hosted services can use the node while they start and stop, in whichever order they
+    /// were registered.
     /// </summary>
     /// <typeparam name="TStateMachine">What is replicated. Made by the container, unless the program has already
     /// registered it.</typeparam>

@@ -33,6 +33,9 @@ internal enum PeerFrame : byte
     ProposalTaken = 37,
     GreetingForLong = 38,
     Place = 39,
+    NamedJoin = 40,
+    ProtocolSpoken = 41,
+    ProtocolRequired = 42,
 }
 
 /// <summary>

@@ -1,20 +1,30 @@
+using System.Diagnostics;
 using Microsoft.Extensions.Logging;
+using Raft.Core;
 
 namespace Raft.Storage;
 
 /// <summary>
-/// Finds the cluster of a node with an empty directory. Nodes that begin a cluster have the same list of members. The
-/// first by alphabet begins it, but only after all others have said that they know of no cluster: a node that lost its
-/// disk must not begin a second one.
+/// Finds the cluster of a node with an empty directory. The initial members of a cluster all have the same member list.
+/// The one whose address sorts first bootstraps the cluster, but only after all others have replied that they know of
+/// none: a node that lost its disk must not bootstrap a second one.
 /// </summary>
 internal sealed class Founding(RaftNodeOptions options, NodeDialer dialer, ILogger logger)
 {
-    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
-    private readonly HashSet<string> _said = [];
+    // Nodes that are started together need a moment; only a longer wait is worth a warning.
+    private static readonly TimeSpan WarningDelay = TimeSpan.FromSeconds(2);
 
-    /// <summary>Asks until there is a place.</summary>
-    /// <returns>The cluster, and the id there; null when this node is to begin a new one.</returns>
+    private readonly HashSet<string> _warned = [];
+    private readonly long _started = Stopwatch.GetTimestamp();
+    private volatile string? _obstacle;
+
+    /// <summary>Why the node is not a working member yet; null if it is, or nothing is known. Any thread.</summary>
+    public string? Obstacle => _obstacle;
+
+    /// <summary>Asks the other members until one admits this node, or until it may bootstrap the cluster.</summary>
+    /// <returns>The cluster, and the id there; null when this node is to bootstrap a new one.</returns>
     public async Task<(string ClusterId, int NodeId)?> FindPlaceAsync(CancellationToken cancellation)
     {
         string[] others = [.. options.Members.Where(address => address != options.Address).Distinct()];
@@ -26,74 +36,65 @@ internal sealed class Founding(RaftNodeOptions options, NodeDialer dialer, ILogg
                 "{Address} belongs to no cluster yet and asks {Others}", options.Address, string.Join(", ", others));
         }
 
+        MembershipRequest request = new(
+            dialer, new MembershipQuestion(Joins: true, options.Address, options.Version, options.ClusterName));
         while (true)
         {
-            int alone = 0;
+            List<string> problems = [];
             foreach (string address in others)
             {
-                MembershipQuestion question = new(Joins: true, options.Address, 0);
-                NodeAnswer answer = await AskAsync(address, question, cancellation).ConfigureAwait(false);
-                alone += answer.Reply == NodeReply.NoCluster ? 1 : 0;
+                NodeAnswer answer = await request.SendAsync(address, cancellation).ConfigureAwait(false);
                 if (answer.Reply == NodeReply.Done)
-                    return (answer.Text, answer.Number);
-            }
-
-            if (isFounder && alone == others.Length)
-                return null;
-
-            await Task.Delay(Rest, cancellation).ConfigureAwait(false);
-        }
-    }
-
-    /// <summary>Asks the members until one of them, the leader, has let a node go.</summary>
-    /// <exception cref="RaftUnavailableException">It cannot.</exception>
-    public async Task RemoveAsync(int nodeId, IReadOnlyList<string> members, CancellationToken cancellation)
-    {
-        while (true)
-        {
-            foreach (string address in members)
-            {
-                NodeAnswer answer = await AskAsync(
-                    address, new MembershipQuestion(Joins: false, "", nodeId), cancellation).ConfigureAwait(false);
-                switch (answer.Reply)
                 {
-                    case NodeReply.Done:
-                        return;
-                    case NodeReply.Refused:
-                        throw new RaftUnavailableException($"Node {nodeId} cannot be removed: {answer.Text}.");
+                    _obstacle = null;
+                    return (answer.Text, answer.Number);
                 }
+
+                if (answer.Reply != NodeReply.NoCluster)
+                    problems.Add($"{address}: {answer.Text}");
             }
 
-            await Task.Delay(Rest, cancellation).ConfigureAwait(false);
+            if (isFounder && problems.Count == 0)
+            {
+                _obstacle = null;
+                return null;
+            }
+
+            Report(problems.Count > 0
+                ? $"it asks the nodes in Members to admit it ({string.Join("; ", problems)})"
+                : WhyNobodyBootstraps(others));
+            await Task.Delay(RetryInterval, cancellation).ConfigureAwait(false);
         }
     }
 
-    /// <summary>Asks a node, and the leader if that is another one.</summary>
-    private async Task<NodeAnswer> AskAsync(string address, MembershipQuestion question, CancellationToken cancellation)
+    /// <summary>On the node that bootstraps: whether all initial members have joined and vote.</summary>
+    public bool IsGathered(RaftStatus status)
     {
-        try
+        IReadOnlyList<Member> members = status.Configuration.Members;
+        string[] missing = [.. options.Members.Where(
+            address => !members.Any(member => member.Address == address && member.IsVoter))];
+        if (missing.Length > 0)
         {
-            NodeAnswer answer = await dialer.AskAsync(address, question, cancellation).ConfigureAwait(false);
-            if (answer.Reply == NodeReply.Elsewhere)
-            {
-                string leader = answer.Text;
-                answer = await dialer.AskAsync(leader, question, cancellation).ConfigureAwait(false);
-                // Who names a leader knows a cluster, though the leader has just lost its disk and may be this very node.
-                if (answer.Reply == NodeReply.NoCluster)
-                    answer = new NodeAnswer(NodeReply.Later, $"{leader} led, and belongs to no cluster any more");
-            }
-
-            if (answer is { Reply: NodeReply.Later or NodeReply.Refused, Text: string reason } && _said.Add(reason))
-                logger.LogInformation("{Address} says: {Reason}", address, reason);
-
-            return answer;
+            Report($"the new cluster waits for {string.Join(", ", missing)} to join, and has "
+                + $"{string.Join(", ", members.Select(member => member.Address))}. Members must spell each address "
+                + "exactly as the Address of that node");
+            return false;
         }
-        catch (IOException exception)
-        {
-            if (_said.Add($"{address} {exception.Message}"))
-                logger.LogWarning("No answer from {Address} yet: {Reason}", address, exception.Message);
 
-            return new NodeAnswer(NodeReply.Later);
-        }
+        _obstacle = null;
+        return status.IsConfigurationCommitted && members.Count > 0;
+    }
+
+    private string WhyNobodyBootstraps(string[] others) => options.Members.Contains(options.Address)
+        ? $"it waits for {others.Min(StringComparer.Ordinal)} to bootstrap the cluster. Members must be the same on "
+            + "all initial members, and spell each address exactly as the Address of that node"
+        : $"none of its Members ({string.Join(", ", others)}) belongs to a cluster. To bootstrap one, Members must "
+            + $"also contain this node's own Address, spelled exactly '{options.Address}'";
+
+    private void Report(string obstacle)
+    {
+        _obstacle = obstacle;
+        if (Stopwatch.GetElapsedTime(_started) >= WarningDelay && _warned.Add(obstacle))
+            logger.LogWarning("The node at {Address} is not ready: {Obstacle}", options.Address, obstacle);
     }
 }

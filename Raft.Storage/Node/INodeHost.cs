@@ -6,6 +6,9 @@ internal interface INodeHost : IPeerReceiver
     /// <summary>Who this node is.</summary>
     (string ClusterId, int NodeId) Identity { get; }
 
+    /// <summary>The protocol versions that this node speaks and accepts.</summary>
+    ProtocolRange Protocol { get; }
+
     /// <summary>Whether the node that greets may stay.</summary>
     NodeAnswer Judge(in Greeting greeting);
 

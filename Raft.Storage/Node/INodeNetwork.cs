@@ -11,6 +11,9 @@ internal interface INodeNetwork : IPeerLinks, IDisposable
     /// them.</summary>
     bool KnowNames { get; }
 
+    /// <summary>The protocol version of a node that this one has dialled; 0 while there is no connection.</summary>
+    int ProtocolOf(int nodeId);
+
     /// <summary>A node that may stay has connected.</summary>
     /// <param name="nodeId">Which.</param>
     /// <param name="back">Leads back on its connection.</param>

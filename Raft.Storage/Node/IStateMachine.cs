@@ -1,3 +1,5 @@
+using System.Runtime.Serialization;
+using System.Text.Json;
 using Raft.Core;
 
 namespace Raft.Storage;
@@ -23,11 +25,14 @@ public interface IStateMachine<TResult>
     /// <summary>
     /// Whether an exception that <see cref="Apply"/> threw refuses the entry: every node throws it there, because of
     /// the entry and the state alone. What was changed before stays, so check an entry first. Any other exception stops
-    /// the node: going on, it might differ from the others. Default: <see cref="ArgumentException"/> and
-    /// <see cref="FormatException"/>, as of an entry that cannot be read.
+    /// the node: going on, it might differ from the others. Default: the exceptions by which parsers reject their
+    /// input, which are <see cref="ArgumentException"/>, <see cref="FormatException"/>, <see cref="JsonException"/>,
+    /// <see cref="SerializationException"/>, <see cref="EndOfStreamException"/> and <see cref="InvalidDataException"/>.
+    /// Narrow it if <see cref="Apply"/> also reads local files, where these may be a fault of one node.
     /// </summary>
     /// <param name="exception">What was thrown.</param>
-    bool IsRefusal(Exception exception) => exception is ArgumentException or FormatException;
+    bool IsRefusal(Exception exception) => exception is ArgumentException or FormatException or JsonException
+        or SerializationException or EndOfStreamException or InvalidDataException;
 
     /// <summary>
     /// A view of the whole state as it is now: a function that writes what <see cref="Save"/> would. It is called on

@@ -60,6 +60,9 @@ internal sealed class MemberFiles : IDisposable
     /// <summary>The cluster has begun with this node in it.</summary>
     public void Founded() => _metadata.Save(Identity with { IsFounding = false });
 
+    /// <summary>Durably records the oldest protocol version that the cluster accepts.</summary>
+    public void RequireProtocol(int version) => _metadata.Save(Identity with { RequiredProtocol = version });
+
     /// <summary>Returns when both are on disk.</summary>
     public void Vote(long term, int votedFor) => _metadata.Save(Identity with { Term = term, VotedFor = votedFor });
 

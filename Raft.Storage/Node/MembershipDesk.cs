@@ -8,6 +8,9 @@ namespace Raft.Storage;
 /// </summary>
 internal static class MembershipDesk
 {
+    /// <summary>The reply when a configuration entry was appended. On the wire: the text never changes.</summary>
+    public const string ChangeStarted = "the members are being changed";
+
     /// <summary>One step towards what is asked for. Under the lock of consensus.</summary>
     public static NodeAnswer Decide(RaftServer server, string clusterId, in MembershipQuestion question)
     {
@@ -21,8 +24,8 @@ internal static class MembershipDesk
         RaftStatus status = server.Status();
         return !status.IsConfigurationCommitted ? new NodeAnswer(
             NodeReply.Later, "another change of the members is under way")
-            : question.Joins ? Add(server, status, clusterId, question.Address)
-            : Remove(server, question.NodeId);
+            : question.Joins ? Add(server, status, clusterId, question.Text)
+            : Remove(server, question.Number);
     }
 
     private static NodeAnswer Add(RaftServer server, RaftStatus status, string clusterId, string address)
@@ -61,6 +64,6 @@ internal static class MembershipDesk
 
     private static NodeAnswer Begun(ProposeResult result) =>
         new(NodeReply.Later, result == ProposeResult.Accepted
-            ? "the members are being changed"
+            ? ChangeStarted
             : $"the leader takes no change now ({result})");
 }

@@ -1,12 +1,65 @@
+using System.IO.Pipelines;
 using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>Makes a backup the first snapshot of a new cluster.</summary>
+/// <summary>Moves backups between a program's asynchronous streams and the synchronous snapshot code.</summary>
 internal static class NodeBackup
 {
+    private const int BufferSize = 64 * 1024;
+
+    /// <summary>
+    /// Copies what a synchronous writer produces to a stream. Only this method touches the destination, so nothing is
+    /// written after it has ended; the writer then fails at its next write.
+    /// </summary>
+    public static async Task CopyAsync(Func<Stream, Task> write, Stream destination, CancellationToken cancellation)
+    {
+        Pipe pipe = new(new PipeOptions(
+            pauseWriterThreshold: 16 * BufferSize, resumeWriterThreshold: 8 * BufferSize,
+            minimumSegmentSize: BufferSize, useSynchronizationContext: false));
+        _ = ProduceAsync(write, pipe.Writer);
+        try
+        {
+            await pipe.Reader.CopyToAsync(destination, cancellation).ConfigureAwait(false);
+            await destination.FlushAsync(cancellation).ConfigureAwait(false);
+        }
+        finally
+        {
+            await pipe.Reader.CompleteAsync(new IOException("The backup was abandoned.")).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Makes a backup the first snapshot of a new cluster.</summary>
     /// <exception cref="InvalidOperationException">The directory belongs to a node.</exception>
-    public static void Restore(RaftNodeOptions options, Stream backup)
+    public static async Task RestoreAsync(RaftNodeOptions options, Stream backup, CancellationToken cancellation)
+    {
+        // The checksum is verified before anything is used, so the backup is read twice.
+        using FileStream? copy = backup.CanSeek ? null : new FileStream(
+            Path.GetTempFileName(), FileMode.Open, FileAccess.ReadWrite, FileShare.None, BufferSize,
+            FileOptions.DeleteOnClose);
+        if (copy is not null)
+            await backup.CopyToAsync(copy, cancellation).ConfigureAwait(false);
+
+        await Task.Run(() => Restore(options, copy ?? backup), cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>An exception of the writer reaches the reader through the pipe.</summary>
+    private static async Task ProduceAsync(Func<Stream, Task> write, PipeWriter writer)
+    {
+        try
+        {
+            BufferedStream stream = new(writer.AsStream(leaveOpen: true), BufferSize);
+            await write(stream).ConfigureAwait(false);
+            await stream.FlushAsync().ConfigureAwait(false);
+            await writer.CompleteAsync().ConfigureAwait(false);
+        }
+        catch (Exception exception)
+        {
+            await writer.CompleteAsync(exception).ConfigureAwait(false);
+        }
+    }
+
+    private static void Restore(RaftNodeOptions options, Stream backup)
     {
         using MemberFiles files = options.OpenFiles();
         if (files.IsMember || files.Snapshots.Exists)

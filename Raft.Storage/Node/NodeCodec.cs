@@ -10,11 +10,16 @@ namespace Raft.Storage;
 /// <param name="Lane">What the connection is for. Nodes before <see cref="NodeCodec.Version"/> 2 know but one.</param>
 internal readonly record struct Greeting(string ClusterId, int From, int To, PeerLane Lane = PeerLane.Main);
 
-/// <summary>Asks a node, which may belong to no cluster, to change the members.</summary>
-/// <param name="Joins">A node with an empty disk wants to join; otherwise one has to go.</param>
-/// <param name="Address">Where the node is that joins.</param>
-/// <param name="NodeId">The node that has to go.</param>
-internal readonly record struct MembershipQuestion(bool Joins, string Address, int NodeId);
+/// <summary>A request to change the members. The node that is asked may belong to no cluster.</summary>
+/// <param name="Joins">True to add a node with an empty directory, false to remove a member.</param>
+/// <param name="Text">
+/// To join: the address of the new node. To remove: the cluster id, which senders before protocol 3 leave empty.
+/// </param>
+/// <param name="Number">
+/// To join: the protocol version of the new node, which is 0 before protocol 3. To remove: the id of the member.
+/// </param>
+/// <param name="ClusterName">To join: the <see cref="RaftNodeOptions.ClusterName"/> of the new node.</param>
+internal readonly record struct MembershipQuestion(bool Joins, string Text, int Number, string ClusterName = "");
 
 /// <summary>How a question about members, or a greeting, was answered. On the wire: the numbers never change.</summary>
 internal enum NodeReply : byte
@@ -46,10 +51,19 @@ internal readonly record struct NodeAnswer(NodeReply Reply, string Text = "", in
 internal static class NodeCodec
 {
     /// <summary>
-    /// What nodes say to each other. 0: releases up to 0.2.0, which do not say a version. 2: knows names in entries
-    /// (<see cref="EntryNames"/>), connections for long frames, and where a node says that it is.
+    /// The protocol version of this release. Release 0.1.0 announces none, which reads as 0.
+    /// <see cref="ClusterProtocol"/> decides which versions are accepted.
     /// </summary>
-    public const int Version = 2;
+    public const int Version = EscapesVersion;
+
+    /// <summary>
+    /// Release 0.2.0: entry headers (proposal ids and tokens), extra connections for long frames, and
+    /// <see cref="PeerFrame.Place"/>.
+    /// </summary>
+    public const int HeadersVersion = 2;
+
+    /// <summary>Release 0.3.0: escaped payloads, cluster names, and the required protocol version.</summary>
+    public const int EscapesVersion = 3;
 
     // "RFNODE01": another program, or another version of the format, sends something else.
     private const long Mark = 0x3130_4544_4F4E_4652;
@@ -65,11 +79,37 @@ internal static class NodeCodec
 
     public static void Write(IFrameQueue queue, in MembershipQuestion question)
     {
-        byte[] address = Encoding.UTF8.GetBytes(question.Address);
-        int length = PeerCodec.HeaderSize + 8 + 1 + 4 + address.Length;
-        queue.Append(length, (Joins: (byte)(question.Joins ? 1 : 0), question.NodeId, address), static (span, in q) =>
-            PeerCodec.Begin(span, PeerFrame.Question).Put(Mark).Put(q.Joins).Put(q.NodeId).Put(q.address).End());
+        byte[] text = Encoding.UTF8.GetBytes(question.Text);
+        if (question.ClusterName.Length > 0)
+        {
+            // A frame of its own, so that a release that cannot check the name refuses the request.
+            byte[] name = Encoding.UTF8.GetBytes(question.ClusterName);
+            queue.Append(PeerCodec.HeaderSize + 8 + 4 + 4 + name.Length + text.Length, (question.Number, name, text),
+                static (span, in q) => PeerCodec.Begin(span, PeerFrame.NamedJoin)
+                    .Put(Mark).Put(q.Number).Put(q.name.Length).Put(q.name).Put(q.text).End());
+            return;
+        }
+
+        int length = PeerCodec.HeaderSize + 8 + 1 + 4 + text.Length;
+        queue.Append(length, (Joins: (byte)(question.Joins ? 1 : 0), question.Number, text), static (span, in q) =>
+            PeerCodec.Begin(span, PeerFrame.Question).Put(Mark).Put(q.Joins).Put(q.Number).Put(q.text).End());
     }
+
+    /// <summary>Writes <see cref="PeerFrame.ProtocolSpoken"/> or <see cref="PeerFrame.ProtocolRequired"/>.</summary>
+    public static void WriteProtocol(IFrameQueue queue, PeerFrame kind, int version) =>
+        queue.Append(PeerCodec.HeaderSize + 4, (kind, version), static (span, in p) =>
+            PeerCodec.Begin(span, p.kind).Put(p.version).End());
+
+    /// <summary>
+    /// The protocol version of a peer that has dialled. Its greeting has no field for it, but the first frame after the
+    /// handshake differs between the versions.
+    /// </summary>
+    public static int ProtocolOf(byte[] firstFrame) => PeerCodec.Kind(firstFrame) switch
+    {
+        PeerFrame.ProtocolSpoken => PeerCodec.Open(firstFrame).Int(),
+        PeerFrame.Place => HeadersVersion,
+        _ => 0,
+    };
 
     public static void Write(IFrameQueue queue, PeerFrame kind, in NodeAnswer answer)
     {
@@ -109,8 +149,16 @@ internal static class NodeCodec
     public static MembershipQuestion ReadQuestion(ref ByteReader reader)
     {
         CheckMark(reader.Long());
-        (bool joins, int nodeId) = (reader.Byte() != 0, reader.Int());
-        return new MembershipQuestion(joins, Text(ref reader), nodeId);
+        (bool joins, int number) = (reader.Byte() != 0, reader.Int());
+        return new MembershipQuestion(joins, Text(ref reader), number);
+    }
+
+    public static MembershipQuestion ReadNamedJoin(ref ByteReader reader)
+    {
+        CheckMark(reader.Long());
+        int version = reader.Int();
+        string name = Encoding.UTF8.GetString(reader.Take(reader.Count(1)));
+        return new MembershipQuestion(Joins: true, Text(ref reader), version, name);
     }
 
     public static NodeAnswer ReadAnswer(ref ByteReader reader)

@@ -16,7 +16,7 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
 
     public string OwnAddress => options.Address;
 
-    public bool HasLanes(int version) => version >= 2;
+    public bool HasLanes(int version) => version >= NodeCodec.HeadersVersion;
 
     public void Retire() => host.Removed();
 
@@ -37,10 +37,18 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
                     ? new RemovedException(answer.Text) : new IOException(answer.Text);
             }
 
+            ProtocolRange protocol = host.Protocol;
+            if (protocol.RefusalOf(answer.Number) is { } refusal)
+                throw new IOException(refusal);
+
             if (lane == PeerLane.Long)
                 return new PeerConnection(connection.Transport, answer.Number);
 
-            if (answer.Number >= 2)
+            int common = Math.Min(protocol.Spoken, answer.Number);
+            if (common >= NodeCodec.EscapesVersion)
+                NodeCodec.WriteProtocol(connection.Queue, PeerFrame.ProtocolSpoken, protocol.Spoken);
+
+            if (common >= NodeCodec.HeadersVersion)
             {
                 NodeCodec.WritePlace(connection.Queue, options.Address);
                 await connection.SendAsync().ConfigureAwait(false);
@@ -56,14 +64,20 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
     }
 
     /// <summary>Asks whoever is at an address.</summary>
+    /// <param name="address">Where to connect.</param>
+    /// <param name="question">The request.</param>
+    /// <param name="sending">Called once the request may reach the other side.</param>
+    /// <param name="cancellation">Abandons the request.</param>
     /// <exception cref="IOException">Nobody answers, or no node.</exception>
-    public async Task<NodeAnswer> AskAsync(string address, MembershipQuestion question, CancellationToken cancellation)
+    public async Task<NodeAnswer> AskAsync(
+        string address, MembershipQuestion question, Action sending, CancellationToken cancellation)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         limit.CancelAfter(transport.Patience);
         try
         {
             using NodeConnection connection = await transport.ConnectAsync(address, limit.Token).ConfigureAwait(false);
+            sending();
             NodeCodec.Write(connection.Queue, question);
             return await connection.AnswerAsync(PeerFrame.Answer, limit.Token).ConfigureAwait(false);
         }

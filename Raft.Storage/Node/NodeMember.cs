@@ -24,6 +24,7 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
     private readonly NodeGate _gate;
     private readonly INodeNetwork _network;
     private readonly PeerClocks _clocks;
+    private readonly ClusterProtocol _protocol;
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile NodeParts? _state;
     private volatile bool _isOver;
@@ -50,7 +51,9 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
             _network, new MemberSigns(_clocks, Room, Turns), new PayloadPacker(isPooled: false), new EntryNames(NameMark),
             time, tracing, logger));
         _plain = new PlainProposals(_network);
-        _gate = new NodeGate(_driver.Steps, () => Identity, options.Version);
+        _protocol = new ClusterProtocol(options.Version, _network, logger);
+        _gate = new NodeGate(_driver.Steps, () => Identity, _protocol, options.ClusterName);
+        Watchdog = new StateMachineWatchdog(options.Timeout, logger);
     }
 
     /// <summary>The next election may be earlier than planned: <see cref="UntilTick"/> is to be asked again.</summary>
@@ -61,6 +64,18 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
 
     /// <summary>When this node may save a snapshot.</summary>
     public SaveTurns Turns { get; }
+
+    /// <summary>Notices a state machine that hangs.</summary>
+    public StateMachineWatchdog Watchdog { get; }
+
+    public ProtocolRange Protocol => _protocol.Range;
+
+    /// <summary>Whether a node of an older release is known to rule out <see cref="TokenEntry.Escape"/>.</summary>
+    public bool ForbidsEscapes => !_protocol.AllowsEscapes
+        && Look(server => _protocol.IsHeldBack(server.Configuration), false);
+
+    /// <summary>Whether another node has reported that this one is no longer a member.</summary>
+    public bool WasRemoved { get; private set; }
 
     /// <summary>When this node leads.</summary>
     public Office Office { get; } = new();
@@ -102,12 +117,13 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
             if (_isOver)
                 return;
 
+            _protocol.Start(state.Files);
             _state = state;
             log.Synced = _driver.Steps.LogSynced;
             log.Failed = LogFailed;
             RaftOptions options = _options.Raft with
             {
-                MaxEntryBytes = _options.Raft.MaxEntryBytes + _driver.NameSize,
+                MaxEntryBytes = _options.Raft.MaxEntryBytes + _driver.NameSize + TokenEntry.HeaderSize,
             };
             _driver.Start(state.Files, callbacks =>
                 new RaftServer(Identity.NodeId, options, log, callbacks, _options.Random, restart));
@@ -127,10 +143,17 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
     public ProposeResult Propose(byte[] payload, Request request)
     {
         ProposeResult result = ProposeResult.NotLeader;
-        Step(server => result = payload.Length > _options.Raft.MaxEntryBytes
-            ? ProposeResult.TooLarge : Take(server, payload, request));
+        if (TokenEntry.PayloadLength(payload) > _options.Raft.MaxEntryBytes)
+            return ProposeResult.TooLarge;
+
+        if (_protocol.AllowsEscapes || !TokenEntry.IsEscaped(payload))
+            Step(server => result = Take(server, payload, request));
+
         return result;
     }
+
+    /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
+    public void UpdateProtocol() => Step(server => _protocol.Update(server, IsGathering));
 
     /// <summary>Asks for a confirmed read, on any node. False: this one has stopped, or is no member yet.</summary>
     public bool Read(Request request) => _driver.CatchUp(request, needsLeader: false);
@@ -176,6 +199,8 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         Step(server =>
         {
             Room.Look(server, state.StateMachine.CanSave);
+            _protocol.Update(server, IsGathering);
+            Watchdog.Check(server);
             if (server.Role == RaftRole.Leader)
             {
                 Turns.Decide(server);
@@ -283,6 +308,11 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
             case PeerFrame.Place:
                 _network.Locate(from, NodeCodec.ReadPlace(ref reader));
                 return true;
+            case PeerFrame.ProtocolSpoken:
+                return true; // checked when the connection was accepted
+            case PeerFrame.ProtocolRequired:
+                _protocol.Require(reader.Int());
+                return true;
             case PeerFrame.Proposal when _network.LinkTo(from)?.Queue is null:
                 return true; // nobody could say what became of it
             case PeerFrame.Proposal:
@@ -361,15 +391,21 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         CampaignMoved();
     }
 
-    public void Removed() => Fail(IsLeaving ? null : new RaftUnavailableException(
-        $"The node at {_options.Address} was removed from its cluster. To join again it needs an empty directory."));
+    public void Removed()
+    {
+        WasRemoved = true;
+        Fail(IsLeaving ? null : new RaftUnavailableException($"The node at {_options.Address} was removed from its "
+            + "cluster. To join again it needs an empty directory."));
+    }
 
     private ProposeResult Take(RaftServer server, byte[] payload, Request request)
     {
         bool goesBehindOthers = _driver.Forwarding.IsAny;
         if (!goesBehindOthers)
         {
-            ProposeResult result = Append(server, payload, out EntryId id);
+            // The driver removes one proposal id header from each entry, so a payload that looks like one needs its own.
+            byte[] entry = payload.AsSpan().StartsWith(NameMark) ? _driver.Named(payload) : payload;
+            ProposeResult result = Append(server, entry, out EntryId id);
             if (result == ProposeResult.Accepted)
             {
                 request.TryBegin();
@@ -381,7 +417,7 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
                 return result;
 
             if (!KnowNames)
-                return server.Role == RaftRole.Leader ? result : _plain.PassOn(server.Leader, payload, request);
+                return server.Role == RaftRole.Leader ? result : _plain.PassOn(server.Leader, entry, request);
         }
 
         if (_driver.Forwarding.Bytes > _options.Raft.MaxUncommittedBytes)

@@ -6,7 +6,7 @@ namespace Raft.Storage;
 
 /// <summary>
 /// What a node measures of itself, as instruments of the meter <c>Raft.Storage</c>, told apart by the tag
-/// <c>raft.node</c>.
+/// <c>raft.node</c>. Calls are also traced, as activities of the source <c>Raft.Storage</c>.
 /// </summary>
 internal sealed class NodeMeter : IDisposable
 {
@@ -16,6 +16,9 @@ internal sealed class NodeMeter : IDisposable
         HistogramBucketBoundaries = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10],
     };
 
+    private static readonly ActivitySource Traces = new("Raft.Storage");
+
+    private readonly RaftNodeOptions _options;
     private readonly Meter _meter;
     private readonly Histogram<double> _calls;
     private readonly Histogram<double> _syncs;
@@ -25,11 +28,12 @@ internal sealed class NodeMeter : IDisposable
     /// <param name="logSize">Bytes of its log.</param>
     public NodeMeter(RaftNodeOptions options, Func<RaftStatus?> status, Func<long> logSize)
     {
+        _options = options;
         string name = options.IsRehearsal ? "Raft.Storage.Rehearsal" : "Raft.Storage"; // which nobody collects
         _meter = new Meter(name, version: null, tags: [new("raft.node", options.Address)]);
         _calls = _meter.CreateHistogram(
-            "raft.call.duration", "s", "How long proposals and reads took, and whether they were answered.", tags: null,
-            Seconds);
+            "raft.call.duration", "s", "How long proposals, reads and backups took, and whether they were answered.",
+            tags: null, Seconds);
         _syncs = _meter.CreateHistogram(
             "raft.log.sync.duration", "s", "How long the disk took to make entries durable.", tags: null, Seconds);
         _meter.CreateObservableGauge(
@@ -42,22 +46,31 @@ internal sealed class NodeMeter : IDisposable
         _meter.CreateObservableGauge("raft.log.size", logSize, "By", "Bytes of the log behind the latest snapshot.");
     }
 
-    public Call Begin(string kind) => new(_calls, kind);
+    public Call Begin(string kind)
+    {
+        Activity? activity = Traces.HasListeners() && !_options.IsRehearsal
+            ? Traces.StartActivity($"raft.{kind}")?.SetTag("raft.node", _options.Address) : null;
+        return new Call(_calls, kind, activity);
+    }
 
     public void Synced(TimeSpan elapsed) => _syncs.Record(elapsed.TotalSeconds);
 
     public void Dispose() => _meter.Dispose();
 
     /// <summary>A call under way: counts as failed unless it says that it succeeded.</summary>
-    public sealed class Call(Histogram<double> calls, string kind) : IDisposable
+    public sealed class Call(Histogram<double> calls, string kind, Activity? activity) : IDisposable
     {
         private readonly long _began = Stopwatch.GetTimestamp();
         private bool _succeeded;
 
         public void Succeeded() => _succeeded = true;
 
-        public void Dispose() => calls.Record(
-            Stopwatch.GetElapsedTime(_began).TotalSeconds, new KeyValuePair<string, object?>("raft.call", kind),
-            new("raft.answered", _succeeded));
+        public void Dispose()
+        {
+            calls.Record(
+                Stopwatch.GetElapsedTime(_began).TotalSeconds, new KeyValuePair<string, object?>("raft.call", kind),
+                new("raft.answered", _succeeded));
+            activity?.SetStatus(_succeeded ? ActivityStatusCode.Unset : ActivityStatusCode.Error).Dispose();
+        }
     }
 }

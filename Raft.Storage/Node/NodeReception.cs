@@ -10,7 +10,11 @@ namespace Raft.Storage;
 /// </summary>
 internal sealed class NodeReception(INodeTransport transport, INodeHost host, ILogger logger) : IDisposable
 {
+    // Strangers choose the certificates that they show, and so the number of different warnings.
+    private const int MaxRememberedWarnings = 100;
+
     private readonly Lock _lock = new();
+    private readonly HashSet<string> _warned = [];
     private readonly List<(int NodeId, NodeConnection Connection)> _guests = [];
     private readonly CancellationTokenSource _stop = new();
     private IDisposable? _listener;
@@ -48,7 +52,21 @@ internal sealed class NodeReception(INodeTransport transport, INodeHost host, IL
             byte[] greeting = await connection.ReceiveGreetingAsync(limit.Token).ConfigureAwait(false);
             if (Answer(connection, greeting) is { } guest)
             {
-                await HoldAsync(connection, guest).ConfigureAwait(false);
+                ReadOnlyMemory<byte> received = connection.Rest;
+                if (guest.Lane == PeerLane.Main && host.Protocol is { Required: > 0 } protocol)
+                {
+                    // Nothing is sent to the peer, or taken from it, before its version is known.
+                    byte[] first = await connection.ReceiveGreetingAsync(limit.Token).ConfigureAwait(false);
+                    if (protocol.RefusalOf(NodeCodec.ProtocolOf(first)) is { } refusal)
+                    {
+                        WarnOnce($"node {guest.From}", refusal);
+                        return;
+                    }
+
+                    received = (byte[])[.. first, .. connection.Rest.Span];
+                }
+
+                await HoldAsync(connection, guest, received).ConfigureAwait(false);
             }
             else
             {
@@ -56,10 +74,29 @@ internal sealed class NodeReception(INodeTransport transport, INodeHost host, IL
                 await connection.ReceiveGreetingAsync(limit.Token).ConfigureAwait(false);
             }
         }
+        catch (CertificateRefusedException exception)
+        {
+            WarnOnce(HostPort.Parse(remote).Host, exception.Objection);
+        }
         catch (Exception exception) when (LinkFailures.IsOne(exception))
         {
             logger.LogDebug("A connection from {Remote} failed: {Reason}", remote, LinkFailures.ReasonOf(exception));
         }
+    }
+
+    /// <summary>A refused peer dials again and again, so each reason is logged once.</summary>
+    private void WarnOnce(string peer, string reason)
+    {
+        lock (_lock)
+        {
+            if (_warned.Count == MaxRememberedWarnings)
+                _warned.Clear();
+
+            if (!_warned.Add($"{peer} {reason}"))
+                return;
+        }
+
+        logger.LogWarning("Refused a connection from {Peer}: {Reason}", peer, reason);
     }
 
     /// <summary>Answers the first frame; gives the greeting of a node that may stay.</summary>
@@ -76,9 +113,10 @@ internal sealed class NodeReception(INodeTransport transport, INodeHost host, IL
             NodeCodec.Write(connection.Queue, PeerFrame.Welcome, answer);
             guest = answer.Reply == NodeReply.Done ? greeting : null;
         }
-        else if (kind == PeerFrame.Question)
+        else if (kind is PeerFrame.Question or PeerFrame.NamedJoin)
         {
-            NodeCodec.Write(connection.Queue, PeerFrame.Answer, host.Decide(NodeCodec.ReadQuestion(ref reader)));
+            NodeCodec.Write(connection.Queue, PeerFrame.Answer, host.Decide(
+                kind == PeerFrame.Question ? NodeCodec.ReadQuestion(ref reader) : NodeCodec.ReadNamedJoin(ref reader)));
         }
         else
         {
@@ -90,7 +128,7 @@ internal sealed class NodeReception(INodeTransport transport, INodeHost host, IL
     }
 
     /// <summary>Takes what comes until the connection ends.</summary>
-    private async Task HoldAsync(NodeConnection connection, Greeting guest)
+    private async Task HoldAsync(NodeConnection connection, Greeting guest, ReadOnlyMemory<byte> received)
     {
         using CancellationTokenRegistration closing = _stop.Token.Register(connection.Dispose);
         bool isMain = guest.Lane == PeerLane.Main;
@@ -103,7 +141,7 @@ internal sealed class NodeReception(INodeTransport transport, INodeHost host, IL
         try
         {
             await new PeerSession(connection.Transport, guest.From, host, logger)
-                .RunAsync(Task.FromResult(connection.Rest)).ConfigureAwait(false);
+                .RunAsync(Task.FromResult(received)).ConfigureAwait(false);
         }
         finally
         {

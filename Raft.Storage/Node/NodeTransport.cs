@@ -9,8 +9,12 @@ namespace Raft.Storage;
 /// <summary>Connects nodes by TCP, in the clear or by TLS with certificates on both sides.</summary>
 internal sealed class NodeTransport(RaftNodeOptions options) : INodeTransport
 {
+    private static readonly IPAddress DebianHostAddress = new([127, 0, 1, 1]);
+
     private readonly SslStreamCertificateContext? _certificate = options.Certificate is { } certificate
-        ? SslStreamCertificateContext.Create(certificate, options.Authorities, offline: true) : null;
+        ? SslStreamCertificateContext.Create(
+            certificate, [.. options.CertificateChain ?? [], .. options.Authorities!], offline: true)
+        : null;
 
     public TimeSpan Patience { get; } = options.Raft.ElectionTimeout * 2;
 
@@ -29,8 +33,25 @@ internal sealed class NodeTransport(RaftNodeOptions options) : INodeTransport
             TargetHost = host,
             ClientCertificateContext = _certificate,
             CertificateChainPolicy = Policy(),
+            RemoteCertificateValidationCallback = NodeCertificates.Validate,
         };
         return Open(await Dialing.ConnectAsync(host, port, Patience, tls, cancellation).ConfigureAwait(false));
+    }
+
+    /// <summary>
+    /// Where a node listens by default. Debian maps the machine's own name to 127.0.1.1 in /etc/hosts, which other
+    /// machines cannot reach; they resolve the name to an address that cannot be known here.
+    /// </summary>
+    internal static IPAddress ListenAddress(string host, IPAddress[] resolved, string machineName)
+    {
+        IPAddress first = resolved.Length > 0 ? resolved[0] : throw new SocketException((int)SocketError.HostNotFound);
+        string label = host.Split('.')[0];
+        bool isMachineName = !IPAddress.TryParse(host, out _)
+            && !label.Equals("localhost", StringComparison.OrdinalIgnoreCase)
+            && (label.Equals(machineName.Split('.')[0], StringComparison.OrdinalIgnoreCase)
+                || first.Equals(DebianHostAddress));
+        return !isMachineName || !IPAddress.IsLoopback(first) ? first
+            : Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any;
     }
 
     /// <exception cref="SocketException">The address is taken or not this machine's; the message names it.</exception>
@@ -40,8 +61,12 @@ internal sealed class NodeTransport(RaftNodeOptions options) : INodeTransport
         Socket? listener = null;
         try
         {
-            IPEndPoint where = options.Listen ?? new IPEndPoint(Dns.GetHostAddresses(host)[0], port);
+            IPEndPoint where = options.Listen
+                ?? new IPEndPoint(ListenAddress(host, Dns.GetHostAddresses(host), Dns.GetHostName()), port);
             listener = new Socket(where.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+            if (options.Listen is null && where.Address.Equals(IPAddress.IPv6Any))
+                listener.DualMode = true;
+
             listener.Bind(where);
             listener.Listen();
             return listener;
@@ -72,6 +97,7 @@ internal sealed class NodeTransport(RaftNodeOptions options) : INodeTransport
                 ServerCertificateContext = _certificate,
                 ClientCertificateRequired = true,
                 CertificateChainPolicy = Policy(),
+                RemoteCertificateValidationCallback = NodeCertificates.Validate,
             }, cancellation).ConfigureAwait(false));
     }
 

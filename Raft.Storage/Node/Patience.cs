@@ -17,6 +17,9 @@ internal sealed class Patience : IDisposable
         _limit = CancellationTokenSource.CreateLinkedTokenSource(caller, _timeOut.Token);
     }
 
+    /// <summary>The caller's own token.</summary>
+    public CancellationToken Caller => _caller;
+
     /// <summary>Waits for an answer; null when the time is up.</summary>
     public async Task<T?> WaitAsync<T>(Task<T> answer)
         where T : struct

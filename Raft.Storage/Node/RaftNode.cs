@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
@@ -44,7 +43,8 @@ public static class RaftNode
     /// begin with empty directories, as always.
     /// </summary>
     /// <param name="options">Of the node. Its directory is empty.</param>
-    /// <param name="backup">What <see cref="RaftNode{TResult}.BackupAsync"/> wrote; can seek.</param>
+    /// <param name="backup">What <see cref="RaftNode{TResult}.BackupAsync"/> wrote. If it cannot seek, such as the
+    /// body of a request, it is copied to a temporary file first.</param>
     /// <param name="cancellationToken">Ends the waiting, not what was begun.</param>
     /// <exception cref="InvalidOperationException">The directory belongs to a node.</exception>
     /// <exception cref="SnapshotDamagedException">It is no backup, or not all of it is there.</exception>
@@ -55,7 +55,7 @@ public static class RaftNode
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(backup);
         options.Validate();
-        return Task.Run(() => NodeBackup.Restore(options, backup), cancellationToken);
+        return NodeBackup.RestoreAsync(options, backup, cancellationToken);
     }
 }
 
@@ -78,6 +78,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private NodeNetwork _network = null!;
     private readonly NodeMeter _meter;
     private readonly CancellationTokenSource _stop = new();
+    private readonly CancellationToken _stopping;
+    private readonly Lock _opening = new();
+    private readonly Task _ending;
+    private readonly Founding _founding;
+    private readonly TaskCompletionSource _called = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private MemberFiles? _files;
     private readonly Watchers<TResult> _watchers = new();
     private volatile StateMachineThread<TResult>? _thread;
@@ -92,10 +97,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member = new NodeMember(
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _logger);
         _line = new ProposalLine(_member);
+        _founding = new Founding(options, _network.Dialer, _logger);
+        _stopping = _stop.Token;
         _clock = options.TimeProvider is BootClock ? new RaftClock(_member.UntilTick, _member.Tick)
             : new TimerClock(options.TimeProvider, _member.UntilTick, _member.Tick);
         _member.CampaignMoved = _clock.Wake;
         _meter = new NodeMeter(options, () => Status, () => _files?.Log?.FileSize ?? 0);
+        _ending = EndWaitingAsync();
     }
 
     /// <summary>
@@ -120,8 +128,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     internal NodeMember Member => _member;
 
+    /// <summary>Completes at the first call that needs the node to be open.</summary>
+    internal Task Called => _called.Task;
+
     /// <summary>Proposes an entry, through the leader wherever that is.</summary>
-    /// <param name="payload">The entry; copied.</param>
+    /// <param name="payload">The entry: any bytes. They are copied.</param>
     /// <param name="cancellationToken">Ends the waiting. The entry may be applied all the same.</param>
     /// <returns>What the state machine of this node answered, once a majority has the entry on disk and it is applied
     /// here.</returns>
@@ -131,95 +142,24 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftOutcomeUnknownException">It was taken, and nobody can tell what became of it.</exception>
     /// <exception cref="Exception">The state machine refused it by this
     /// (<see cref="IStateMachine{TResult}.IsRefusal"/>).</exception>
-    public async Task<TResult> ProposeAsync(ReadOnlyMemory<byte> payload, CancellationToken cancellationToken = default)
-    {
-        byte[] kept = payload.ToArray();
-        using Patience patience = new(_options, cancellationToken);
-        using NodeMeter.Call call = _meter.Begin("proposal");
-        ProposeResult reason;
-        do
-        {
-            EnsureRuns();
-            Request<TResult> request = new();
-            reason = await _line.TakeAsync(kept, request, patience).ConfigureAwait(false);
-            if (reason == ProposeResult.Accepted)
-            {
-                Answer<TResult>? answer = await WaitAsync(request, patience).ConfigureAwait(false);
-                if (answer is null && request.TryWithdraw())
-                    break;
-
-                if (answer is not { Verdict: not Verdict.Unknown } known)
-                {
-                    throw new RaftOutcomeUnknownException(answer is null
-                        ? $"The entry was proposed but not known to be committed within {_options.Timeout.TotalSeconds:0.###} s:"
-                            + " it may be applied, now or later, or not."
-                        : "The node that led, or this one, stopped before it was known what became of the entry:"
-                            + " it may be applied, now or later, or not.");
-                }
-
-                if (known.Verdict == Verdict.Done)
-                {
-                    call.Succeeded();
-                    return known.Value;
-                }
-
-                reason = known.Reason;
-            }
-
-            if (reason == ProposeResult.NoRoom)
-            {
-                throw new RaftUnavailableException(
-                    "The disks of the cluster are nearly full: nothing was done. Make room; reading goes on.", null);
-            }
-
-            if (reason == ProposeResult.TooLarge)
-            {
-                throw new ArgumentException(
-                    $"An entry of {kept.Length} bytes is larger than MaxEntryBytes, {_options.Raft.MaxEntryBytes}.",
-                    nameof(payload));
-            }
-        }
-        while (await patience.RestAsync(Rest).ConfigureAwait(false));
-
-        throw Unavailable(reason == ProposeResult.Overloaded ? "too much waits to be committed" : "no leader took it");
-    }
+    public Task<TResult> ProposeAsync(ReadOnlyMemory<byte> payload, CancellationToken cancellationToken = default) =>
+        ProposeEntryAsync(payload, token: null, cancellationToken);
 
     /// <summary>
-    /// Proposes an entry that is applied once, however often it is proposed with the same token, by whichever node:
-    /// later ones get the answer of the first. For ten minutes, and unless the state machine refuses it. All nodes have
-    /// to run a release that knows tokens.
+    /// Proposes an entry idempotently: it is applied once, however often and on whichever node it is proposed with the
+    /// same token within ten minutes. Later attempts get the result of the first, unless the state machine refused it.
     /// </summary>
-    /// <param name="payload">The entry; copied.</param>
-    /// <param name="token">Belongs to this entry alone.</param>
-    /// <param name="cancellationToken">Ends the waiting.</param>
+    /// <param name="payload">The entry: any bytes. They are copied.</param>
+    /// <param name="token">Identifies this entry, such as a <see cref="Guid.NewGuid"/>.</param>
+    /// <param name="cancellationToken">Ends the waiting. The entry may be applied all the same.</param>
     /// <returns>What the state machine answered when it was applied.</returns>
+    /// <exception cref="ArgumentException">The token is <see cref="Guid.Empty"/>, or the entry too large.</exception>
     /// <exception cref="NotSupportedException">The state machine does not implement
     /// <see cref="IResultFormat{TResult}"/>.</exception>
-    /// <exception cref="RaftUnavailableException">As without a token.</exception>
-    /// <exception cref="RaftOutcomeUnknownException">The same. Propose it again, with its token.</exception>
-    public async Task<TResult> ProposeAsync(
-        ReadOnlyMemory<byte> payload, Guid token, CancellationToken cancellationToken)
-    {
-        if (_stateMachine is not IResultFormat<TResult>)
-        {
-            throw new NotSupportedException(
-                $"For entries with a token the state machine has to implement IResultFormat<{typeof(TResult).Name}>.");
-        }
-
-        byte[] entry = TokenEntry.Wrap(token, payload.Span);
-        long start = _options.TimeProvider.GetTimestamp();
-        while (true)
-        {
-            try
-            {
-                return await ProposeAsync(entry, cancellationToken).ConfigureAwait(false);
-            }
-            catch (RaftOutcomeUnknownException) when (_options.TimeProvider.GetElapsedTime(start) < _options.Timeout)
-            {
-                // It may have been applied: then the next one gets its answer.
-            }
-        }
-    }
+    /// <exception cref="RaftUnavailableException">This call did nothing.</exception>
+    /// <exception cref="RaftOutcomeUnknownException">It may be applied. Propose it again, with its token.</exception>
+    public Task<TResult> ProposeAsync(ReadOnlyMemory<byte> payload, Guid token, CancellationToken cancellationToken) =>
+        ProposeEntryAsync(payload, token, cancellationToken);
 
     /// <summary>
     /// Reads the state machine, linearizably and on any node: the function sees every entry whose proposal was answered
@@ -233,11 +173,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public async Task<T> ReadAsync<T>(Func<T> read, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(read);
+        EnsureRuns();
         using Patience patience = new(_options, cancellationToken);
         using NodeMeter.Call call = _meter.Begin("read");
         do
         {
-            EnsureRuns();
             ReadRequest<T> request = new(read);
             if (_member.Read(request)
                 && await WaitAsync(request, patience).ConfigureAwait(false) is { Verdict: Verdict.Done } answer)
@@ -246,9 +186,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 return answer.Value;
             }
         }
-        while (await patience.RestAsync(Rest).ConfigureAwait(false));
+        while (await MayRetryAsync(patience).ConfigureAwait(false));
 
-        throw Unavailable("no leader confirmed it");
+        throw Unavailable("the read was not answered");
     }
 
     /// <summary>
@@ -262,10 +202,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public async Task<T> ReadLocalAsync<T>(Func<T> read, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(read);
+        EnsureRuns();
         using Patience patience = new(_options, cancellationToken);
         do
         {
-            EnsureRuns();
             if (_thread is { } thread)
             {
                 ReadRequest<T> request = new(read);
@@ -275,7 +215,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                     return answer.Value;
             }
         }
-        while (await patience.RestAsync(Rest).ConfigureAwait(false));
+        while (await MayRetryAsync(patience).ConfigureAwait(false));
 
         throw Unavailable("the state could not be read");
     }
@@ -286,7 +226,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// function sees.
     /// </summary>
     /// <param name="cancellationToken">Ends it.</param>
-    /// <returns>To be read once. It throws a <see cref="RaftWatchEndedException"/> when entries are missing.</returns>
+    /// <returns>To be enumerated once: leaving the loop ends the subscription. It throws a
+    /// <see cref="RaftWatchEndedException"/> when entries are missing.</returns>
     public IAsyncEnumerable<AppliedEntry<TResult>> Watch(CancellationToken cancellationToken = default)
     {
         EnsureRuns();
@@ -302,8 +243,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         EnsureRuns();
         Task<RaftLeadership> taken = _member.Office.Taken;
         await Task.WhenAny(taken, Completion).WaitAsync(cancellationToken).ConfigureAwait(false);
-        EnsureRuns();
-        return await taken.ConfigureAwait(false);
+        return Completion.IsCompleted ? throw Stopped() : await taken.ConfigureAwait(false);
     }
 
     /// <summary>Lets another member lead; returns when this one does not.</summary>
@@ -312,16 +252,21 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// node has stopped.</exception>
     public async Task HandOverAsync(CancellationToken cancellationToken = default)
     {
+        EnsureRuns();
         using Patience patience = new(_options, cancellationToken);
         do
         {
-            EnsureRuns();
             if (!IsLeader)
+            {
+                if (Completion.IsCompleted)
+                    break;
+
                 return;
+            }
 
             _member.Step(static server => _ = server.Status().IsTransferring || server.TransferLeadership(0));
         }
-        while (await patience.RestAsync(Rest).ConfigureAwait(false));
+        while (await MayRetryAsync(patience).ConfigureAwait(false));
 
         throw Unavailable("no other member took over");
     }
@@ -332,21 +277,22 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <param name="cancellationToken">Ends the waiting. The others may let it go all the same.</param>
     /// <exception cref="RaftUnavailableException">It is the only one that votes, or has stopped; or no leader let it go
     /// in time.</exception>
+    /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time.</exception>
     public async Task LeaveAsync(CancellationToken cancellationToken = default)
     {
+        EnsureRuns();
         _member.IsLeaving = true;
-        using CancellationTokenSource ended = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        Task removal = RemoveAsync(NodeId, ended.Token);
-        if (await Task.WhenAny(removal, Completion).ConfigureAwait(false) == removal)
+        try
         {
-            await removal.ConfigureAwait(false);
-            _member.Fail(null);
-            return;
+            await RemoveAsync(NodeId, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (_member.WasRemoved
+            && exception is RaftUnavailableException or RaftOutcomeUnknownException)
+        {
+            // Another node has reported the removal first, which stopped this one.
         }
 
-        await ended.CancelAsync().ConfigureAwait(false); // another node has already told this one that it is removed
-        await removal.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await Completion.ConfigureAwait(false);
+        _member.Fail(null);
     }
 
     /// <summary>Removes a member for good, such as one whose machine is lost.</summary>
@@ -354,17 +300,36 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <param name="cancellationToken">Ends the waiting. It may be removed all the same.</param>
     /// <exception cref="RaftUnavailableException">It never was a member or is the only one that votes; or no leader let
     /// it go in time.</exception>
+    /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time. It is safe to
+    /// call this again.</exception>
     public async Task RemoveAsync(int nodeId, CancellationToken cancellationToken = default)
     {
         EnsureRuns();
         string[] members = [.. Members.OrderBy(member => member.Id == nodeId).Select(member => member.Address)];
-        using Patience patience = new(_options, cancellationToken);
-        if (members.Length == 0 || !await patience.WaitAsync(
-            limit => new Founding(
-                _options, _network.Dialer, _logger).RemoveAsync(nodeId, members, limit)).ConfigureAwait(false))
+        MembershipRequest request = new(
+            _network.Dialer, new MembershipQuestion(Joins: false, _member.Identity.ClusterId, nodeId));
+        using CancellationTokenSource ended =
+            CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping);
+        try
         {
-            throw Unavailable("no leader took the change");
+            using Patience patience = new(_options, ended.Token);
+            if (members.Length > 0
+                && await patience.WaitAsync(limit => request.RemoveAsync(members, limit)).ConfigureAwait(false))
+            {
+                return;
+            }
         }
+        catch (OperationCanceledException)
+        {
+            cancellationToken.ThrowIfCancellationRequested(); // otherwise the node has stopped
+        }
+
+        if (nodeId == NodeId && _member.WasRemoved)
+            return;
+
+        throw request.MayTakeEffect
+            ? OutcomeUnknown($"The removal of node {nodeId}")
+            : Unavailable("no leader took the change");
     }
 
     /// <summary>
@@ -374,13 +339,14 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// </summary>
     /// <param name="cancellationToken">Ends the waiting, not what was begun.</param>
     /// <exception cref="RaftUnavailableException">This node has stopped, or belongs to no cluster.</exception>
+    /// <exception cref="RaftOutcomeUnknownException">The recovery was begun, but has not finished in time.</exception>
     public async Task RecoverAloneAsync(CancellationToken cancellationToken = default)
     {
+        EnsureRuns();
         using Patience patience = new(_options, cancellationToken);
         bool isMember = false;
         do
         {
-            EnsureRuns();
             if (!isMember)
             {
                 _member.Step(server =>
@@ -394,9 +360,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             if (isMember && Status is { Role: RaftRole.Leader } status && _thread!.Applied >= status.Cursors.Last)
                 return;
         }
-        while (await patience.RestAsync(Rest).ConfigureAwait(false));
+        while (await MayRetryAsync(patience).ConfigureAwait(false));
 
-        throw Unavailable("this node could not go on alone");
+        throw isMember ? OutcomeUnknown("The recovery") : Unavailable("this node could not go on alone");
     }
 
     /// <summary>
@@ -404,15 +370,54 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// begin with it (<see cref="RaftNode.RestoreAsync"/>). Entries go on meanwhile if the state machine gives a view of
     /// its state (<see cref="IStateMachine{TResult}.Capture"/>).
     /// </summary>
-    /// <param name="destination">Where to; only written.</param>
-    /// <param name="cancellationToken">Ends the waiting.</param>
-    /// <exception cref="RaftUnavailableException">No majority confirmed the state, or this node has stopped.</exception>
+    /// <remarks><see cref="RaftNodeOptions.Timeout"/> limits the wait for a leader, not the writing.</remarks>
+    /// <param name="destination">Is only written, asynchronously, and not after the call has ended.</param>
+    /// <param name="cancellationToken">Abandons the backup.</param>
+    /// <exception cref="RaftUnavailableException">No majority confirmed the state, or this node has stopped. Nothing
+    /// was written.</exception>
+    /// <exception cref="RaftOutcomeUnknownException">This node stopped while the backup was written: discard
+    /// it.</exception>
     public async Task BackupAsync(Stream destination, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(destination);
-        Action? rest = await ReadAsync(() => _thread!.BackUp(destination), cancellationToken).ConfigureAwait(false);
-        if (rest is not null)
-            await Task.Run(rest, cancellationToken).ConfigureAwait(false);
+        EnsureRuns();
+        using NodeMeter.Call call = _meter.Begin("backup");
+        using CancellationTokenSource ended =
+            CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping);
+        CancellationToken abandoned = ended.Token;
+        bool hasBegun = false;
+        try
+        {
+            await NodeBackup.CopyAsync(WriteAsync, destination, abandoned).ConfigureAwait(false);
+            call.Succeeded();
+        }
+        catch (Exception exception) when (
+            exception is OperationCanceledException or ObjectDisposedException && ended.IsCancellationRequested)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            throw Volatile.Read(ref hasBegun)
+                ? new RaftOutcomeUnknownException("This node stopped while the backup was written: it is incomplete.")
+                : Stopped();
+        }
+
+        async Task WriteAsync(Stream stream)
+        {
+            // Not cancellable: this task must not end while the state machine still writes to the stream.
+            Action? writeView = await ReadAsync(
+                () =>
+                {
+                    abandoned.ThrowIfCancellationRequested();
+                    Volatile.Write(ref hasBegun, true);
+                    return _thread!.BackUp(stream);
+                },
+                CancellationToken.None).ConfigureAwait(false);
+            if (writeView is not null)
+            {
+                await Task.Factory.StartNew(
+                    writeView, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)
+                    .ConfigureAwait(false);
+            }
+        }
     }
 
     /// <summary>
@@ -423,8 +428,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
             return;
 
-        await _stop.CancelAsync().ConfigureAwait(false);
-        _member.Dispose();
+        lock (_opening)
+            _member.Dispose();
+
+        await _ending.ConfigureAwait(false);
         _clock.Dispose();
         await _joining.ConfigureAwait(false);
         await Task.Run(Close).ConfigureAwait(false);
@@ -433,12 +440,104 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     internal void Open()
     {
-        _files = _options.OpenFiles();
-        if (_files.IsMember)
-            EnterCluster(_files);
+        // A host may dispose of the node while it is being opened.
+        lock (_opening)
+        {
+            ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
+            _files = _options.OpenFiles();
+            if (_files.IsMember)
+                EnterCluster(_files);
 
-        _network.Listen();
-        _joining = Task.Run(() => JoinAsync(_files));
+            _network.Listen();
+            _joining = Task.Run(() => JoinAsync(_files));
+        }
+    }
+
+    /// <summary>Ends what waits for the node as soon as it stops, which may be long before it is disposed of.</summary>
+    private async Task EndWaitingAsync()
+    {
+        await Completion.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_isDisposed == 0)
+            _watchers.Close("the node has stopped");
+
+        await _stop.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private async Task<TResult> ProposeEntryAsync(
+        ReadOnlyMemory<byte> payload, Guid? token, CancellationToken cancellationToken)
+    {
+        byte[] entry = Encode(payload.Span, token);
+        EnsureRuns();
+        using Patience patience = new(_options, cancellationToken);
+        using NodeMeter.Call call = _meter.Begin("proposal");
+        bool mayBeApplied = false;
+        ProposeResult reason;
+        do
+        {
+            Request<TResult> request = new();
+            reason = await _line.TakeAsync(entry, request, patience).ConfigureAwait(false);
+            if (reason != ProposeResult.Accepted)
+                continue;
+
+            Answer<TResult>? answer = await WaitAsync(request, patience).ConfigureAwait(false);
+            if (answer is null && request.TryWithdraw())
+                break;
+
+            if (answer is { Verdict: Verdict.Done } done)
+            {
+                call.Succeeded();
+                return done.Value;
+            }
+
+            if (answer is { Verdict: Verdict.Refused } refused)
+            {
+                reason = refused.Reason;
+                continue;
+            }
+
+            // Only a token makes another attempt safe. No later refusal can undo this one.
+            mayBeApplied = true;
+            if (token is null)
+                break;
+        }
+        while (reason is not (ProposeResult.NoRoom or ProposeResult.TooLarge)
+            && await MayRetryAsync(patience).ConfigureAwait(false));
+
+        throw mayBeApplied ? OutcomeUnknown("The entry") : reason switch
+        {
+            ProposeResult.NoRoom => new RaftUnavailableException(
+                "The disks of the cluster are nearly full: nothing was done. Make room; reading goes on.", null),
+            ProposeResult.TooLarge => new ArgumentException(
+                $"An entry of {payload.Length} bytes is larger than MaxEntryBytes, {_options.Raft.MaxEntryBytes}.",
+                nameof(payload)),
+            ProposeResult.Overloaded => Unavailable("too much waits to be committed"),
+            _ => Unavailable("no leader took it"),
+        };
+    }
+
+    private byte[] Encode(ReadOnlySpan<byte> payload, Guid? token)
+    {
+        if (token is not { } given)
+        {
+            byte[] entry = TokenEntry.Escape(payload);
+            return entry.Length > payload.Length && _member.ForbidsEscapes
+                ? throw new ArgumentException(
+                    "The payload begins with the marker of a token header, which release 0.2.0 would remove. It is "
+                    + $"accepted once all members are upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.",
+                    nameof(payload))
+                : entry;
+        }
+
+        if (_stateMachine is not IResultFormat<TResult>)
+        {
+            throw new NotSupportedException(
+                $"For entries with a token the state machine has to implement IResultFormat<{typeof(TResult).Name}>.");
+        }
+
+        // Unrelated entries whose token was left unset would be taken for repetitions of the first.
+        return given == Guid.Empty || given == TokenEntry.NoToken
+            ? throw new ArgumentException($"{given} is not a token. Give each entry a Guid of its own.", nameof(token))
+            : TokenEntry.Wrap(given, payload);
     }
 
     private async Task JoinAsync(MemberFiles files)
@@ -448,8 +547,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             if (!files.IsMember)
             {
                 (string ClusterId, int NodeId)? place =
-                    await new Founding(
-                        _options, _network.Dialer, _logger).FindPlaceAsync(_stop.Token).ConfigureAwait(false);
+                    await _founding.FindPlaceAsync(_stopping).ConfigureAwait(false);
                 (string clusterId, int nodeId) = place ?? (Metadata.NewClusterId(), 1);
                 files.Enter(clusterId, nodeId, isFounding: place is null);
                 EnterCluster(files);
@@ -479,8 +577,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             if (files.Log!.Last.Index == 0)
                 server.Bootstrap(_options.Address);
         });
-        while (!_member.Look(IsGathered, true))
-            await Task.Delay(Rest, _stop.Token).ConfigureAwait(false);
+        while (Status is { } status && !_founding.IsGathered(status))
+            await Task.Delay(Rest, _stopping).ConfigureAwait(false);
 
         _member.Step(_ =>
         {
@@ -488,10 +586,6 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             _member.IsGathering = false;
         });
     }
-
-    private bool IsGathered(RaftServer server) =>
-        server.Status() is { IsConfigurationCommitted: true, Configuration.Members: { Count: > 0 } members }
-        && _options.Members.All(address => members.Any(member => member.Address == address && member.IsVoter));
 
     /// <summary>From the disk to a running server.</summary>
     private void EnterCluster(MemberFiles files)
@@ -513,7 +607,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private void Close()
     {
         _thread?.Dispose();
-        _watchers.EndAll("the node has stopped");
+        _watchers.Close("the node has stopped");
         _files?.Dispose();
         _meter.Dispose();
     }
@@ -524,10 +618,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         try
         {
             Answer<T>? answer = await patience.WaitAsync(request.Answered).ConfigureAwait(false);
-            if (answer is null && request.IsRead)
-                request.TryWithdraw();
 
-            return answer;
+            // The timeout does not apply to a read function that has begun: "nothing was done" would be false.
+            return answer is null && request.IsRead && !request.TryWithdraw()
+                ? await request.Answered.WaitAsync(patience.Caller).ConfigureAwait(false)
+                : answer;
         }
         catch (OperationCanceledException)
         {
@@ -536,18 +631,39 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         }
     }
 
+    /// <summary>Pauses before another attempt; false when the time is up or the node has stopped.</summary>
+    private async Task<bool> MayRetryAsync(Patience patience) =>
+        !Completion.IsCompleted && await patience.RestAsync(Rest).ConfigureAwait(false) && !Completion.IsCompleted;
+
+    /// <summary>At the start of a call. One that is already waiting never gets an ObjectDisposedException.</summary>
     private void EnsureRuns()
     {
         ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
+        if (!Called.IsCompleted)
+            _called.TrySetResult();
+
         if (Completion.IsCompleted)
-        {
-            Exception? cause = Completion.Exception?.InnerException;
-            throw new RaftUnavailableException(
-                $"This node has stopped: {cause?.Message ?? "it left its cluster."}", cause);
-        }
+            throw Stopped();
     }
 
-    private RaftUnavailableException Unavailable(string reason) =>
-        new($"Within {_options.Timeout.TotalSeconds:0.###} s {reason}: nothing was done."
-            + $" Is a majority of the members up, and reachable from {_options.Address}?");
+    private RaftUnavailableException Stopped()
+    {
+        Exception? cause = Completion.Exception?.InnerException;
+        string reason = cause?.Message ?? (_isDisposed != 0 ? "it was disposed of." : "it left its cluster.");
+        return new RaftUnavailableException($"This node has stopped: {reason}", cause);
+    }
+
+    private RaftUnavailableException Unavailable(string reason) => Completion.IsCompleted ? Stopped()
+        : new($"Within {_options.Timeout.TotalSeconds:0.###} s {reason}: nothing was done. {Diagnosis()}");
+
+    private RaftOutcomeUnknownException OutcomeUnknown(string subject) => new(
+        $"{subject} was begun but not confirmed: it may take effect, now or later, or not. "
+        + (Completion.IsCompleted ? Stopped().Message : Diagnosis()),
+        Completion.Exception?.InnerException);
+
+    /// <summary>The most likely reason why a call got no answer.</summary>
+    private string Diagnosis() =>
+        _founding.Obstacle is { } obstacle ? $"This node is not ready: {obstacle}."
+        : _member.Watchdog.Description is { } activity ? $"The state machine of this node is still {activity}."
+        : $"Is a majority of the members up, and reachable from {_options.Address}?";
 }

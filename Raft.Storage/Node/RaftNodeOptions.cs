@@ -10,6 +10,13 @@ namespace Raft.Storage;
 public sealed record RaftNodeOptions
 {
     private const long LargestEntry = 1L << 30; // what fits into a frame
+    private const long DefaultMaxEntryBytes = 16 * 1024 * 1024;
+    private const long DefaultMaxUncommittedBytes = 64 * 1024 * 1024;
+    private const int MaxClusterNameLength = 255;
+
+    // The longest delay that a timer accepts, and a bound for Raft's intervals, multiples of which go into timers.
+    private static readonly TimeSpan MaxTimeout = TimeSpan.FromMilliseconds(uint.MaxValue - 1);
+    private static readonly TimeSpan MaxInterval = TimeSpan.FromDays(5);
 
     private readonly long? _snapshotInterval;
 
@@ -30,12 +37,27 @@ public sealed record RaftNodeOptions
     public IReadOnlyList<string> Members { get; init; } = [];
 
     /// <summary>
-    /// Where it listens. Default: at the port of <see cref="Address"/>, on the network address that its host stands
-    /// for.
+    /// The name of the cluster, the same on all its nodes. A node joins only nodes with the same name, so that a wrong
+    /// address in <see cref="Members"/> cannot merge two clusters. It is compared only when a node joins, and release
+    /// 0.2.0 admits no node that has one. At most 255 characters. Default: empty, which matches only empty.
+    /// </summary>
+    public string ClusterName { get; init; } = "";
+
+    /// <summary>
+    /// Keeps the cluster on the protocol of the previous release, so that its nodes can be rolled back. Otherwise that
+    /// is possible only until the last member is upgraded. It does not undo an upgrade. Default: false.
+    /// </summary>
+    public bool AllowDowngrade { get; init; }
+
+    /// <summary>
+    /// Where it listens. Default: at the port of <see cref="Address"/>, on the network address that its host resolves
+    /// to; on all addresses if the host is this machine's name and resolves to a loopback address, as on Debian.
     /// </summary>
     public IPEndPoint? Listen { get; init; }
 
-    /// <summary>How long a call waits for a leader, and for its answer. More than 0, default 10 s.</summary>
+    /// <summary>
+    /// How long a call waits for a leader, and for its answer. More than 0 and at most 49 days; default 10 s.
+    /// </summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
@@ -56,17 +78,27 @@ public sealed record RaftNodeOptions
     public IReadOnlyCollection<long> PassedOver { get; init; } = [];
 
     /// <summary>
-    /// Settings of the algorithm. Default: those of <see cref="RaftOptions"/>, but for entries of at most 16 MiB, and
-    /// 64 MiB that may wait to be committed. Election timeout and largest entry are the same on all nodes.
+    /// Settings of the algorithm. Unless they are set explicitly, <see cref="RaftOptions.MaxEntryBytes"/> is 16 MiB and
+    /// <see cref="RaftOptions.MaxUncommittedBytes"/> 64 MiB. Election timeout and largest entry must be the same on all
+    /// nodes.
     /// </summary>
-    public RaftOptions Raft { get; init; } =
-        new() { MaxEntryBytes = 16 * 1024 * 1024, MaxUncommittedBytes = 64 * 1024 * 1024 };
+    public RaftOptions Raft
+    {
+        get;
+        init => field = value?.WithDefaultLimits(DefaultMaxEntryBytes, DefaultMaxUncommittedBytes)!;
+    } = new() { MaxEntryBytes = DefaultMaxEntryBytes, MaxUncommittedBytes = DefaultMaxUncommittedBytes };
 
     /// <summary>
-    /// With it nodes talk by TLS: it is shown to the others and has to name the host of <see cref="Address"/>. Without
-    /// it everybody who reaches the port can read and change what is replicated.
+    /// With it nodes talk by TLS: it is shown to the others and has to name the host of <see cref="Address"/>. A node
+    /// is both server and client, so an extended key usage must allow serverAuth and clientAuth. Without a certificate
+    /// everybody who reaches the port can read and change what is replicated.
     /// </summary>
     public X509Certificate2? Certificate { get; init; }
+
+    /// <summary>
+    /// Intermediate certificates between <see cref="Certificate"/> and the authority, which are sent along with it.
+    /// </summary>
+    public X509Certificate2Collection? CertificateChain { get; init; }
 
     /// <summary>
     /// Who has to have signed the certificates of the other nodes. Needed with <see cref="Certificate"/>.
@@ -97,8 +129,12 @@ public sealed record RaftNodeOptions
     /// <summary>Whether it runs for the compiler's sake alone: see <see cref="Rehearsal{TResult}"/>.</summary>
     internal bool IsRehearsal { get; init; }
 
-    /// <summary>What it says to others: an earlier release, for a test.</summary>
-    internal int Version { get; init; } = NodeCodec.Version;
+    /// <summary>The protocol version that the node offers; a test may set that of an earlier release.</summary>
+    internal int Version
+    {
+        get => AllowDowngrade ? Math.Min(field, NodeCodec.HeadersVersion) : field;
+        init;
+    } = NodeCodec.Version;
 
     /// <summary>Where the files are; null for the system's disk.</summary>
     internal IDisk? Disk { get; init; }
@@ -118,19 +154,23 @@ public sealed record RaftNodeOptions
     internal void Validate()
     {
         ArgumentException.ThrowIfNullOrEmpty(Directory);
+        ArgumentNullException.ThrowIfNull(Members);
+        ArgumentNullException.ThrowIfNull(LoggerFactory);
+        ArgumentNullException.ThrowIfNull(TimeProvider);
+        ArgumentNullException.ThrowIfNull(ClusterName);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(ClusterName.Length, MaxClusterNameLength, nameof(ClusterName));
         SplitAddress(Address, nameof(Address));
         foreach (string member in Members)
             SplitAddress(member, nameof(Members));
 
         ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(Timeout, TimeSpan.Zero, nameof(Timeout));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(Timeout, MaxTimeout, nameof(Timeout));
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(SnapshotInterval, nameof(SnapshotInterval));
         ArgumentNullException.ThrowIfNull(PassedOver);
         ArgumentNullException.ThrowIfNull(Raft);
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(Raft.MaxEntryBytes, LargestEntry, nameof(Raft.MaxEntryBytes));
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(
-            Raft.MaxAppendBytes, LargestEntry / 2, nameof(Raft.MaxAppendBytes));
-
-        if (Certificate is null != Authorities is null || Certificate is { HasPrivateKey: false })
+        ValidateRaft(Raft);
+        if (Certificate is null != Authorities is null || Certificate is { HasPrivateKey: false }
+            || Authorities is { Count: 0 } || (Certificate is null && CertificateChain is not null))
         {
             throw new ArgumentException(
                 $"TLS needs {nameof(Certificate)}, with its private key, and {nameof(Authorities)}.",
@@ -138,10 +178,31 @@ public sealed record RaftNodeOptions
         }
     }
 
+    private static void ValidateRaft(RaftOptions raft)
+    {
+        raft.Validate();
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(raft.MaxEntryBytes, LargestEntry, nameof(raft.MaxEntryBytes));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(
+            raft.MaxAppendBytes, LargestEntry / 2, nameof(raft.MaxAppendBytes));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(
+            raft.MaxSnapshotChunkBytes, LargestEntry / 2, nameof(raft.MaxSnapshotChunkBytes));
+        ArgumentOutOfRangeException.ThrowIfZero(raft.MaxUnappliedBytes, nameof(raft.MaxUnappliedBytes));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(raft.ElectionTimeout, MaxInterval, nameof(raft.ElectionTimeout));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(raft.TransferTimeout, MaxTimeout, nameof(raft.TransferTimeout));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(
+            raft.IdleHeartbeatInterval, MaxTimeout, nameof(raft.IdleHeartbeatInterval));
+        if (raft.HeartbeatInterval >= raft.ElectionTimeout)
+        {
+            throw new ArgumentException(
+                $"{nameof(raft.HeartbeatInterval)} ({raft.HeartbeatInterval}) must be shorter than "
+                + $"{nameof(raft.ElectionTimeout)} ({raft.ElectionTimeout}), or an idle cluster keeps electing.");
+        }
+    }
+
     internal static (string Host, int Port) SplitAddress(string address, string option)
     {
         int colon = address?.LastIndexOf(':') ?? -1;
-        return colon > 0 && int.TryParse(
+        return colon > 0 && !address.AsSpan(0, colon).ContainsAny(" \t\r\n") && int.TryParse(
             address.AsSpan(colon + 1), out int port) && port is > 0 and <= IPEndPoint.MaxPort
             ? (address![..colon].Trim('[', ']'), port)
             : throw new ArgumentException($"'{address}' is not an address of the form host:port.", option);

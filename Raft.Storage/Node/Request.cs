@@ -68,6 +68,13 @@ internal sealed class ReadRequest<T>(Func<T> read) : Request<T>
 {
     public override bool IsRead => true;
 
+    /// <summary>A function that has begun delivers its own result; any other is prevented from running.</summary>
+    public override void Lose()
+    {
+        if (TryWithdraw())
+            base.Lose();
+    }
+
     public override void Read()
     {
         if (!TryBegin())

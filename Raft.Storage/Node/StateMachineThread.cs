@@ -24,7 +24,9 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
     private readonly Wakeup _wakeup = new();
     private readonly Thread _thread;
     private readonly bool _hasThread;
+    private readonly TimeSpan _stopTimeout;
     private volatile bool _isStopped;
+    private volatile Request? _current;
     private EntryId _last;
     private long _lastTime;
     private long _applied;
@@ -47,6 +49,7 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
         _saving = new StateSaving<TResult>(machine, _proposals, _results, member, files, options, logger);
         _passedOver = [.. options.PassedOver];
         _hasThread = options.HasThreads;
+        _stopTimeout = TimeSpan.FromMilliseconds(Math.Min(options.Timeout.TotalMilliseconds, int.MaxValue));
         _logger = logger;
         _thread = new Thread(Run) { Name = "raft state machine", IsBackground = true };
     }
@@ -87,7 +90,12 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
     public void Apply(in LogEntry entry, EntryName name, Request? waiter) =>
         _work.Enqueue(new Work(entry, name, waiter, null));
 
-    public void Read(Request read) => _work.Enqueue(new Work(default, default, read, null));
+    public void Read(Request read)
+    {
+        _work.Enqueue(new Work(default, default, read, null));
+        if (_isStopped)
+            read.Lose(); // the queue may have been emptied for the last time
+    }
 
     public void Install(RaftSnapshot snapshot) => _work.Enqueue(new Work(default, default, null, snapshot));
 
@@ -96,6 +104,7 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
     /// <summary>Writes the state as it is, on this turn, or gives what writes it aside.</summary>
     public Action? BackUp(Stream destination)
     {
+        _member.Watchdog.Enter(StateMachineActivity.Saving);
         StateCopy copy = _saving.Copy(_last, _lastTime, _saving.MembersAt(_last), out bool isView);
         if (isView)
             return Write;
@@ -111,12 +120,19 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
     {
         _isStopped = true;
         _wakeup.Signal();
-        if (_thread.IsAlive)
-            _thread.Join();
 
+        // Callers must not wait for a state machine that hangs. Nothing is dequeued here: that could skip an entry.
+        _current?.Lose();
+        foreach (Work work in _work)
+            work.Request?.Lose();
+
+        bool hasEnded = Join();
         _saving.End();
-        LoseAll();
-        _wakeup.Dispose();
+        if (hasEnded)
+        {
+            LoseAll();
+            _wakeup.Dispose();
+        }
     }
 
     /// <summary>Does all that there is to do. By whoever has no thread for it.</summary>
@@ -128,12 +144,15 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
             bool isFurther = false;
             while (!_isStopped && _work.TryDequeue(out Work work))
             {
+                _current = work.Request;
                 Do(work);
+                _current = null;
                 SaveIfDue();
                 isFurther = true;
             }
 
             SaveIfDue(); // there may be room by now, or it is this node's turn
+            _member.Watchdog.Enter(StateMachineActivity.Idle);
             if (isFurther)
                 _member.Progressed();
 
@@ -142,6 +161,8 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
         catch (Exception exception)
         {
             _member.Fail(exception); // consensus hands over nothing more after this
+            _isStopped = true;
+            _current?.Lose();
             LoseAll();
             return false;
         }
@@ -151,6 +172,24 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
     {
         while (!_isStopped && WorkOff())
             _wakeup.Wait(() => _isStopped || !_work.IsEmpty || _saving.IsDue(_applied), Timeout.Infinite);
+    }
+
+    /// <summary>
+    /// Waits for the thread to end. It is abandoned if it hangs in Apply or a read, after which it touches no file.
+    /// </summary>
+    private bool Join()
+    {
+        while (_thread.IsAlive && !_thread.Join(_stopTimeout))
+        {
+            if (_member.Watchdog.Activity is StateMachineActivity.Applying or StateMachineActivity.Reading)
+            {
+                _logger.LogWarning(
+                    "The node stops although the state machine is still {Activity}", _member.Watchdog.Description);
+                return false;
+            }
+        }
+
+        return true;
     }
 
     private void LoseAll()
@@ -163,14 +202,17 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
     {
         if (work.Snapshot is { } snapshot)
         {
+            _member.Watchdog.Enter(StateMachineActivity.Restoring);
             Load(snapshot);
         }
         else if (work.Entry.Index == 0)
         {
+            _member.Watchdog.Enter(StateMachineActivity.Reading);
             work.Request!.Read();
         }
         else
         {
+            _member.Watchdog.Enter(StateMachineActivity.Applying, work.Entry.Index);
             Apply(work.Entry, work.Request as Request<TResult>);
             _proposals.Add(work.Name.Run, work.Name.Number);
         }
@@ -190,7 +232,14 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
         }
         else
         {
-            ApplyByMachine(entry, waiter);
+            try
+            {
+                ApplyByMachine(entry, waiter);
+            }
+            catch (Exception exception)
+            {
+                throw new RaftEntryFailedException(entry.Index, exception);
+            }
         }
     }
 
@@ -215,11 +264,6 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
             BeAt(entry.Id, entry.Time);
             waiter?.Fail(exception);
             return;
-        }
-        catch (Exception exception)
-        {
-            waiter?.Lose();
-            throw new RaftEntryFailedException(entry.Index, exception);
         }
 
         if (hasToken)
@@ -280,8 +324,11 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
 
     private void SaveIfDue()
     {
-        if (_saving.IsDue(_applied))
-            _saving.Save(_last, _lastTime);
+        if (_isStopped || !_saving.IsDue(_applied))
+            return;
+
+        _member.Watchdog.Enter(StateMachineActivity.Saving);
+        _saving.Save(_last, _lastTime);
     }
 
     /// <summary>An entry with who waits for it, a read, or a snapshot to load.</summary>

@@ -1,24 +1,43 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// An entry with a token: a mark that no program writes by chance, the token (16 bytes each), and what was proposed.
+/// The header of an entry with an idempotency token: a 16-byte marker and the 16-byte token, followed by the payload.
+/// A payload without a token that itself begins with the marker is escaped: it gets a header with a reserved token.
 /// </summary>
 internal static class TokenEntry
 {
+    public const int HeaderSize = 2 * Size;
+
+    /// <summary>The reserved token: the entry has no token. Since <see cref="NodeCodec.EscapesVersion"/>.</summary>
+    public static readonly Guid NoToken = new("5d0f3c7a-91be-0e42-36a8-c4d7720be91f");
+
     private const int Size = 16;
-    private const int HeadSize = 2 * Size;
 
     private static ReadOnlySpan<byte> Mark =>
         [0x8E, 0x52, 0x46, 0x54, 0x54, 0x4F, 0x4B, 0x31, 0xD3, 0x1C, 0x9A, 0x77, 0xB0, 0x65, 0xE4, 0x2F];
 
     public static byte[] Wrap(Guid token, ReadOnlySpan<byte> payload) => [.. Mark, .. token.ToByteArray(), .. payload];
 
-    /// <summary>Whether the entry has a token; then what was proposed is behind it.</summary>
+    /// <summary>Copies a payload without a token, so that <see cref="TryRead"/> returns it unchanged.</summary>
+    public static byte[] Escape(ReadOnlySpan<byte> payload) =>
+        HasHeader(payload) ? Wrap(NoToken, payload) : payload.ToArray();
+
+    /// <summary>Whether <see cref="Escape"/> has added a header to this entry.</summary>
+    public static bool IsEscaped(ReadOnlySpan<byte> entry) => HasHeader(entry) && TokenOf(entry) == NoToken;
+
+    /// <summary>The length of the entry without its header.</summary>
+    public static int PayloadLength(ReadOnlySpan<byte> entry) => entry.Length - (HasHeader(entry) ? HeaderSize : 0);
+
+    /// <summary>Removes the header, if there is one, and returns whether the entry has a token.</summary>
     public static bool TryRead(ReadOnlyMemory<byte> entry, out Guid token, out ReadOnlyMemory<byte> payload)
     {
-        bool isOne = entry.Length >= HeadSize && entry.Span.StartsWith(Mark);
-        token = isOne ? new Guid(entry.Span[Size..HeadSize]) : default;
-        payload = isOne ? entry[HeadSize..] : entry;
-        return isOne;
+        bool hasHeader = HasHeader(entry.Span);
+        token = hasHeader ? TokenOf(entry.Span) : NoToken;
+        payload = hasHeader ? entry[HeaderSize..] : entry;
+        return token != NoToken;
     }
+
+    private static bool HasHeader(ReadOnlySpan<byte> entry) => entry.Length >= HeaderSize && entry.StartsWith(Mark);
+
+    private static Guid TokenOf(ReadOnlySpan<byte> entry) => new(entry[Size..HeaderSize]);
 }

@@ -3,59 +3,155 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>Those who want to hear of every entry that a node applies.</summary>
-internal sealed class Watchers<TResult>
+/// <summary>Streams applied entries to the subscribers of <see cref="RaftNode{TResult}.Watch"/>.</summary>
+/// <param name="maxPendingBytes">Payload bytes that a subscriber may lag behind.</param>
+internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024)
 {
-    // Who is so many entries behind does not read any more, or never will catch up.
-    private const int MostWaiting = 100_000;
+    private const int MaxPendingEntries = 100_000;
 
+    private readonly long _maxPendingBytes = maxPendingBytes;
     private readonly Lock _lock = new();
-    private volatile ChannelWriter<AppliedEntry<TResult>>[] _writers = [];
 
-    /// <summary>What is applied from here on.</summary>
+    // A subscription that nobody enumerates is never disposed of, so only the garbage collector can end it. One that is
+    // being enumerated is also held strongly, since its waiting reader may be reachable through it alone.
+    private volatile WeakReference<Subscription>[] _subscriptions = [];
+    private readonly HashSet<Subscription> _enumerated = [];
+    private string? _closed;
+
+    /// <summary>The number of subscriptions that get copies of entries.</summary>
+    public int Count => _subscriptions.Length;
+
+    /// <summary>Subscribes to all entries that are applied from now on.</summary>
     public IAsyncEnumerable<AppliedEntry<TResult>> Add(CancellationToken cancellation)
     {
-        Channel<AppliedEntry<TResult>> channel = Channel.CreateBounded<AppliedEntry<TResult>>(
-            new BoundedChannelOptions(MostWaiting) { SingleWriter = true, SingleReader = true });
+        Subscription subscription = new(this, cancellation);
         lock (_lock)
-            _writers = [.. _writers, channel.Writer];
+        {
+            if (_closed is null)
+                _subscriptions = [.. _subscriptions, subscription.Weak];
+            else
+                subscription.End(_closed);
+        }
 
-        cancellation.Register(() => Remove(channel.Writer));
-        return channel.Reader.ReadAllAsync(cancellation);
+        subscription.ObserveCancellation();
+        return subscription;
     }
 
-    /// <summary>On the state machine's turn.</summary>
+    /// <summary>Publishes an entry. On the state machine thread.</summary>
     public void Tell(in LogEntry entry, TResult result)
     {
-        ChannelWriter<AppliedEntry<TResult>>[] writers = _writers;
-        if (writers.Length == 0)
+        WeakReference<Subscription>[] subscriptions = _subscriptions;
+        if (subscriptions.Length == 0)
             return;
 
-        // The log's memory is used again once all have applied the entry.
+        // The log reuses its memory once the entry is applied.
         AppliedEntry<TResult> applied = new(entry with { Payload = entry.Payload.ToArray() }, result);
-        foreach (ChannelWriter<AppliedEntry<TResult>> writer in writers)
+        foreach (WeakReference<Subscription> weak in subscriptions)
         {
-            if (!writer.TryWrite(applied))
-                End(writer, $"the reader is {MostWaiting} entries behind");
+            if (weak.TryGetTarget(out Subscription? subscription))
+                subscription.Publish(applied);
+            else
+                Remove(weak);
         }
     }
 
-    /// <summary>From here on there is a gap, or nothing: all have to begin anew.</summary>
+    /// <summary>Ends all current subscriptions, because they would miss entries.</summary>
     public void EndAll(string reason)
     {
-        foreach (ChannelWriter<AppliedEntry<TResult>> writer in _writers)
-            End(writer, reason);
+        foreach (WeakReference<Subscription> weak in _subscriptions)
+        {
+            if (weak.TryGetTarget(out Subscription? subscription))
+                subscription.End(reason);
+        }
     }
 
-    private void End(ChannelWriter<AppliedEntry<TResult>> writer, string reason)
-    {
-        writer.TryComplete(new RaftWatchEndedException(reason));
-        Remove(writer);
-    }
-
-    private void Remove(ChannelWriter<AppliedEntry<TResult>> writer)
+    /// <summary>Ends all current and future subscriptions.</summary>
+    public void Close(string reason)
     {
         lock (_lock)
-            _writers = [.. _writers.Where(other => other != writer)];
+            _closed ??= reason;
+
+        EndAll(reason);
+    }
+
+    private void Remove(WeakReference<Subscription> weak)
+    {
+        lock (_lock)
+        {
+            _subscriptions = [.. _subscriptions.Where(other => other != weak)];
+            if (weak.TryGetTarget(out Subscription? subscription))
+                _enumerated.Remove(subscription);
+        }
+    }
+
+    private sealed class Subscription : IAsyncEnumerable<AppliedEntry<TResult>>
+    {
+        private readonly Channel<AppliedEntry<TResult>> _channel =
+            Channel.CreateBounded<AppliedEntry<TResult>>(MaxPendingEntries);
+
+        private readonly Watchers<TResult> _owner;
+        private readonly CancellationToken _cancellation;
+        private CancellationTokenRegistration _registration;
+        private long _pendingBytes;
+
+        public Subscription(Watchers<TResult> owner, CancellationToken cancellation)
+        {
+            (_owner, _cancellation) = (owner, cancellation);
+            Weak = new WeakReference<Subscription>(this);
+        }
+
+        public WeakReference<Subscription> Weak { get; }
+
+        /// <summary>The callback holds only the weak reference, because the token may live as long as the process.</summary>
+        public void ObserveCancellation()
+        {
+            (Watchers<TResult> owner, WeakReference<Subscription> weak) = (_owner, Weak);
+            _registration = _cancellation.Register(() => owner.Remove(weak));
+        }
+
+        public void Publish(in AppliedEntry<TResult> applied)
+        {
+            int length = applied.Entry.Payload.Length;
+            if (Interlocked.Add(ref _pendingBytes, length) - length > _owner._maxPendingBytes)
+                End($"the reader is more than {_owner._maxPendingBytes} bytes behind");
+            else if (!_channel.Writer.TryWrite(applied))
+                End($"the reader is {MaxPendingEntries} entries behind");
+        }
+
+        public void End(string reason)
+        {
+            _channel.Writer.TryComplete(new RaftWatchEndedException(reason));
+            _registration.Unregister();
+            _owner.Remove(Weak);
+        }
+
+        public async IAsyncEnumerator<AppliedEntry<TResult>> GetAsyncEnumerator(CancellationToken cancellationToken)
+        {
+            using CancellationTokenSource both =
+                CancellationTokenSource.CreateLinkedTokenSource(_cancellation, cancellationToken);
+            lock (_owner._lock)
+            {
+                if (_owner._subscriptions.Contains(Weak))
+                    _owner._enumerated.Add(this);
+            }
+
+            try
+            {
+                await foreach (AppliedEntry<TResult> applied in
+                    _channel.Reader.ReadAllAsync(both.Token).ConfigureAwait(false))
+                {
+                    Interlocked.Add(ref _pendingBytes, -applied.Entry.Payload.Length);
+                    yield return applied;
+                }
+            }
+            finally
+            {
+                End("an earlier enumeration has ended the subscription");
+                while (_channel.Reader.TryRead(out _))
+                {
+                    // Releases the payloads, although the program may still refer to this object.
+                }
+            }
+        }
     }
 }

@@ -36,6 +36,13 @@ internal sealed class MemoryNetwork
             _isolated.Remove(address);
     }
 
+    /// <summary>Whether neither of two nodes is isolated.</summary>
+    public bool AreConnected(string one, string other)
+    {
+        lock (_lock)
+            return !_isolated.Contains(one) && !_isolated.Contains(other);
+    }
+
     private MemoryTransport Connect(string from, string to)
     {
         MemoryTransport connection = new();

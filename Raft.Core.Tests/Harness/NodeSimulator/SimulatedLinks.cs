@@ -10,6 +10,8 @@ internal sealed class SimulatedLinks(NodeWorld world, SimulatedProcess self) : I
 
     public bool KnowNames => world.Settings.KnowNames;
 
+    public int ProtocolOf(int nodeId) => world.Settings.KnowNames ? NodeCodec.HeadersVersion : 0;
+
     public IPeerLink? LinkTo(int nodeId) => _links.GetValueOrDefault(nodeId);
 
     public void Adjust(ClusterConfiguration configuration, int self)

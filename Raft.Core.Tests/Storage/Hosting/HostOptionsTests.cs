@@ -18,7 +18,9 @@ public sealed class HostOptionsTests
     public void Text_becomes_settings()
     {
         RaftNodeOptions node = Read([.. Needed, "Members:1=b.example:7000", "Listen=0.0.0.0:7001", "Timeout=00:00:03",
-            "ElectionTimeout=00:00:00.4", "SnapshotInterval=1000", "PassedOver:0=17"]);
+            "ElectionTimeout=00:00:00.4", "SnapshotInterval=1000", "PassedOver:0=17", "ClusterName=orders",
+            "AllowDowngrade=true"]);
+        Assert.That((node.ClusterName, node.AllowDowngrade), Is.EqualTo(("orders", true)));
         Assert.That(node.Directory, Is.EqualTo("data"));
         Assert.That(node.Address, Is.EqualTo("a.example:7000"));
         Assert.That(node.Members, Is.EqualTo(new[] { "a.example:7000", "b.example:7000" }));

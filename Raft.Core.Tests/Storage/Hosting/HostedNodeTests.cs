@@ -142,6 +142,32 @@ public sealed class HostedNodeTests
         await host.StopAsync();
     }
 
+    [Test]
+    public async Task A_service_registered_before_the_node_can_prepare_its_directory_and_use_it()
+    {
+        using MemoryStream backup = new();
+        await using (RaftTestCluster<long> lost = await RaftTestCluster.StartAsync(1, _ => new TestCounters()))
+        {
+            await lost[0].ProposeAsync(TestCounters.Add(1, 10));
+            await lost[0].BackupAsync(backup);
+        }
+
+        using TemporaryDirectory directory = new();
+        RaftNodeOptions options = new() { Directory = directory.Path, Address = TestCluster.FreeAddresses(1)[0] };
+        List<long> results = [];
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddHostedService(provider => new EarlyService(
+            () => RaftNode.RestoreAsync(options, backup),
+            async () => results.Add(
+                await provider.GetRequiredService<IRaftNode<long>>().ProposeAsync(TestCounters.Add(1, 1)))));
+        builder.Services.AddRaftNode<TestCounters, long>().Configure(
+            raft => (raft.Directory, raft.Address, raft.Members) = (options.Directory, options.Address, [options.Address]));
+        using IHost host = builder.Build();
+        await host.StartAsync();
+        await host.StopAsync();
+        Assert.That(results, Is.EqualTo(new[] { 11, 12 }));
+    }
+
     private static async Task FailAsync(IRaftNode<long> node)
     {
         await node.ProposeAsync(TestCounters.Add(1, long.MaxValue));
@@ -159,5 +185,16 @@ public sealed class HostedNodeTests
             .Configure(raft => (raft.Directory, raft.Address, raft.Members) = (directory, addresses[own], addresses))
             .Configure(raft => raft.StopsHost = stopsHost);
         return builder.Build();
+    }
+
+    private sealed class EarlyService(Func<Task> prepare, Func<Task> use) : IHostedService
+    {
+        public async Task StartAsync(CancellationToken cancellationToken)
+        {
+            await prepare();
+            await use();
+        }
+
+        public Task StopAsync(CancellationToken cancellationToken) => use();
     }
 }

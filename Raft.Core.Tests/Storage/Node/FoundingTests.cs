@@ -7,6 +7,8 @@ namespace Raft.Core.Tests.Storage.Node;
 /// <summary>A node with an empty directory, and what the others tell it.</summary>
 public sealed class FoundingTests
 {
+    private static readonly TimeSpan Short = TimeSpan.FromMilliseconds(100);
+
     /// <summary>
     /// The leader lost its disk and came back before the others noticed: they send it to itself. It must not take that
     /// for a sign that there is no cluster.
@@ -27,6 +29,80 @@ public sealed class FoundingTests
         Assert.That(cluster[0].NodeId, Is.EqualTo(4));
     }
 
+    [TestCase("orders", "users")]
+    [TestCase("orders", "")]
+    [TestCase("", "users")]
+    public async Task A_node_joins_only_a_cluster_of_the_same_name(string existing, string joining)
+    {
+        await using TestCluster cluster = new(3);
+        RaftNodeOptions options = cluster.Options with { Members = [cluster.Addresses[0]], ClusterName = existing };
+        cluster.Options = options;
+        await cluster.StartAsync(0, 1);
+        await cluster[1].ProposeAsync(TestCounters.Add(1, 1));
+
+        cluster.Options = options with { ClusterName = joining, Timeout = Short };
+        await cluster.StartAsync(2);
+        await FailsWithAsync(cluster[2], $"its ClusterName is '{existing}', and that of the joining node is '{joining}'");
+        Assert.That(cluster[0].Members, Has.Count.EqualTo(2));
+        Assert.That(cluster[2].NodeId, Is.Zero);
+    }
+
+    /// <summary>Another cluster may listen at the address of a lost member, and has a node with the same id.</summary>
+    [Test]
+    public async Task A_removal_meant_for_another_cluster_is_not_carried_out()
+    {
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(2, _ => new TestCounters());
+        RaftNode<long> leader = cluster[await cluster.LeaderAsync()];
+        NodeAnswer answer = leader.Member.Decide(new MembershipQuestion(Joins: false, "another", 2));
+        Assert.That(answer.Text, Does.Contain("another cluster"));
+        Assert.That(leader.Members, Has.Count.EqualTo(2));
+    }
+
+    [TestCase(true, TestName = "Members that spell the own address differently are named as the cause")]
+    [TestCase(false, TestName = "Members that lack the own address are named as the cause")]
+    public async Task Nodes_say_why_they_do_not_bootstrap(bool isMisspelt)
+    {
+        await using TestCluster cluster = new(2);
+        for (int node = 0; node < 2; node++)
+        {
+            cluster.Options = cluster.Options with
+            {
+                Timeout = Short,
+                Members = isMisspelt ? [.. cluster.Addresses.Select(ByName)] : [cluster.Addresses[1 - node]],
+            };
+            await cluster.StartAsync(node);
+        }
+
+        await FailsWithAsync(cluster[0], $"Members must also contain this node's own Address, spelled exactly '{cluster.Addresses[0]}'");
+    }
+
+    [Test]
+    [Category("Long")]
+    public async Task The_founder_warns_of_a_member_that_joined_under_another_spelling()
+    {
+        using LogLines log = new();
+        await using TestCluster cluster = new(2);
+        string misspelt = ByName(cluster.Addresses[1]);
+        cluster.Options = cluster.Options with { Members = [cluster.Addresses[0], misspelt], LoggerFactory = log };
+        await cluster.StartAsync(0, 1);
+        await log.SeenAsync($"waits for {misspelt} to join, and has {string.Join(", ", cluster.Addresses)}. Members");
+    }
+
+    private static string ByName(string address) => address.Replace("127.0.0.1", "localhost", StringComparison.Ordinal);
+
+    /// <summary>The first calls may time out before the node has heard from the others.</summary>
+    private static async Task FailsWithAsync(RaftNode<long> node, string message)
+    {
+        string seen = "";
+        for (int attempt = 0; attempt < 200 && !seen.Contains(message, StringComparison.Ordinal); attempt++)
+        {
+            seen = (await Assert.ThrowsAsync<RaftUnavailableException>(
+                () => node.ProposeAsync(TestCounters.Add(1, 1))))!.Message;
+        }
+
+        Assert.That(seen, Does.Contain(message));
+    }
+
     /// <summary>A node that gives the answer it was told to give.</summary>
     private sealed class Other : INodeHost, IDisposable
     {
@@ -44,6 +120,8 @@ public sealed class FoundingTests
         public int Questions { get; private set; }
 
         (string ClusterId, int NodeId) INodeHost.Identity => ("cluster", 2);
+
+        ProtocolRange INodeHost.Protocol => new(NodeCodec.Version, NodeCodec.HeadersVersion);
 
         public void Dispose() => _reception.Dispose();
 

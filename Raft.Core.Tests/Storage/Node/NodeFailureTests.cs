@@ -64,11 +64,16 @@ public sealed class NodeFailureTests
         await using TestCluster cluster = new(3);
         RaftNodeOptions current = cluster.Options;
         cluster.Options = current with { Version = 0 };
-        await cluster.StartAsync(0);
-        cluster.Options = current;
-        await cluster.StartAsync(1, 2);
+        await cluster.StartAsync(0, 1, 2);
         for (int node = 0; node < 3; node++)
             await cluster[node].ProposeAsync(TestCounters.Add(1, 1));
+
+        await cluster.StopAsync(1);
+        await cluster.StopAsync(2);
+        cluster.Options = current;
+        await cluster.StartAsync(1, 2);
+        for (int node = 1; node < 3; node++)
+            await TestCluster.OnceAvailableAsync(() => cluster[node].ReadAsync(() => 0));
 
         Assert.That(cluster[1].Member.KnowNames || cluster[2].Member.KnowNames, Is.False);
 

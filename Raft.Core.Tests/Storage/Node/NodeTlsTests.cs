@@ -1,4 +1,5 @@
 using System.Security.Cryptography.X509Certificates;
+using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
 
@@ -17,6 +18,45 @@ public sealed class NodeTlsTests
         await cluster.StartAsync(0, 1, 2);
         Assert.That(await cluster[1].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(1));
         Assert.That(await cluster[2].ReadAsync(() => cluster.CountersOf(2)[1]), Is.EqualTo(1));
+    }
+
+    [TestCase(true, "does not allow both serverAuth and clientAuth")]
+    [TestCase(false, "is not among this node's Authorities")]
+    public async Task The_log_says_why_a_certificate_is_refused(bool isOnlyForServers, string reason)
+    {
+        using LogLines log = new();
+        using X509Certificate2 authority = TestCertificates.Authority();
+        using X509Certificate2 other = TestCertificates.Authority();
+        using X509Certificate2 certificate = TestCertificates.Signed(isOnlyForServers ? authority : other, isOnlyForServers);
+        await using TestCluster cluster = new(2);
+        cluster.Options = cluster.Options with { Certificate = certificate, Authorities = [authority], LoggerFactory = log };
+        await cluster.StartAsync(0, 1);
+        await log.SeenAsync(reason);
+    }
+
+    [Test]
+    public async Task Intermediate_certificates_in_the_certificate_file_are_sent_along()
+    {
+        using TemporaryDirectory directory = new();
+        using X509Certificate2 authority = TestCertificates.Authority();
+        using X509Certificate2 intermediate = TestCertificates.Intermediate(authority);
+        using X509Certificate2 certificate = TestCertificates.Signed(intermediate);
+        await using TestCluster cluster = new(2);
+        RaftHostOptions host = new()
+        {
+            Directory = "set by the cluster",
+            Address = cluster.Addresses[0],
+            Members = cluster.Addresses,
+            CertificateFile = directory["node.crt"],
+            KeyFile = directory["node.key"],
+            AuthoritiesFile = directory["authority.crt"],
+        };
+        File.WriteAllLines(host.CertificateFile, [certificate.ExportCertificatePem(), intermediate.ExportCertificatePem()]);
+        File.WriteAllText(host.KeyFile, certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem());
+        File.WriteAllText(host.AuthoritiesFile, authority.ExportCertificatePem());
+        cluster.Options = host.ForNode(NullLoggerFactory.Instance);
+        await cluster.StartAsync(0, 1);
+        Assert.That(await cluster[1].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(1));
     }
 
     [TestCase(false, TestName = "A node without a certificate stays outside")]

@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Sockets;
@@ -257,6 +259,27 @@ public sealed class RaftNodeTests
         Assert.That(cluster[0].NodeId, Is.EqualTo(4));
         await TestCluster.UntilAsync(() => cluster[1].Members.Count(member => member.IsVoter) == 3);
         Assert.That(cluster[1].Members.Select(member => member.Id), Is.EqualTo(new[] { 2, 3, 4 }));
+    }
+
+    [Test]
+    public async Task Calls_are_traced_as_children_of_the_current_activity()
+    {
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(1, _ => new TestCounters());
+        using Activity request = new Activity("request").Start();
+        ConcurrentQueue<string> seen = new();
+        using ActivityListener listener = new()
+        {
+            ShouldListenTo = source => source.Name == "Raft.Storage",
+            Sample = (ref options) => options.TraceId == request.TraceId
+                ? ActivitySamplingResult.AllData : ActivitySamplingResult.None,
+            ActivityStopped = call => seen.Enqueue($"{call.OperationName} {call.GetTagItem("raft.node")} {call.Status}"),
+        };
+        ActivitySource.AddActivityListener(listener);
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+        await cluster[0].ReadAsync(() => 0);
+        await Assert.CatchAsync<ArgumentException>(() => cluster[0].ProposeAsync(new byte[1]));
+        Assert.That(seen, Is.EqualTo(
+            new[] { "raft.proposal node0:1 Unset", "raft.read node0:1 Unset", "raft.proposal node0:1 Error" }));
     }
 
     [Test]

@@ -70,6 +70,35 @@ public sealed class TestClusterTests
         Assert.That(await node.ReadAsync(() => counters[1]), Is.EqualTo(3), "the state stands behind it");
     }
 
+    [Test]
+    public async Task The_leader_that_it_names_can_be_stopped_or_cut_off_at_once([Values] bool isStopped)
+    {
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(3, _ => new TestCounters());
+        int first = await cluster.LeaderAsync();
+        if (isStopped)
+            await cluster.StopAsync(first);
+        else
+            cluster.Isolate(first);
+
+        int second = await cluster.LeaderAsync();
+        Assert.That(second, Is.Not.EqualTo(first));
+        Assert.That(await cluster[second].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(1));
+    }
+
+    [Test]
+    public async Task Three_nodes_answer_while_the_time_of_the_test_stands_still()
+    {
+        ManualTime time = new();
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            3, _ => new TestCounters(), options => options with { TimeProvider = time });
+        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(20));
+        for (int node = 0; node < 3; node++)
+        {
+            Assert.That(await cluster[node].ProposeAsync(TestCounters.Add(1, 1), limit.Token), Is.EqualTo(node + 1));
+            Assert.That(await cluster[(node + 1) % 3].ReadAsync(() => true, limit.Token));
+        }
+    }
+
     /// <summary>Nothing happens by itself: an hour passes in a moment, and no moment passes unasked.</summary>
     [Test]
     [Category("Long")]

@@ -1,14 +1,20 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Core.Tests.Storage.Hosting;
+namespace Raft.Core.Tests.Harness;
 
-/// <summary>What hosts have logged.</summary>
-internal sealed class LogLines : ILoggerProvider, ILogger
+/// <summary>Collects what nodes and hosts log.</summary>
+internal sealed class LogLines : ILoggerFactory, ILoggerProvider, ILogger
 {
     public ConcurrentQueue<string> Lines { get; } = new();
 
     public ILogger CreateLogger(string categoryName) => this;
+
+    public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
+
+    /// <summary>Waits for a line that contains a text.</summary>
+    public Task SeenAsync(string text) =>
+        TestCluster.UntilAsync(() => Lines.Any(line => line.Contains(text, StringComparison.Ordinal)));
 
     public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
         Func<TState, Exception?, string> formatter) => Lines.Enqueue(formatter(state, exception));

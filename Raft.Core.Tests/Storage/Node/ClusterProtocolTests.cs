@@ -1,0 +1,78 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>Nodes of an older release take part only while they understand every entry.</summary>
+public sealed class ClusterProtocolTests
+{
+    [Test]
+    public async Task Older_nodes_are_accepted_until_the_last_member_is_upgraded()
+    {
+        await using TestCluster cluster = new(4);
+        RaftNodeOptions current = cluster.Options with { Members = cluster.Addresses[..3] };
+        cluster.Options = current;
+        await cluster.StartAsync(0, 1);
+        cluster.Options = current with { AllowDowngrade = true };
+        await cluster.StartAsync(2);
+        await cluster[2].ProposeAsync(TestCounters.Add(1, 1));
+        for (int node = 0; node < 3; node++)
+        {
+            cluster[node].Member.UpdateProtocol();
+            Assert.That(cluster[node].Member.Protocol.Required, Is.EqualTo(NodeCodec.HeadersVersion));
+        }
+
+        await cluster.StopAsync(2);
+        Assert.That(MetadataFormat(cluster, 2), Is.EqualTo(1), "the previous release opens it");
+        cluster.Options = current;
+        await cluster.StartAsync(2);
+        await TestCluster.UntilAsync(
+            () => Enumerable.Range(0, 3).All(node => cluster[node].Member.Protocol.Required == NodeCodec.Version));
+        await cluster.StopAsync(2);
+        Assert.That(MetadataFormat(cluster, 2), Is.EqualTo(2), "earlier releases refuse it");
+
+        cluster.Options = current with { AllowDowngrade = true };
+        await cluster.StartAsync(2);
+        Assert.That(await cluster[2].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(2), "an upgrade is not undone");
+        NodeAnswer answer = cluster[0].Member.Decide(new MembershipQuestion(Joins: true, cluster.Addresses[3], 0));
+        Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused));
+        Assert.That(answer.Text, Does.Contain("requires protocol 3"));
+    }
+
+    /// <summary>Release 0.1.0 would pass the headers of proposal ids and tokens to its state machine.</summary>
+    [Test]
+    public async Task A_node_two_releases_behind_gets_no_entry_whichever_side_dials()
+    {
+        using LogLines log = new();
+        await using TestCluster cluster = new(3);
+        RaftNodeOptions options = cluster.Options with { AllowDowngrade = true, LoggerFactory = log };
+        cluster.Options = options;
+        await cluster.StartAsync(0, 1, 2);
+        await cluster[2].ProposeAsync(TestCounters.Add(1, 1));
+        await cluster.StopAsync(2);
+
+        cluster.Options = options with { Version = 0 };
+        await cluster.StartAsync(2);
+        await log.SeenAsync($"at {cluster.Addresses[2]}: it speaks protocol 0");
+        await log.SeenAsync($"Refused a connection from node {cluster[2].NodeId}: it speaks protocol 0");
+        Assert.That(await cluster[0].ProposeAsync(TestCounters.Add(1, 1), Guid.NewGuid(), default), Is.EqualTo(2));
+        Assert.That(await cluster[2].ReadLocalAsync(() => cluster.CountersOf(2)[1]), Is.Zero);
+    }
+
+    [Test]
+    public void A_directory_that_requires_a_newer_protocol_is_refused()
+    {
+        RaftNodeOptions options = new() { Directory = "/raft", Address = "node:1", Disk = new MemoryDisk() };
+        using (MemberFiles files = options.OpenFiles())
+        {
+            files.Enter("cluster", 1, isFounding: true);
+            files.RequireProtocol(NodeCodec.Version + 1);
+        }
+
+        Assert.That(() => RaftNode.StartAsync(options, new TestCounters()),
+            Throws.InstanceOf<StorageException>().With.Message.Contains("Start the newer release"));
+    }
+
+    private static int MetadataFormat(TestCluster cluster, int node) =>
+        File.ReadAllBytes(Path.Combine(cluster.DirectoryOf(node), MetadataFile.FileName))[8];
+}

@@ -1,0 +1,99 @@
+using System.IO.Pipelines;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>Backups work with the streams of a web server, however long they take.</summary>
+public sealed class NodeBackupTests
+{
+    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
+
+    [Test]
+    public async Task A_backup_outlasts_the_timeout_and_needs_only_asynchronous_streams([Values] bool captures)
+    {
+        byte[] state = new byte[3_000_000];
+        new Random(1).NextBytes(state);
+        ManualTime time = new();
+        ScriptedMachine machine = new()
+        {
+            Captures = captures,
+            OnSave = stream =>
+            {
+                time.Advance(TimeSpan.FromSeconds(11));
+                stream.Write(state);
+            },
+        };
+        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
+            1, _ => machine, options => options with { TimeProvider = time });
+        using AsynchronousStream backup = new();
+        await cluster[0].BackupAsync(backup);
+
+        RaftNodeOptions restored = new()
+        {
+            Directory = "/raft",
+            Address = "node:1",
+            Disk = new MemoryDisk(),
+            Transport = new MemoryNetwork().At("node:1", Limit),
+        };
+        await RaftNode.RestoreAsync(restored, PipeReader.Create(backup.Written()).AsStream());
+        ScriptedMachine copy = new();
+        await using RaftNode<byte[]> node = await RaftNode.StartAsync(restored, copy);
+        Assert.That(copy.Restored.AsSpan().SequenceEqual(state));
+    }
+
+    [Test]
+    public async Task An_abandoned_backup_ends_at_once_and_frees_the_state_machine([Values] bool isCancelled)
+    {
+        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
+            1, _ => new ScriptedMachine { OnSave = WriteForEver });
+        Pipe stalled = new();
+        using CancellationTokenSource cancellation = new();
+        Task backup = cluster[0].BackupAsync(stalled.Writer.AsStream(), cancellation.Token);
+        await stalled.Reader.ReadAsync();
+        if (isCancelled)
+        {
+            await cancellation.CancelAsync();
+            await Assert.CatchAsync<OperationCanceledException>(() => backup.WaitAsync(Limit));
+            Assert.That(await cluster[0].ProposeAsync(new byte[] { 1 }), Is.EqualTo(new byte[] { 1 }));
+        }
+        else
+        {
+            await cluster.StopAsync(0).WaitAsync(Limit);
+            await Assert.CatchAsync<RaftOutcomeUnknownException>(() => backup.WaitAsync(Limit));
+        }
+    }
+
+    [Test]
+    public async Task An_exception_of_Save_reaches_the_caller()
+    {
+        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
+            1, _ => new ScriptedMachine { OnSave = _ => throw new NotSupportedException("no backups") });
+        Assert.That(() => cluster[0].BackupAsync(Stream.Null), Throws.InstanceOf<NotSupportedException>());
+    }
+
+    private static void WriteForEver(Stream stream)
+    {
+        byte[] block = new byte[10_000];
+        while (true)
+            stream.Write(block);
+    }
+
+    /// <summary>Refuses synchronous calls, as the body of an ASP.NET response does.</summary>
+    private sealed class AsynchronousStream : MemoryStream
+    {
+        public System.Buffers.ReadOnlySequence<byte> Written() => new(ToArray());
+
+        public override void Write(byte[] buffer, int offset, int count) => throw new InvalidOperationException();
+
+        public override void Flush() => throw new InvalidOperationException();
+
+        public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+        {
+            base.Write(buffer.ToArray(), 0, buffer.Length);
+            return ValueTask.CompletedTask;
+        }
+    }
+}

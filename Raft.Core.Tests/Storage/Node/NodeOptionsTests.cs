@@ -1,0 +1,53 @@
+using System.Net;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>Settings that cannot work are refused at the start, and defaults hold.</summary>
+public sealed class NodeOptionsTests
+{
+    private static readonly RaftNodeOptions Good = new() { Directory = "/raft", Address = "node:1" };
+
+    private static readonly Dictionary<string, RaftNodeOptions> Wrong = new()
+    {
+        ["HeartbeatInterval"] = Good with { Raft = new() { ElectionTimeout = TimeSpan.FromMilliseconds(200) } },
+        ["ElectionTimeout"] = Good with { Raft = new() { ElectionTimeout = TimeSpan.MaxValue } },
+        ["TransferTimeout"] = Good with { Raft = new() { TransferTimeout = TimeSpan.MaxValue } },
+        ["Priority"] = Good with { Raft = new() { Priority = 200 } },
+        ["MaxAppendsInFlight"] = Good with { Raft = new() { MaxAppendsInFlight = 0 } },
+        ["MaxUnappliedBytes"] = Good with { Raft = new() { MaxUnappliedBytes = 0 } },
+        ["Timeout"] = Good with { Timeout = TimeSpan.MaxValue },
+        ["Raft"] = Good with { Raft = null! },
+        ["Members"] = Good with { Members = ["node:1", " other:1"] },
+        ["TimeProvider"] = Good with { TimeProvider = null! },
+        ["ClusterName"] = Good with { ClusterName = new string('x', 256) },
+    };
+
+    private static IEnumerable<string> WrongSettings => Wrong.Keys;
+
+    [TestCaseSource(nameof(WrongSettings))]
+    public void A_setting_that_cannot_work_is_named(string setting) => Assert.That(
+        () => RaftNode.StartAsync(Wrong[setting] with { Disk = new MemoryDisk() }, new TestCounters()),
+        Throws.InstanceOf<ArgumentException>().With.Message.Contains(setting));
+
+    [Test]
+    public void Own_Raft_options_keep_the_limits_that_they_do_not_set()
+    {
+        Assert.That((Good with { Raft = new RaftOptions() }).Raft, Is.EqualTo(Good.Raft));
+        RaftOptions raft = (Good with { Raft = new RaftOptions { MaxEntryBytes = 1L << 30 } }).Raft;
+        Assert.That((raft.MaxEntryBytes, raft.MaxUncommittedBytes), Is.EqualTo((1L << 30, 64L << 20)));
+    }
+
+    [TestCase("web1", "127.0.1.1", true)]
+    [TestCase("WEB1.example.org", "127.0.0.1", true)]
+    [TestCase("alias", "127.0.1.1", true)]
+    [TestCase("web1", "10.0.0.5", false)]
+    [TestCase("localhost", "127.0.0.1", false)]
+    [TestCase("node2.test", "127.0.0.2", false)]
+    [TestCase("127.0.1.1", "127.0.1.1", false)]
+    public void A_node_listens_everywhere_only_if_its_machine_name_resolves_to_loopback(
+        string host, string resolved, bool isEverywhere) => Assert.That(
+        NodeTransport.ListenAddress(host, [IPAddress.Parse(resolved)], machineName: "web1"),
+        isEverywhere ? Is.AnyOf(IPAddress.Any, IPAddress.IPv6Any) : Is.EqualTo(IPAddress.Parse(resolved)));
+}

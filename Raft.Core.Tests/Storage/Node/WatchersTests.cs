@@ -1,0 +1,77 @@
+using System.Runtime.CompilerServices;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>A node keeps no entries for a subscriber that will not read them.</summary>
+public sealed class WatchersTests
+{
+    private static readonly LogEntry Entry = default(LogEntry) with { Payload = new byte[100] };
+
+    [Test]
+    public async Task Leaving_the_loop_ends_the_subscription()
+    {
+        Watchers<int> watchers = new();
+        IAsyncEnumerable<AppliedEntry<int>> changes = watchers.Add(default);
+        watchers.Tell(Entry, 1);
+        watchers.Tell(Entry, 2);
+        Assert.That((await changes.FirstAsync()).Result, Is.EqualTo(1));
+        Assert.That(watchers.Count, Is.Zero);
+        await Assert.ThrowsAsync<RaftWatchEndedException>(async () => await changes.FirstAsync());
+    }
+
+    [Test]
+    public async Task Either_cancellation_token_ends_the_subscription([Values] bool isOfTheLoop)
+    {
+        Watchers<int> watchers = new();
+        using CancellationTokenSource end = new();
+        ValueTask<AppliedEntry<int>> first = watchers.Add(isOfTheLoop ? default : end.Token)
+            .FirstAsync(isOfTheLoop ? end.Token : default);
+        await end.CancelAsync();
+        await Assert.CatchAsync<OperationCanceledException>(first.AsTask);
+        Assert.That(watchers.Count, Is.Zero);
+    }
+
+    [Test]
+    public async Task The_garbage_collector_ends_a_dropped_subscription_but_not_a_waiting_one()
+    {
+        Watchers<int> watchers = new();
+        using CancellationTokenSource never = new();
+        TaskCompletionSource<int> seen = new();
+        SubscribeTwice(watchers, seen, never.Token);
+        GC.Collect();
+        watchers.Tell(Entry, 7);
+        Assert.That(await seen.Task.WaitAsync(TimeSpan.FromSeconds(20)), Is.EqualTo(7));
+        Assert.That(watchers.Count, Is.Zero);
+    }
+
+    [Test]
+    public async Task A_subscriber_may_lag_only_so_many_bytes()
+    {
+        Watchers<int> watchers = new(maxPendingBytes: 250);
+        await using IAsyncEnumerator<AppliedEntry<int>> changes = watchers.Add(default).GetAsyncEnumerator();
+        for (int i = 0; i < 10; i++)
+        {
+            watchers.Tell(Entry, i);
+            Assert.That(await changes.MoveNextAsync());
+        }
+
+        for (int i = 0; i < 10; i++)
+            watchers.Tell(Entry, i);
+
+        for (int i = 0; i < 3; i++)
+            Assert.That(await changes.MoveNextAsync());
+
+        await Assert.ThrowsAsync<RaftWatchEndedException>(async () => await changes.MoveNextAsync());
+    }
+
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private static void SubscribeTwice(Watchers<int> watchers, TaskCompletionSource<int> seen, CancellationToken never)
+    {
+        _ = watchers.Add(never);
+        _ = ReadAsync();
+
+        async Task ReadAsync() => seen.SetResult((await watchers.Add(default).FirstAsync(default)).Result);
+    }
+}

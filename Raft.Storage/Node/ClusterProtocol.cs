@@ -1,0 +1,104 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// Decides which protocol versions (<see cref="NodeCodec.Version"/>) may take part in the cluster. A node of an older
+/// release would pass entry headers that it does not know to its state machine, and diverge without noticing.
+/// </summary>
+/// <remarks>
+/// Once the leader is connected to all members and each speaks the current version, it makes that version the required
+/// one and notifies them. Every node stores the required version in its metadata file, which older releases then refuse
+/// to open, and rejects connections of older peers. New entry formats are proposed only after that. Methods are called
+/// under the consensus lock; properties may be read by any thread.
+/// </remarks>
+/// <param name="offered">The version that this node is configured to speak.</param>
+/// <param name="network">Reaches the other members.</param>
+/// <param name="logger">Reports the upgrade.</param>
+internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger logger)
+{
+    private readonly Dictionary<int, IFrameQueue> _notified = [];
+    private MemberFiles? _files;
+    private volatile int _stored;
+
+    /// <summary>The version that this node speaks, and the oldest that it accepts from a peer.</summary>
+    public ProtocolRange Range => new(
+        Math.Max(_stored, offered), Math.Max(_stored, Math.Min(offered, NodeCodec.HeadersVersion)));
+
+    /// <summary>Whether all members understand <see cref="TokenEntry.Escape"/>.</summary>
+    public bool AllowsEscapes => _stored >= NodeCodec.EscapesVersion;
+
+    /// <summary>Loads the required version.</summary>
+    /// <exception cref="StorageException">It is newer than this release.</exception>
+    public void Start(MemberFiles files)
+    {
+        int required = files.Identity.RequiredProtocol;
+        if (required > NodeCodec.Version)
+        {
+            throw new StorageException(
+                $"This node's cluster was upgraded to protocol {required}; this release of Raft.Storage speaks "
+                + $"{NodeCodec.Version}. Start the newer release.");
+        }
+
+        (_files, _stored) = (files, required);
+    }
+
+    /// <summary>Whether this node, or a member that it is connected to, is known to prevent the upgrade.</summary>
+    public bool IsHeldBack(ClusterConfiguration members) => Range.Spoken < NodeCodec.Version
+        || members.Members.Any(member => network.ProtocolOf(member.Id) is > 0 and < NodeCodec.Version);
+
+    /// <summary>Upgrades the cluster if that has become possible, and notifies members on new connections.</summary>
+    /// <param name="server">This node's server.</param>
+    /// <param name="isBootstrapping">Whether initial members, of unknown versions, have yet to join.</param>
+    public void Update(RaftServer server, bool isBootstrapping)
+    {
+        if (_stored < NodeCodec.Version && offered >= NodeCodec.Version && server.Role == RaftRole.Leader
+            && !isBootstrapping && AreAllCurrent(server))
+        {
+            Require(NodeCodec.Version);
+        }
+
+        if (_stored == 0)
+            return;
+
+        foreach (Member member in server.Configuration.Members)
+        {
+            if (network.LinkTo(member.Id)?.Queue is { } queue && _notified.GetValueOrDefault(member.Id) != queue)
+            {
+                NodeCodec.WriteProtocol(queue, PeerFrame.ProtocolRequired, _stored);
+                _notified[member.Id] = queue;
+            }
+        }
+    }
+
+    /// <summary>Makes a version the required one, durably.</summary>
+    /// <exception cref="FormatException">This release does not speak it.</exception>
+    public void Require(int version)
+    {
+        if (version > NodeCodec.Version)
+            throw new FormatException($"The peer requires protocol {version}, which this release does not speak.");
+
+        if (version <= _stored)
+            return;
+
+        _files!.RequireProtocol(version);
+        _stored = version;
+        _notified.Clear();
+        logger.LogInformation("All members speak protocol {Version}; older releases are refused from now on", version);
+    }
+
+    private bool AreAllCurrent(RaftServer server) => server.Configuration.Members.All(
+        member => member.Id == server.NodeId || network.ProtocolOf(member.Id) >= NodeCodec.Version);
+}
+
+/// <summary>The protocol versions of a node.</summary>
+/// <param name="Spoken">The version that it announces.</param>
+/// <param name="Required">The oldest version that it accepts from a peer.</param>
+internal readonly record struct ProtocolRange(int Spoken, int Required)
+{
+    /// <summary>Why a peer that speaks a version is refused; null if it is accepted.</summary>
+    public string? RefusalOf(int version) => version >= Required ? null
+        : $"it speaks protocol {version} (an older release of Raft.Storage, or "
+            + $"{nameof(RaftNodeOptions.AllowDowngrade)} is set), and this cluster requires protocol {Required}";
+}

@@ -1,0 +1,42 @@
+using System.Net.Security;
+using System.Security.Cryptography.X509Certificates;
+
+namespace Raft.Storage;
+
+/// <summary>Explains, in terms of <see cref="RaftNodeOptions"/>, why a peer's certificate is refused.</summary>
+internal static class NodeCertificates
+{
+    /// <summary>Accepts exactly what the runtime accepts, and keeps the reason of a refusal in the stream.</summary>
+    public static bool Validate(object stream, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
+    {
+        if (errors != SslPolicyErrors.None)
+        {
+            ((TlsStream)stream).Objection = certificate is null
+                ? "it showed no certificate"
+                : $"its certificate '{certificate.Subject}' {Problem(certificate, chain, errors)}";
+        }
+
+        return errors == SslPolicyErrors.None;
+    }
+
+    private static string Problem(X509Certificate certificate, X509Chain? chain, SslPolicyErrors errors)
+    {
+        X509ChainStatusFlags found = (chain?.ChainStatus ?? []).Aggregate(
+            X509ChainStatusFlags.NoError, static (all, status) => all | status.Status);
+        if ((found & (X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot)) != 0)
+        {
+            return $"was issued by '{certificate.Issuer}', which is not among this node's Authorities, or its "
+                + "CertificateChain lacks the intermediate certificates";
+        }
+
+        if (found.HasFlag(X509ChainStatusFlags.NotTimeValid))
+            return "or one of its issuers has expired or is not valid yet";
+
+        if (found.HasFlag(X509ChainStatusFlags.NotValidForUsage))
+            return "has an extended key usage that does not allow both serverAuth and clientAuth";
+
+        return errors.HasFlag(SslPolicyErrors.RemoteCertificateNameMismatch)
+            ? "does not name the host of its Address"
+            : $"is not valid: {found}";
+    }
+}

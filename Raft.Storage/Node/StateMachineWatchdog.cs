@@ -1,0 +1,85 @@
+using System.Globalization;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>What the state machine thread is doing.</summary>
+internal enum StateMachineActivity
+{
+    Idle,
+    Applying,
+    Reading,
+    Saving,
+    Restoring,
+}
+
+/// <summary>
+/// Notices a call into the state machine that does not return. Heartbeats are sent by other threads, so such a node
+/// would stay the leader without a word while it answers nothing.
+/// </summary>
+/// <remarks>
+/// The state machine thread only counts its steps, and the node's tick samples the count, so applying an entry reads no
+/// clock. Durations are real time: a hang does not follow the time provider of a test.
+/// </remarks>
+internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
+{
+    private const long LeastLimit = 1000;
+
+    private readonly long _limit = Math.Max((long)timeout.TotalMilliseconds, LeastLimit);
+    private volatile StateMachineActivity _activity;
+    private long _index;
+    private long _steps;
+    private long _sampledSteps = -1;
+    private long _since;
+    private long _nextWarning;
+
+    /// <summary>The current activity. Any thread.</summary>
+    public StateMachineActivity Activity => _activity;
+
+    /// <summary>The current activity, for messages; null when idle. Any thread.</summary>
+    public string? Description => _activity switch
+    {
+        StateMachineActivity.Applying => string.Create(
+            CultureInfo.InvariantCulture, $"in Apply for entry {Volatile.Read(ref _index)}"),
+        StateMachineActivity.Reading => "in a read function",
+        StateMachineActivity.Saving => "writing a snapshot or backup",
+        StateMachineActivity.Restoring => "restoring a snapshot",
+        _ => null,
+    };
+
+    /// <summary>Called by the state machine thread before each step, and when it becomes idle.</summary>
+    public void Enter(StateMachineActivity activity, long index = 0)
+    {
+        Volatile.Write(ref _index, index);
+        Volatile.Write(ref _steps, _steps + 1);
+        _activity = activity;
+    }
+
+    /// <summary>
+    /// Warns of a step that has exceeded the timeout, and transfers leadership; again after each further timeout. Under
+    /// the consensus lock.
+    /// </summary>
+    public void Check(RaftServer server)
+    {
+        long now = Environment.TickCount64;
+        long steps = Volatile.Read(ref _steps);
+        if (steps != _sampledSteps || Description is not { } description)
+        {
+            (_sampledSteps, _since, _nextWarning) = (steps, now, now + _limit);
+            return;
+        }
+
+        if (now < _nextWarning)
+            return;
+
+        _nextWarning = now + _limit;
+        logger.LogWarning(
+            "The state machine has been {Activity} for {Seconds} s; this node answers no calls until that returns",
+            description, (now - _since) / 1000);
+
+        // A large state takes long to save on every node, which is no reason to change the leader.
+        if (_activity is StateMachineActivity.Applying or StateMachineActivity.Reading && server.TransferLeadership(0))
+            logger.LogWarning("Transferring leadership, because the state machine does not return");
+    }
+}
