@@ -228,7 +228,7 @@ Task("Pack")
 });
 
 Task("PackageCheck")
-    .Description("Runs the programs of docs/embedding.md and the server from the packages alone; needs no network.")
+    .Description("Runs the programs of docs/examples and the server from the packages alone; needs no network.")
     .IsDependentOn("Pack")
     .Does(() =>
 {
@@ -298,7 +298,7 @@ IEnumerable<FilePath> PackagesNeededBy(string project)
 // The programs of three nodes as their reader makes them, and the other programs around them.
 void TryEmbedding(string directory, string version)
 {
-    const string examples = "Raft.Core.Tests/Embedding";
+    const string examples = "docs/examples";
     string At(params string[] names) => System.IO.Path.Combine([directory, .. names]);
     foreach (var (name, template, program) in new[] { ("counter", "console", "NetworkCounter"), ("configuration", "web", "ConfigurationService") })
     {
@@ -310,8 +310,9 @@ void TryEmbedding(string directory, string version)
 
     Run(directory, "dotnet", "new console -o others --no-restore");
     Run(At("others"), "dotnet", $"add package Raft.Storage --version {version}");
-    foreach (var name in new[] { "ConfigurationProcesses", "CounterNode", "CounterProcesses", "DurableCounter", "InProcessTransport", "ReplicatedCounter" })
+    foreach (var name in new[] { "CounterNode", "DurableCounter", "InProcessTransport", "ReplicatedCounter" })
         CopyFileToDirectory($"{examples}/{name}.cs", At("others"));
+    CopyFiles("Raft.Core.Tests/Embedding/*Processes.cs", At("others"));
     System.IO.File.WriteAllText(At("others", "Program.cs"), """
         if (Embedding.ReplicatedCounter.Run(Console.Out) != 55) return 1;
         for (int start = 1; start <= 2; start++)

@@ -3,7 +3,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Embedding;
 
-/// <summary>The programs of docs/embedding.md run, and the page shows the first one as it is.</summary>
+/// <summary>The programs in docs/examples run, and docs/embedding.md shows the first one as it is.</summary>
 public sealed class EmbeddingTests
 {
     [Test]
@@ -55,8 +55,7 @@ public sealed class EmbeddingTests
     public void PageShowsTheFirstProgram()
     {
         string page = File.ReadAllText(Path.Combine(SourceTree.Root, "docs", "embedding.md"));
-        string program = File.ReadAllText(
-            Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Embedding", "NetworkCounter.cs"));
+        string program = File.ReadAllText(Path.Combine(SourceTree.Root, "docs", "examples", "NetworkCounter.cs"));
         Assert.That(page, Does.Contain($"```csharp\n{program.TrimEnd('\n')}\n```\n"));
     }
 }

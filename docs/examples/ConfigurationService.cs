@@ -10,13 +10,13 @@ using Raft.Storage;
 
 namespace Embedding;
 
-/// <summary>A setting since its last change, which removed it if there is no value. Versions only grow.</summary>
+/// <summary>A setting after its last change; a null value means deleted. Versions only increase.</summary>
 public sealed record Setting(string Key, string? Value, long Version);
 
-/// <summary>What is proposed: a new value, if the setting still has this version (0: does not exist).</summary>
+/// <summary>The command: sets a value, optionally only at the given version (0: the key must not exist).</summary>
 public sealed record Change(string Key, string? Value, long? Version);
 
-/// <summary>What is replicated: the settings, and the latest changes for those who were away.</summary>
+/// <summary>The state machine: the settings, and recent changes for watchers that reconnect.</summary>
 public sealed class Settings : IStateMachine<Setting?>
 {
     private sealed record State(
@@ -26,11 +26,11 @@ public sealed class Settings : IStateMachine<Setting?>
 
     public Setting? this[string key] => _state.All.GetValueOrDefault(key);
 
-    /// <summary>All changes after a version; null when some are forgotten.</summary>
+    /// <summary>All changes after a version; null if some are no longer kept.</summary>
     public IEnumerable<Setting>? After(long version) =>
         version < _state.Forgotten ? null : _state.Changes.Where(change => change.Version > version);
 
-    /// <summary>Answers the new setting, or null if it had another version.</summary>
+    /// <summary>Returns the new setting, or null if the version did not match.</summary>
     public Setting? Apply(in LogEntry entry)
     {
         Change change = JsonSerializer.Deserialize<Change>(entry.Payload.Span)!;
@@ -47,7 +47,7 @@ public sealed class Settings : IStateMachine<Setting?>
         return setting;
     }
 
-    /// <summary>A state never changes, it is replaced. So it can be saved while entries go on.</summary>
+    /// <summary>The state is immutable, so it can be saved while further entries are applied.</summary>
     public Action<Stream> Capture()
     {
         State now = _state;
@@ -59,7 +59,7 @@ public sealed class Settings : IStateMachine<Setting?>
     public void Restore(Stream snapshot) => _state = JsonSerializer.Deserialize<State>(snapshot)!;
 }
 
-/// <summary>A configuration service: any node reads, writes, and tells every change to those who watch.</summary>
+/// <summary>A configuration service: any node serves reads, writes and a stream of all changes.</summary>
 public static class ConfigurationService
 {
     public static async Task Main(string[] arguments)
@@ -71,7 +71,7 @@ public static class ConfigurationService
         WebApplication app = builder.Build();
         app.UseExceptionHandler(new ExceptionHandlerOptions
         {
-            // Nothing was done, and it may be tried again; or nobody knows.
+            // Unavailable: nothing was done, so a retry is safe. Otherwise the outcome is unknown.
             StatusCodeSelector = exception => exception is RaftUnavailableException ? 503 : 500,
         });
         app.MapHealthChecks("/ready");
@@ -89,7 +89,7 @@ public static class ConfigurationService
         await node.ProposeAsync(JsonSerializer.SerializeToUtf8Bytes(change)) is { } setting
             ? Results.Ok(setting) : Results.Conflict();
 
-    /// <summary>Server-sent events: their clients come back by themselves, and say what they have seen.</summary>
+    /// <summary>Server-sent events: a client reconnects automatically and sends the last version that it saw.</summary>
     private static async Task WatchAsync(
         [FromHeader(Name = "Last-Event-ID")] long? last, long? after, IRaftNode<Setting?> node, Settings settings,
         IHostApplicationLifetime host, HttpResponse response, CancellationToken gone)
@@ -98,7 +98,7 @@ public static class ConfigurationService
         using var end = CancellationTokenSource.CreateLinkedTokenSource(gone, host.ApplicationStopping);
         try
         {
-            // Nothing is applied while the function runs, so nothing is between what was missed and what comes.
+            // Nothing is applied while the function runs, so there is no gap between missed and live changes.
             var (missed, coming) = await node.ReadLocalAsync(
                 () => settings.After(version) is { } changes ? (changes, node.Watch(end.Token)) : default, end.Token);
             if (missed is null)
@@ -120,7 +120,7 @@ public static class ConfigurationService
         }
         catch (Exception exception) when (exception is OperationCanceledException or RaftWatchEndedException)
         {
-            // The client is gone, or comes back.
+            // The client has disconnected, or will reconnect.
         }
 
         Task TellAsync(Setting change)

@@ -5,7 +5,7 @@ using Raft.Storage;
 
 namespace Embedding;
 
-/// <summary>A counter of one node on the files of Raft.Storage: what was added is there after a restart, or after a power cut.</summary>
+/// <summary>A single-node counter on the files of Raft.Storage. Additions survive a restart or a power cut.</summary>
 public sealed class DurableCounter : InProcessTransport, IDisposable
 {
     private readonly DataDirectory _directory;
@@ -28,7 +28,7 @@ public sealed class DurableCounter : InProcessTransport, IDisposable
         Metadata kept = _metadata.Current;
         RaftRestart restart = new(kept.StoreId, kept.Term, kept.VotedFor, Snapshot: null); // or the newest durable one, loaded
         Server = new RaftServer(Id, new RaftOptions(), _log, this, new Random(), restart);
-        if (_log.Last == EntryId.None) Server.Bootstrap("here"); // a node that is to join begins empty and waits for AddMember
+        if (_log.Last == EntryId.None) Server.Bootstrap("here"); // a joining node starts empty and waits for AddMember
     }
 
     public RaftServer Server { get; }
@@ -66,7 +66,7 @@ public sealed class DurableCounter : InProcessTransport, IDisposable
         Server.Periodic(now - _seen);
         _seen = now;
         Server.Replicate();
-        _log.StartSync(); // the log's thread writes and syncs what the turn appended
+        _log.StartSync(); // the log's thread writes and syncs what this iteration appended
         _wakeup.WaitOne(TimeSpan.FromMilliseconds(10));
         Server.LogSynced(_log.Durable);
         Server.EntriesApplied(_applied.Index);

@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Embedding;
 
-/// <summary>A counter on several machines. It loses nothing that it has answered, whichever of them is lost.</summary>
+/// <summary>A replicated counter. An acknowledged addition survives the loss of any one node.</summary>
 public sealed class NetworkCounter : IStateMachine<long>
 {
     private long _value;
@@ -14,11 +14,17 @@ public sealed class NetworkCounter : IStateMachine<long>
 
     public void Restore(Stream snapshot) => _value = new BinaryReader(snapshot).ReadInt64();
 
-    /// <summary>One node: takes its own address and those of the others. Adds numbers; an empty line asks for the value.</summary>
+    /// <summary>Runs one node; its own address comes first. A number is added, and an empty line reads.</summary>
     public static async Task Main(string[] addresses)
     {
         NetworkCounter counter = new();
-        RaftNodeOptions options = new() { Directory = $"node-{addresses[0].Split(':')[1]}", Address = addresses[0], Members = addresses };
+        RaftNodeOptions options = new()
+        {
+            ClusterName = "counter",
+            Directory = $"node-{addresses[0].Split(':')[1]}",
+            Address = addresses[0],
+            Members = addresses,
+        };
         await using RaftNode<long> node = await RaftNode.StartAsync(options, counter);
         while (await Console.In.ReadLineAsync() is { } line)
         {

@@ -24,7 +24,7 @@ public sealed class CounterNode : InProcessTransport
 
     public long Value { get; private set; }
 
-    /// <summary>Adds to the counter; the answer comes when the fate of the addition is known.</summary>
+    /// <summary>Adds to the counter; the callback runs when the outcome is known.</summary>
     public ProposeResult Add(long amount, Action<ProposalFate> answer)
     {
         byte[] payload = new byte[sizeof(long)];
@@ -41,7 +41,7 @@ public sealed class CounterNode : InProcessTransport
         if (!Server.RequestRead(_readId)) ReadsFailed();
     }
 
-    /// <summary>One turn of the host: time, messages, and at the end one Replicate for all that was proposed and read.</summary>
+    /// <summary>One event-loop iteration: time, messages, then one Replicate for all proposals and reads.</summary>
     public void Turn(TimeSpan elapsed, long unixMilliseconds)
     {
         Server.Time = unixMilliseconds;
@@ -76,7 +76,7 @@ public sealed class CounterNode : InProcessTransport
         while (_proposals.TryResolve(applied, out Action<ProposalFate> answer, out ProposalFate fate)) answer(fate);
     }
 
-    // Callbacks only note: none calls the server.
+    // Callbacks only record what happened: none may call the server.
 
     public override void Apply(in LogEntry entry)
     {

@@ -2,7 +2,7 @@ using Raft.Core;
 
 namespace Embedding;
 
-/// <summary>Founds a cluster, lets two nodes join, counts, hands over and reads.</summary>
+/// <summary>Bootstraps a cluster, adds two nodes, counts, transfers leadership and reads.</summary>
 public static class ReplicatedCounter
 {
     public static long Run(TextWriter output)
