@@ -11,6 +11,9 @@ internal abstract class PeerMessages
     /// <summary>Milliseconds since the Unix epoch, for a receiver that compares clocks.</summary>
     protected abstract long Calendar { get; }
 
+    /// <summary>The time with which this node would stamp an entry; 0: it does not say.</summary>
+    protected virtual long EntryTime => 0;
+
     /// <summary>What a leader should know of this node.</summary>
     protected virtual PeerSigns Signs => PeerSigns.None;
 
@@ -112,7 +115,7 @@ internal abstract class PeerMessages
     public void Send(int to, in ReadIndexReply message)
     {
         if (QueueTo(to, PeerFrame.ReadIndexReply) is { } queue)
-            PeerCodec.Write(queue, message);
+            PeerCodec.Write(queue, message, EntryTime);
     }
 
     /// <summary>Where a message to a node goes; null drops it: Raft repeats what matters.</summary>

@@ -66,6 +66,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _lastCommit = new LastCommit(time, () => Steps.Step(tellCommit));
         _commitStall = new StallTimer(time);
         Reads = new ConfirmedReads<TWaiter>(host, time);
+        LeaderTime = new LeaderTime(time);
         Forwarding = new ProposalForwarding<TWaiter>(_links, _names, rules, host, time);
     }
 
@@ -77,6 +78,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     /// <summary>What is proposed through another member.</summary>
     public ProposalForwarding<TWaiter> Forwarding { get; }
+
+    /// <summary>The leader's clock, for reads at a follower.</summary>
+    public LeaderTime LeaderTime { get; }
 
     public DriverCounters Counters { get; } = new();
 
@@ -90,6 +94,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public RaftChange State => _state.Change;
 
     protected override long Calendar => _signs.Time;
+
+    protected override long EntryTime => _host.Time;
 
     protected override PeerSigns Signs => _signs.Own;
 
@@ -231,9 +237,11 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <param name="server">This member's.</param>
     /// <param name="snapshot">Which.</param>
     /// <param name="applied">The number of this run's latest proposal that it holds.</param>
-    public void SnapshotInstalled(RaftServer server, SnapshotId snapshot, long applied)
+    /// <param name="beforeEntries">Runs after those proposals have failed, and before later entries and reads.</param>
+    public void SnapshotInstalled(RaftServer server, SnapshotId snapshot, long applied, Action? beforeEntries = null)
     {
         Forwarding.PassedOver(snapshot.Last, applied); // first, because entries behind it may be handed over at once
+        beforeEntries?.Invoke();
         server.SnapshotInstalled(snapshot);
     }
 
@@ -407,6 +415,13 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 _signs.Note(from, reader.LongIfAny(), server.Configuration);
                 server.Time = _host.Time; // it may win the election, and stamps its first entry then
                 server.Receive(from, vote);
+                break;
+            case PeerFrame.ReadIndexReply:
+                ReadIndexReply confirmation = PeerCodec.ReadReadIndexReply(ref reader);
+                if (from == server.Leader)
+                    LeaderTime.OnReceived(reader.LongIfAny());
+
+                server.Receive(from, confirmation);
                 break;
             case PeerFrame.NamedProposals:
                 if (_intake.Take(server, Steps.Log!, from, ref reader, scratch.MayKeepFrame))

@@ -50,9 +50,12 @@ internal sealed class RepeatedExecTests
         Assert.That(await client.AskAsync("GET", "key"), Is.EqualTo(value));
     }
 
-    /// <summary>The snapshot is from before the EXEC, and loading it looks like a change of every key.</summary>
+    /// <summary>
+    /// The snapshot is from before the EXEC, and hides which keys have changed. The leader has committed the
+    /// transaction's first attempt, so the null reply is true only if that attempt did nothing.
+    /// </summary>
     [Test]
-    public async Task WhatALeaderHasTaken_IsNotCalledAborted_ByAFollowerThatLoadsASnapshot()
+    public async Task AnExecThatAFollowerAbortsAfterLoadingASnapshot_HasNotRun()
     {
         (TestNode leader, ChaosNode follower) = (_leader.Server, _others[0]);
         await leader.AskAsync("EVAL", "for i = 1, 30 do redis.call('SET', i, i) end", "0");
@@ -66,13 +69,16 @@ internal sealed class RepeatedExecTests
         Task<string> compacting = leader.AskAsync("RAFT.DEBUG", "COMPACT");
         await Eventually.TrueAsync("the snapshot to begin", async () =>
             (await leader.InfoAsync()).Number("raft_snapshot_in_progress_last_idx") > 0);
+        long before = (await leader.InfoAsync()).Number("raft_last_applied_index");
         Task<Reply[]> executing = client.PipelineAsync(Transaction);
-        await Eventually.TrueAsync("the leader to run it", async () => await leader.AskAsync("GET", "key") == "$mine");
+        await Eventually.TrueAsync("the leader to apply it", async () =>
+            (await leader.InfoAsync()).Number("raft_last_applied_index") > before);
         Assert.That(await compacting, Is.EqualTo("+OK"));
 
         _cluster.Network.Reset(_leader.Number, follower.Number);
         _cluster.Network.Heal();
-        Assert.That(ReplyText.Of((await executing)[^1]), Is.EqualTo("[+OK]"));
+        Assert.That(ReplyText.Of((await executing)[^1]), Is.EqualTo("(nil)"));
+        Assert.That(await leader.AskAsync("GET", "key"), Is.EqualTo("$first"));
         Assert.That((await follower.Server.InfoAsync()).Number("raft_snapshots_received"), Is.EqualTo(1));
     }
 }

@@ -135,6 +135,12 @@ internal sealed class NodeFaultTests
         {
         }
 
+        public void ProposeAgain(RequestStream stream, byte[] payload)
+        {
+        }
+
+        public bool TryPromote(RequestStream stream, byte[] payload) => false;
+
         public void Progressed()
         {
         }

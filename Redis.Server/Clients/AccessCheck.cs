@@ -18,6 +18,11 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
             : OnBehalfPayload.Build(CallerRights.TextOf(user, client.Services.Host.GroupVersion), payload.Span);
     }
 
+    /// <summary>Whether the client may not run the command.</summary>
+    public bool IsDenied(Command command, CommandArgs args) =>
+        client.Session.User.Rights is { IsUnrestricted: false } rights && rights.Check(command, args).IsDenied
+            && client.Session.Node?.Rights.Check(command, args).IsDenied != false;
+
     /// <summary>Null, or the error reply; a refusal is noted in ACL LOG.</summary>
     public byte[]? Refusal(Command command, CommandArgs args)
     {

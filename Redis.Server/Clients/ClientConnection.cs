@@ -31,6 +31,7 @@ internal sealed class ClientConnection : IGroupClient
     private readonly ClientServices _services;
     private readonly Transport _transport;
     private readonly Gate _gate;
+    private readonly UserHeaders _userHeaders;
     private readonly RequestParser _parser = new();
     private readonly List<StagedRequest> _staged = [];
     private readonly ClientInput _input;
@@ -39,6 +40,7 @@ internal sealed class ClientConnection : IGroupClient
     private volatile TaskCompletionSource? _drained;
     private RequestWindow _window = new();
     private bool _waitForTurn;
+    private long _writesWaitFor;
     private volatile bool _isHeldBack;
     private bool _closing;
     private bool _hasLeftWhileHeld;
@@ -66,6 +68,7 @@ internal sealed class ClientConnection : IGroupClient
         Requests = new RequestStream(Local, Output);
         Transaction = new TransactionQueue(services.Clients.CountQueued);
         _gate = new Gate(services, this);
+        _userHeaders = new UserHeaders(services);
         _parser.MaxBulkLength = services.Options.ProtoMaxBulkLength;
     }
 
@@ -261,6 +264,9 @@ internal sealed class ClientConnection : IGroupClient
     /// <summary>The requests behind this one wait until it is answered, because it may change what they mean.</summary>
     public void WaitForTurn() => _waitForTurn = true;
 
+    /// <summary>Only reads are staged until the latest request is answered: it may turn out to be a write.</summary>
+    public void HoldBackWrites() => _writesWaitFor = Requests.Added + _staged.Count;
+
     /// <summary>Whether it is a plain replica. Any thread.</summary>
     public bool IsReplica => _replica is not null;
 
@@ -408,6 +414,9 @@ internal sealed class ClientConnection : IGroupClient
                     _input.Clear();
             }
 
+            if (_gate.Barrier.IsRequested)
+                await ReceiveUntilAsync(_gate.Barrier.PassAsync(_bytesTaken + _input.Length)).ConfigureAwait(false);
+
             if (_isHeldBack)
                 await PausedAsync().ConfigureAwait(false);
 
@@ -447,6 +456,7 @@ internal sealed class ClientConnection : IGroupClient
     {
         _parser.IsAuthenticated = Session.IsAuthenticated || _services.Users.LetsAnyoneIn;
         _isRouted = _services.Host.Proxy.Groups.IsOn && _services.Host.Admission.State == NodeState.Up;
+        Requests.UserHeader = Session.Node is null ? _userHeaders.Of(Session.User.Name) : null;
         while (_staged.Count < _window.Batch)
         {
             ReadOnlyMemory<byte> input = _input.Unread;
@@ -480,18 +490,30 @@ internal sealed class ClientConnection : IGroupClient
                 return false;
             }
 
-            _input.Take(consumed);
-            _bytesTaken += consumed;
+            if (_writesWaitFor > Requests.Taken && _parser.Count > 0
+                && !_gate.IsRead(_parser.Args(_parser.Frame(input.Span, consumed))))
+            {
+                _waitForTurn = true;
+                return false;
+            }
+
             if (_parser.Count > 0)
             {
                 // An inline command is not an array: the log gets the array it stands for.
                 ReadOnlyMemory<byte> frame = _parser.WasInline
                     ? _parser.Frame(input.Span, consumed).ToArray() : input[..consumed];
+                _gate.Barrier.Offer(_bytesTaken + consumed);
                 _gate.Stage(_parser.Args(frame.Span), frame);
-                _waitForTurn |= _isRouted && Route.GoesAlone;
-                if (_closing || _waitForTurn || _peer is not null)
+                if (_gate.Barrier.IsRequested)
                     return false;
+
+                _waitForTurn |= _isRouted && Route.GoesAlone;
             }
+
+            _input.Take(consumed);
+            _bytesTaken += consumed;
+            if (_closing || _waitForTurn || _peer is not null)
+                return false;
         }
 
         return false;

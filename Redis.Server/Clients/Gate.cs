@@ -33,6 +33,15 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
     // While ACL SETUSER or DELUSER is staged with a token: it enters the log as another command.
     private byte[]? _tokenOfUserChange;
 
+    /// <summary>Holds back requests that must be decided by the current users.</summary>
+    public UserBarrier Barrier { get; } = new(services);
+
+    /// <summary>Whether a request can only be a read, which may follow an FCALL that may turn out to write.</summary>
+    public bool IsRead(CommandArgs args) => !client.Transaction.IsOpen && client.Commands.Named(args) is { } command
+        && command.Accepts(args.Count)
+        && (command is ScriptCommand script ? script.IsRead(services.Scripts, args)
+            : command.Has(CommandFlags.ReadOnly) && !command.EntersLog && !command.MayWait(args));
+
     /// <summary>Stages the request, or the reply that refuses it.</summary>
     public void Stage(CommandArgs args, ReadOnlyMemory<byte> frame)
     {
@@ -56,12 +65,17 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
     private void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         client.Session.LastCommand = command.FullName;
-        if (NeedsAuth(command))
+        bool needsAuth = NeedsAuth(command);
+        bool isDenied = !needsAuth && _access.IsDenied(command, args);
+        if (NeedsCurrentUsers(command, args, needsAuth, isDenied) && Barrier.TryRequest())
+            return;
+
+        if (needsAuth)
         {
             NoteIfPeer(command);
             Refuse(command, NoAuth);
         }
-        else if (!client.Session.User.Rights.IsUnrestricted && _access.Refusal(command, args) is { } denial)
+        else if (isDenied && _access.Refusal(command, args) is { } denial)
         {
             NoteIfPeer(command);
             Refuse(command, denial);
@@ -101,6 +115,13 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
             StageData(command, args, frame);
         }
     }
+
+    /// <summary>Whether the decision about a request is final, and a change of users could reverse it.</summary>
+    private bool NeedsCurrentUsers(Command command, CommandArgs args, bool needsAuth, bool isDenied) =>
+        needsAuth || isDenied
+            ? command != ConnectionCommands.Peer
+                && (isDenied || services.Users.Shared.TryFind(UserDirectory.DefaultName, out _))
+            : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
 
     /// <summary>Why the command cannot run here or now, whatever the client's rights; null if it can.</summary>
     private byte[]? RefusalOf(Command command) =>
@@ -256,8 +277,11 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
         }
         else if (command is ScriptCommand script)
         {
-            client.Stage(script.IsRead(services.Scripts, args) ? RequestKind.Read : RequestKind.Write, command,
-                LimitsPayload.Wrap(services.ScriptLimits, frame));
+            bool isRead = script.IsRead(services.Scripts, args);
+            client.Stage(
+                isRead ? RequestKind.Read : RequestKind.Write, command, LimitsPayload.Wrap(services.ScriptLimits, frame));
+            if (isRead && script.IsReadByState)
+                client.HoldBackWrites();
         }
         else if (command.MayWait(args))
         {

@@ -101,7 +101,7 @@ internal static class TransactionControl
             return;
         }
 
-        client.Requests.Watches ??= new Data.WatchSet();
+        (client.Requests.Watches ??= new WatchSet()).OnWatchSent();
         client.Stage(RequestKind.Read, command, frame);
         client.WaitForTurn(); // an EXEC behind it depends on its result
     }

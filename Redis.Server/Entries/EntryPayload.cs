@@ -64,6 +64,15 @@ internal static class EntryPayload
     /// <summary>A command that waited before (<see cref="ResumedPayload"/>).</summary>
     public const byte Resumed = 28;
 
+    /// <summary>A transaction and the keys that its client watches (<see cref="WatchedPayload"/>).</summary>
+    public const byte Watched = 29;
+
+    /// <summary>Another payload, sent by the default user (<see cref="UserPayload"/>).</summary>
+    public const byte DefaultUser = 30;
+
+    /// <summary>Another payload, and the user who sent it (<see cref="UserPayload"/>).</summary>
+    public const byte User = 31;
+
     public static readonly byte[] TickBytes = [Tick];
 
     /// <summary>

@@ -9,6 +9,14 @@ namespace Redis.Server.Entries;
 /// </summary>
 internal readonly ref struct Envelope
 {
+    /// <summary>The header of a transaction that depends on WATCH (<see cref="WatchedPayload"/>); else empty.</summary>
+    public readonly ReadOnlySpan<byte> Watched;
+
+    /// <summary>Whether <see cref="User"/> is known, and its permissions are checked in log order.</summary>
+    public readonly bool HasUser;
+
+    public readonly RequestUser User;
+
     /// <summary>Until when a command that has waited before goes on waiting; 0: it has not.</summary>
     public readonly long ResumedDeadline;
 
@@ -36,6 +44,8 @@ internal readonly ref struct Envelope
 
     public Envelope(ReadOnlySpan<byte> payload)
     {
+        Watched = WatchedPayload.Take(ref payload);
+        HasUser = UserPayload.Take(ref payload, out User);
         ResumedDeadline = ResumedPayload.Take(ref payload);
         Database = DatabasePayload.Take(ref payload);
         IsAsking = AskingPayload.Take(ref payload);
@@ -48,6 +58,14 @@ internal readonly ref struct Envelope
     /// <summary>Whether there is nothing around a command, as with most: then nobody needs to look.</summary>
     public static bool IsBareCommand(ReadOnlySpan<byte> payload) =>
         payload[0] == EntryPayload.Command && !DatabasePayload.Is(payload) && !OncePayload.Is(payload);
+
+    /// <summary>A payload without the headers that have a meaning in this group's log only.</summary>
+    public static ReadOnlySpan<byte> WithoutLogHeaders(ReadOnlySpan<byte> payload)
+    {
+        WatchedPayload.Take(ref payload);
+        UserPayload.Take(ref payload, out _);
+        return payload;
+    }
 
     /// <summary>One of these parts, to be kept for as long as its payload.</summary>
     public static ReadOnlyMemory<byte> Keep(ReadOnlySpan<byte> part, ReadOnlyMemory<byte> payload) =>

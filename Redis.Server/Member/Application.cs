@@ -78,6 +78,12 @@ internal sealed class Application : IScriptHost, IDisposable
     /// <summary>Index of the last applied entry. Any thread.</summary>
     public long AppliedIndex => Volatile.Read(ref _appliedIndex);
 
+    /// <summary>
+    /// Whether a leader's snapshot is replacing the state, which no read may see: it is incomplete, and then may hold
+    /// writes that follow the read in its pipeline. It ends after those writes have been failed. Apply thread only.
+    /// </summary>
+    public bool IsLoading { get; set; }
+
     /// <summary>raft.log-delay-apply: a sleep before each entry. Any thread.</summary>
     public TimeSpan ApplyDelay { get; set; }
 
@@ -344,7 +350,7 @@ internal sealed class Application : IScriptHost, IDisposable
         switch (work.Kind)
         {
             case WorkKind.Apply when ScriptAnswers.IsStale:
-                PayloadBlock.Release(work.Entry.Payload);
+                Skip(work);
                 return true;
             case WorkKind.Apply:
                 return Apply(work, onLoan);
@@ -355,8 +361,13 @@ internal sealed class Application : IScriptHost, IDisposable
             case WorkKind.Advance:
                 _answers.Advance(work.Stream!, onLoan);
                 return true;
-            case WorkKind.Abandon:
-                _answers.Abandon(work.Stream!, work.Number);
+            case WorkKind.LoseWrite:
+                work.Stream!.LoseWrite(work.Number);
+                _answers.Advance(work.Stream, onLoan);
+                return true;
+            case WorkKind.LoseReads:
+                work.Stream!.LoseReads(work.Number);
+                _answers.Advance(work.Stream, onLoan);
                 return true;
             case WorkKind.Resolve:
                 work.Stream!.Resolve(work.Number, work.Entry.Payload);
@@ -382,9 +393,9 @@ internal sealed class Application : IScriptHost, IDisposable
 
         LogEntry entry = work.Entry;
         RequestStream? stream = work.Stream;
-        bool isElsewhere = false;
+        bool isAnsweredLater = false;
         if (stream is not null)
-            _answers.AdvanceTo(entry, stream);
+            _answers.AdvanceTo(entry, stream, work.Request);
 
         BeginReply(stream);
         _runner.Context.Waiting.Run = work.Number;
@@ -407,9 +418,13 @@ internal sealed class Application : IScriptHost, IDisposable
         {
             _runner.Apply(entry, stream);
             if (!ScriptAnswers.Applied(entry))
+            {
+                Skip(work);
                 return true;
+            }
 
-            isElsewhere = stream is not null && _answers.IsAskedElsewhere(stream, entry.Payload);
+            isAnsweredLater = stream is not null
+                && (_runner.IsUndecided ? TryAgain(stream, entry) : _answers.IsAskedElsewhere(stream, entry.Payload));
         }
 
         LastApplied = entry.Id;
@@ -425,7 +440,7 @@ internal sealed class Application : IScriptHost, IDisposable
         {
             _late.Orphans?.OnWaiterWithoutClient(work.Number);
         }
-        else if (stream is not null && !isElsewhere
+        else if (stream is not null && !isAnsweredLater
             && !(_runner.Context.Slots is not null && _host.TryHoldReply(stream, _reply)))
         {
             EndReply(stream, default);
@@ -434,6 +449,37 @@ internal sealed class Application : IScriptHost, IDisposable
 
         PayloadBlock.Release(entry.Payload);
         work.Action?.Invoke();
+        return true;
+    }
+
+    /// <summary>An entry is not applied here, because a snapshot that holds it replaces the state.</summary>
+    private void Skip(in Work work)
+    {
+        PayloadBlock.Release(work.Entry.Payload);
+        if (work.Stream is { } stream)
+        {
+            stream.LoseWrite(work.Request);
+            _answers.Advance(stream, onLoan: false);
+        }
+
+        work.Action?.Invoke();
+    }
+
+    /// <summary>
+    /// Continues a transaction whose entry was undecided (<see cref="ReplicatedWatches"/>): proposes it again, or writes
+    /// the null reply and returns false if a watched key has changed.
+    /// </summary>
+    private bool TryAgain(RequestStream stream, in LogEntry entry)
+    {
+        stream.TryPeek(out InFlightRequest exec);
+        if (exec.Watches!.AbortsExec)
+        {
+            _reply.NullArray();
+            return false;
+        }
+
+        stream.ForgetEntry(stream.Taken + 1);
+        _host.ProposeAgain(stream, WatchedPayload.NextAttempt(entry.Payload.Span, entry.Index));
         return true;
     }
 

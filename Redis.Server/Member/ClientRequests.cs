@@ -134,10 +134,14 @@ internal sealed class ClientRequests(RaftDriver<Proposer> driver, ReadRequests r
         InFlightRequest taken = InFlightRequest.Of(request, request.Kind);
         switch (request.Kind)
         {
+            case RequestKind.Write when refusal is null && request.Watches is { AbortsExec: true }:
+                taken.Kind = RequestKind.Reply;
+                taken.Bytes = WatchCheck.Aborted(stream);
+                break;
             case RequestKind.Write when refusal is null && (forwards || _forwarding.IsAny):
                 AddForwarded(stream, request, taken);
                 return true;
-            case RequestKind.Write when refusal is null && request.Watches is { } watches
+            case RequestKind.Write when refusal is null && request is { Watches: { } watches, CarriesWatches: false }
                 && !watchCheck.IsClean(watches, server!, _steps.Log!):
                 taken.Kind = RequestKind.Reply;
                 taken.Bytes = WatchCheck.Aborted(stream);
@@ -201,7 +205,7 @@ internal sealed class ClientRequests(RaftDriver<Proposer> driver, ReadRequests r
     /// leader, and what it watches has to be looked at again then.
     /// </summary>
     private static Proposer ProposerOf(RequestStream stream, in StagedRequest request) =>
-        new(stream, stream.Added, null, request.Command, request.Watches);
+        new(stream, stream.Added, null, request.Command, request.CarriesWatches ? null : request.Watches);
 
     private ReadOnlyMemory<byte> Keep(in StagedRequest request)
     {

@@ -34,6 +34,8 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
     private bool _hasToken;
     private int _answerVersion;
     private ReadOnlyMemory<byte> _token;
+    private ReadOnlyMemory<byte> _watched;
+    private readonly OrderedRights _rights = new(context);
 
     /// <summary>What is run, and on what.</summary>
     public CommandContext Context => context;
@@ -41,6 +43,13 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
     public CommandMeter Meter => meter;
 
     public Lookahead Lookahead { get; } = new(context);
+
+    /// <summary>Whether the entry just applied is a transaction with <see cref="WatchVerdict.Undecided"/>.</summary>
+    public bool IsUndecided { get; private set; }
+
+    /// <summary>Whether the prepared payload calls a function that may write, by the libraries as they are now.</summary>
+    public bool IsWritingFunction => _command is ScriptCommand { IsReadByState: true } call
+        && !call.IsRead(context.Scripts, ArgsIn(_payload.Span));
 
     /// <summary>Makes a payload the next to be run. True when running it is quick.</summary>
     public bool Prepare(ReadOnlyMemory<byte> payload)
@@ -52,8 +61,17 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
         context.RepliesToScript = false;
         context.Waiting.ResumedDeadline = 0;
         _answerVersion = 0;
+        _watched = default;
+        _rights.Reset();
+        IsUndecided = false;
         int database = 0;
         ReadOnlySpan<byte> bytes = payload.Span;
+        if (bytes[0] == EntryPayload.DefaultUser && _rights.Users.Revision == 0)
+        {
+            payload = payload[1..]; // the usual case: no user has ever changed, so there is nothing to check
+            bytes = bytes[1..];
+        }
+
         if (!Envelope.IsBareCommand(bytes))
         {
             payload = Unwrap(payload, out database);
@@ -114,6 +132,11 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
         context.ScriptLimits = envelope.Limits;
         if (envelope.HasCaller)
             context.Caller = context.CallerRights.Parse(envelope.Caller);
+
+        if (envelope.HasUser)
+            _rights.Prepare(envelope.User);
+
+        _watched = Envelope.Keep(envelope.Watched, payload);
 
         if (envelope.AnswerVersion > 0 && context.Version < GroupVersion.Once)
         {
@@ -243,6 +266,10 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
             {
                 case EntryPayload.Command when _command is null:
                     break; // it has been answered
+                case EntryPayload.Command or EntryPayload.Transaction
+                    when _rights.IsDue && !_rights.Allows(payload, client?.Client):
+                case EntryPayload.Transaction when !_watched.IsEmpty && !AreWatchedKeysUnchanged():
+                    break;
                 case EntryPayload.Command or EntryPayload.Transaction when _hasToken && context.IsApplying:
                     RunOnce(payload, client);
                     break;
@@ -276,6 +303,9 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
                     context.Shards.Apply(payload);
                     break;
                 case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
+                    if (context.Version < GroupVersion.OrderedRights)
+                        _rights.Users.Revision = 0; // members of earlier releases have not counted
+
                     context.Version = Math.Max(context.Version, payload[1]);
                     context.ReplicaFeed.Upgraded();
                     break;
@@ -293,6 +323,17 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
         {
             ReplyDefect(exception, replyAt);
         }
+    }
+
+    /// <summary>Whether the transaction runs; if a watched key is known to have changed, it has been answered.</summary>
+    private bool AreWatchedKeysUnchanged()
+    {
+        WatchVerdict verdict = context.ReplicatedWatches.Decide(WatchedPayload.Read(_watched));
+        IsUndecided = verdict == WatchVerdict.Undecided;
+        if (verdict == WatchVerdict.Changed)
+            context.Reply.NullArray();
+
+        return verdict == WatchVerdict.Unchanged;
     }
 
     /// <summary>Runs a request with a token, unless it has been answered before.</summary>

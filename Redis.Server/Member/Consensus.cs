@@ -84,6 +84,9 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     /// <inheritdoc cref="RaftDriver{TWaiter}.Timeouts"/>
     public long Timeouts => _driver.Timeouts;
 
+    /// <inheritdoc cref="Raft.Storage.LeaderTime.Now"/>
+    public long? LeaderTime => _driver.LeaderTime.Now;
+
     /// <summary>Where the leader is; null: none is known.</summary>
     public string? LeaderAddress => Read(static (server, _) => server.Configuration.Find(server.Leader)?.Address, null);
 
@@ -119,6 +122,9 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
         {
             hasRead |= request.Kind == RequestKind.Read;
             hasWrite |= request.Kind == RequestKind.Write;
+            if (request.Kind is RequestKind.Read or RequestKind.Write)
+                AddHeader(ref request, stream.UserHeader);
+
             RequestPacker.CopyIfLarge(ref request);
         }
 
@@ -212,7 +218,8 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
 
     /// <inheritdoc cref="RaftDriver{TWaiter}.SnapshotInstalled"/>
     public void SnapshotInstalled(RaftServer server, SnapshotId snapshot, long applied) =>
-        _driver.SnapshotInstalled(server, snapshot, applied);
+        _driver.SnapshotInstalled(
+            server, snapshot, applied, () => _application.Add(Work.Run(() => _application.IsLoading = false)));
 
     /// <inheritdoc cref="RaftDriver{TWaiter}.HowManyHold"/>
     public (bool IsLocal, int Others) HowManyHold(long index) => _driver.HowManyHold(index);
@@ -254,6 +261,24 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
             _application.Signal();
         }
     }
+
+    /// <inheritdoc cref="IApplicationHost.TryPromote"/>
+    public bool TryPromote(RequestStream stream, byte[] payload)
+    {
+        if (!_host.KnowsNames)
+            return false;
+
+        if (!_host.AnswersClients && RefusalUnlessLeader() is { } refusal)
+            _application.Add(Work.Resolve(stream, stream.Taken + 1, refusal));
+        else
+            ProposeAgain(stream, payload);
+
+        return true;
+    }
+
+    /// <inheritdoc cref="IApplicationHost.ProposeAgain"/>
+    public void ProposeAgain(RequestStream stream, byte[] payload) =>
+        _driver.Forward(payload, new Proposer(stream, stream.Taken + 1, null), needsLeader: false);
 
     /// <summary>
     /// Runs an action on the application's turn once all is applied here that was committed by now, or with false when
@@ -317,7 +342,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
 
     void IDriverHost<Proposer>.Apply(in LogEntry entry, EntryName name, in Proposer waiter) =>
         _application.Add(Work.Apply(
-            entry, waiter.Stream, name, waiter.Done is { } done ? Call(done, ProposalFate.Committed) : null));
+            entry, waiter, name, waiter.Done is { } done ? Call(done, ProposalFate.Committed) : null));
 
     void IDriverHost<Proposer>.Confirm(in Proposer reader, long readId) => _application.Add(
         reader.Stream is { } stream
@@ -346,7 +371,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     }
 
     void IDriverHost<Proposer>.Lose(in Proposer waiter, ProposalFate fate) => _application.Add(
-        waiter.Stream is { } stream ? Work.Abandon(stream, waiter.Number) : Work.Run(Call(waiter.Done!, fate)));
+        waiter.Stream is not null ? Work.Lose(waiter) : Work.Run(Call(waiter.Done!, fate)));
 
     void IDriverHost<Proposer>.GoesOn(in Proposer waiter) => waiter.Stream?.ForgetEntry(waiter.Number);
 
@@ -392,6 +417,21 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
 
     // A method of its own, because a lambda in Apply would allocate its closure for every entry.
     private static Action Call(Action<ProposalFate> done, ProposalFate fate) => () => done(fate);
+
+    /// <summary>Adds what all nodes need to decide about a request in log order: its user, its watched keys.</summary>
+    private void AddHeader(ref StagedRequest request, byte[]? user)
+    {
+        bool carriesWatches = request is { Kind: RequestKind.Write, Watches.Count: > 0 }
+            && _host.AppliedGroupVersion >= GroupVersion.ReplicatedWatches;
+
+        // The index is read before ClientRequests looks for changes, so that none up to it can be missed.
+        request = request with
+        {
+            Header = carriesWatches
+                ? [.. WatchedPayload.Header(request.Watches!, _application.AppliedIndex), .. user ?? []] : user,
+            CarriesWatches = carriesWatches,
+        };
+    }
 
     private void EndWaitsOf(RaftServer server, int node)
     {

@@ -20,6 +20,12 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
     /// </summary>
     public int Version => Math.Max(context.Version, Volatile.Read(ref _proposed));
 
+    /// <summary>
+    /// The version as of the last applied entry. An entry of a kind that older members cannot skip needs this one: it may
+    /// be proposed again to another leader, whose log lacks the rise.
+    /// </summary>
+    public int AppliedVersion => context.Version;
+
     /// <summary>Whether a member has said that it does not understand the newest version. Any thread.</summary>
     public bool IsHeldBack =>
         Version < GroupVersion.Newest

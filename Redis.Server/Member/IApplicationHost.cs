@@ -22,10 +22,17 @@ internal interface IApplicationHost
     bool ProposeAnywhere(byte[] payload, Action<ProposalFate> done);
 
     /// <summary>
-    /// Proposes the command of the request whose turn it is once more: its wait was ended without need. On the
-    /// application's turn.
+    /// Proposes the blocking command at the head of a stream again: its wait was ended without need. On the apply thread.
     /// </summary>
     void Resume(RequestStream stream, byte[] payload);
+
+    /// <summary>Proposes the next attempt of the transaction at the head of a stream. On the apply thread.</summary>
+    void ProposeAgain(RequestStream stream, byte[] payload);
+
+    /// <summary>
+    /// Proposes the read at the head of a stream as a write; false if the group cannot do that. On the apply thread.
+    /// </summary>
+    bool TryPromote(RequestStream stream, byte[] payload);
 
     /// <summary>A batch with entries was applied. Not on the application's turn.</summary>
     void Progressed();

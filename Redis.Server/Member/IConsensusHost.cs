@@ -5,6 +5,9 @@ namespace Redis.Server.Member;
 /// <summary>What consensus needs of its node.</summary>
 internal interface IConsensusHost
 {
+    /// <inheritdoc cref="GroupUpgrade.AppliedVersion"/>
+    int AppliedGroupVersion { get; }
+
     /// <summary>Makes a received snapshot the state. On the application's turn.</summary>
     void Install(SnapshotId id);
 

@@ -65,6 +65,7 @@ internal sealed class Lookahead(CommandContext context)
 
     private void Note(ReadOnlySpan<byte> payload, EntryId entry)
     {
+        UserPayload.Take(ref payload, out _);
         int database = DatabasePayload.Take(ref payload);
         if (database < 0)
             return; // see CommandRunner.Unwrap

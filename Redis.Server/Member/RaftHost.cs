@@ -56,7 +56,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         TimeProvider time = Platform.Time;
         Clocks = new PeerClocks(() => RaftClock.Now + options.Raft.Failures.ClockOffset, time.Milliseconds);
         _time = new ClusterClock(() => Clocks.Agreed, time.Milliseconds);
-        Application = new Application(new CommandRunner(context, Meter, _logger), users, () => _time.Now, this);
+        Application = new Application(new CommandRunner(context, Meter, _logger), users, ReadTime, this);
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
         ILogger proxyLogger = loggers.CreateLogger<FollowerProxy>();
@@ -122,6 +122,9 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     /// <summary>What all members understand. Any thread.</summary>
     public int GroupVersion => _upgrade.Version;
+
+    /// <inheritdoc cref="GroupUpgrade.AppliedVersion"/>
+    public int AppliedGroupVersion => _upgrade.AppliedVersion;
 
     /// <summary>What maxmemory limits: keys, values and their tables, scripts and functions. Any thread.</summary>
     public long UsedMemory => _context.Databases.UsedMemory + _context.Scripts.Bytes;
@@ -325,6 +328,10 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     void IApplicationHost.Resume(RequestStream stream, byte[] payload) => Consensus.Resume(stream, payload);
 
+    void IApplicationHost.ProposeAgain(RequestStream stream, byte[] payload) => Consensus.ProposeAgain(stream, payload);
+
+    bool IApplicationHost.TryPromote(RequestStream stream, byte[] payload) => Consensus.TryPromote(stream, payload);
+
     void IApplicationHost.Progressed() => Consensus.Progressed();
 
     bool IApplicationHost.TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> asked) =>
@@ -354,6 +361,10 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         double due = Math.Min(Application.NextDueTime - _time.Now + 1, Consensus.UntilCampaign.TotalMilliseconds);
         return due < interval.TotalMilliseconds ? TimeSpan.FromMilliseconds(Math.Max(due, 1)) : interval;
     }
+
+    /// <summary>The time that reads see: the leader's, also at a follower whose own clock is wrong.</summary>
+    private long ReadTime() =>
+        Consensus.State.Role == RaftRole.Leader ? _time.Now : Consensus.LeaderTime ?? _time.Now;
 
     private void Tick()
     {

@@ -43,7 +43,8 @@ internal sealed class ReadRequests(RaftDriver<Proposer> driver, Application appl
             return new ReadTicket(0, Admission.NoLeader, false);
 
         driver.Counters.Reads++;
-        return new ReadTicket(driver.Reads.Request(server, new Proposer(stream, through, null)), null, !leads);
+        return new ReadTicket(
+            driver.Reads.Request(server, new Proposer(stream, through, null, IsRead: true)), null, false);
     }
 
     /// <summary>

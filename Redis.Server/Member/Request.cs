@@ -56,6 +56,15 @@ internal readonly record struct StagedRequest(RequestKind Kind, Command? Command
     /// </summary>
     public int Database { get; init; }
 
+    /// <summary>
+    /// What precedes the database in the payload (<see cref="WatchedPayload"/>, <see cref="UserPayload"/>); null:
+    /// nothing.
+    /// </summary>
+    public byte[]? Header { get; init; }
+
+    /// <summary>The payload carries <see cref="Watches"/>, so the log decides the transaction.</summary>
+    public bool CarriesWatches { get; init; }
+
     /// <summary>The bytes are a copy that nobody else uses: they stay valid.</summary>
     public bool IsCopied { get; init; }
 
@@ -80,7 +89,7 @@ internal struct InFlightRequest
     /// <summary>Read: the number it was registered under; 0 when nobody needs to confirm it.</summary>
     public long ReadId;
 
-    /// <summary>Read: cluster time alone decides which keys are due, as on a node that cannot make it pass.</summary>
+    /// <summary>Read: cluster time alone decides which keys are due, as in a follower's stale read.</summary>
     public bool IsByClusterTime;
 
     /// <summary>As <see cref="StagedRequest.MayWait"/>.</summary>

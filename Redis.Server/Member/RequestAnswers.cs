@@ -28,7 +28,7 @@ internal sealed class RequestAnswers
 
     /// <param name="application">Whose state the reads see.</param>
     /// <param name="runner">Runs them.</param>
-    /// <param name="clock">The leader's time, by which keys are due.</param>
+    /// <param name="clock">The leader's time as this node knows it, by which keys are due.</param>
     /// <param name="host">Proposes an entry where a read needs one, and asks other groups.</param>
     public RequestAnswers(Application application, CommandRunner runner, Func<long> clock, IApplicationHost host)
     {
@@ -68,55 +68,30 @@ internal sealed class RequestAnswers
     }
 
     /// <summary>
-    /// Whatever a client asked before this write is answered before it is applied. Its reads are confirmed by now; one
-    /// that waits for a tick gets this entry's time as its own.
+    /// Answers whatever a client asked before a write, which is about to be applied. The state just before the entry is
+    /// right for those reads, confirmed or not: the entry was committed after they had arrived.
     /// </summary>
-    public void AdvanceTo(in LogEntry entry, RequestStream stream)
+    /// <param name="entry">The write's entry.</param>
+    /// <param name="stream">Whose write.</param>
+    /// <param name="number">The write's number in the stream.</param>
+    public void AdvanceTo(in LogEntry entry, RequestStream stream, long number)
     {
-        while (stream.TryPeek(out InFlightRequest request) && request.Kind != RequestKind.Write)
+        InFlightRequest request;
+        while (stream.TryPeek(out request) && stream.Taken + 1 < number)
         {
             if (request.Kind == RequestKind.Read)
                 ReadAsOf(entry.Time, stream, request);
             else if (request.Kind is RequestKind.Proxied or RequestKind.Redirected)
                 AnswerError(stream, Errors.NoReplyFromLeader, request.Bytes);
-            else
-                TryAnswer(stream, request, onLoan: false);
+            else if (!TryAnswer(stream, request, onLoan: false))
+                break;
         }
 
-        if (!stream.TryPeek(out InFlightRequest write) || (write.Entry.Index > 0 && write.Entry != entry.Id))
+        if (stream.Taken + 1 != number || request.Kind != RequestKind.Write)
         {
-            throw new InvalidOperationException($"Entry {entry.Id} is not the request whose turn it is ({write.Entry}).");
+            throw new InvalidOperationException(
+                $"Entry {entry.Id} answers request {number}, but request {stream.Taken + 1} ({request.Kind}) is next.");
         }
-    }
-
-    /// <summary>Answers requests up to a number: their fate is not known, or they were refused.</summary>
-    public void Abandon(RequestStream stream, long through)
-    {
-        while (stream.Taken < through && stream.TryPeek(out InFlightRequest request)
-            && request.Kind != RequestKind.Deferred)
-        {
-            switch (request.Kind)
-            {
-                case RequestKind.Write:
-                    AnswerError(stream, Errors.NotCommitted, default);
-                    break;
-                case RequestKind.Proxied or RequestKind.Redirected:
-                    AnswerError(stream, Errors.NoReplyFromLeader, request.Bytes);
-                    break;
-                case RequestKind.Read when stream.IsUnread && request.ReadId <= stream.ReleasedReads
-                    && !_application.ScriptAnswers.IsStale:
-                    ReadAsOf(_application.ClusterTime, stream, request);
-                    break;
-                case RequestKind.Read:
-                    AnswerError(stream, Errors.NoQuorum, request.Bytes);
-                    break;
-                default:
-                    TryAnswer(stream, request, onLoan: false);
-                    break;
-            }
-        }
-
-        Advance(stream, onLoan: false);
     }
 
     /// <summary>
@@ -179,24 +154,32 @@ internal sealed class RequestAnswers
         return true;
     }
 
-    /// <summary>Runs a read; false when it is to be run again: behind an entry, or on the dedicated thread.</summary>
+    /// <summary>Runs a confirmed read; false if it is to run later: after an entry, or on the dedicated thread.</summary>
     private bool Read(RequestStream stream, in InFlightRequest request, bool onLoan)
     {
-        if (_repeated.Include(stream))
+        if (stream.HeadRepetition == ReadRepetition.Waiting)
             return false;
 
-        if (_application.ScriptAnswers.IsStale)
+        if (_application.IsLoading || _application.ScriptAnswers.IsStale)
         {
             AnswerError(stream, "LOADING Redis is loading the dataset in memory"u8, request.Bytes);
             return true;
         }
 
+        if (_runner.IsWritingFunction && TryPromote(stream, request))
+            return false;
+
+        long now = _now;
+        bool isByClusterTime = request.IsByClusterTime || stream.HeadRepetition == ReadRepetition.Last;
+        if (!isByClusterTime && NeedsTickFirst(stream, request, now) && _repeated.TryAdd(stream, read: null))
+            return false;
+
+        isByClusterTime |= HasLocalCommands(stream, request);
         _application.BeginReply(stream);
         _reply.LongestNow = onLoan ? LongestOnLoan : int.MaxValue;
-        long now = _now;
-        bool isAborted = IsAborted(stream, request, now);
-        if (isAborted || _runner.Read(
-            _application.LastApplied, _application.ClusterTime, now, request.IsByClusterTime, stream))
+        _runner.Context.IgnoresFindings = !_host.Leads;
+        bool isAborted = IsAborted(stream, request, _application.ClusterTime);
+        if (isAborted || _runner.Read(_application.LastApplied, _application.ClusterTime, now, isByClusterTime, stream))
         {
             if (!isAborted && IsAskedElsewhere(stream, request.Bytes))
             {
@@ -214,13 +197,34 @@ internal sealed class RequestAnswers
             return false;
         }
 
-        if (!_repeated.TryAdd(stream, _runner.Context.HasFindings ? request.Bytes.ToArray() : null))
-        {
-            AnswerError(stream, Errors.NoQuorum, request.Bytes);
-            return true;
-        }
+        return !_repeated.TryAdd(stream, _runner.Context.HasFindings ? request.Bytes.ToArray() : null)
+            && TryAnswer(stream, request, onLoan);
+    }
 
-        return false;
+    /// <summary>
+    /// Whether cluster time has to catch up before a transaction starts: a watched key has expired, or some key has and
+    /// the transaction cannot run twice.
+    /// </summary>
+    private bool NeedsTickFirst(RequestStream stream, in InFlightRequest read, long now) =>
+        _application.ClusterTime < now && (read.Watches?.EarliestExpiry < now
+            || (HasLocalCommands(stream, read) && _runner.Context.Databases.EarliestExpiry < now));
+
+    /// <summary>Commands such as CLIENT KILL have effects, so a transaction with one runs only once.</summary>
+    private static bool HasLocalCommands(RequestStream stream, in InFlightRequest read) =>
+        read.Command is null && stream.LocalParts is not null;
+
+    /// <summary>
+    /// Turns an FCALL into a write: it was taken for a read because this node had not applied the function's new version.
+    /// The connection holds back writes while such a call is under way, so the order of its requests is kept.
+    /// </summary>
+    private bool TryPromote(RequestStream stream, in InFlightRequest read)
+    {
+        if (stream.HasLaterWrite() || !_host.TryPromote(stream, read.Bytes.ToArray()))
+            return false;
+
+        PayloadBlock.Release(read.Bytes);
+        stream.ChangeHead(RequestKind.Write, default);
+        return true;
     }
 
     /// <summary>Runs a confirmed read that can wait for nothing more.</summary>

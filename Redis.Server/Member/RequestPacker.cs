@@ -21,11 +21,11 @@ internal sealed class RequestPacker(PayloadPacker packer)
         {
             byte[] copy = GC.AllocateUninitializedArray<byte>(NameSize + LengthOf(request));
             Write(copy.AsSpan(NameSize), request);
-            request = request with { Bytes = copy.AsMemory(NameSize), IsCopied = true, Database = 0 };
+            request = request with { Bytes = copy.AsMemory(NameSize), IsCopied = true, Database = 0, Header = null };
         }
     }
 
-    /// <summary>Copies a request, with its database before it.</summary>
+    /// <summary>Copies a request, with its header and its database before it.</summary>
     public ReadOnlyMemory<byte> Pack(in StagedRequest request)
     {
         if (request.IsCopied)
@@ -57,11 +57,17 @@ internal sealed class RequestPacker(PayloadPacker packer)
     /// <inheritdoc cref="PayloadPacker.Settle"/>
     public void Settle() => packer.Settle();
 
-    private static int LengthOf(in StagedRequest request) =>
-        request.Database == 0 ? request.Bytes.Length : DatabasePayload.LengthOf(request.Bytes.Length);
+    private static int LengthOf(in StagedRequest request) => (request.Header?.Length ?? 0)
+        + (request.Database == 0 ? request.Bytes.Length : DatabasePayload.LengthOf(request.Bytes.Length));
 
     private static void Write(Span<byte> to, in StagedRequest request)
     {
+        if (request.Header is { } header)
+        {
+            header.CopyTo(to);
+            to = to[header.Length..];
+        }
+
         if (request.Database == 0)
             request.Bytes.Span.CopyTo(to);
         else

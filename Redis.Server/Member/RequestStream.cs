@@ -20,6 +20,9 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : IClie
     private const int InitialCapacity = 4;
     private const int KeptCapacity = 1024;
 
+    private static readonly byte[] NotCommitted = [(byte)'-', .. Errors.NotCommitted, .. "\r\n"u8];
+    private static readonly byte[] NoQuorum = [(byte)'-', .. Errors.NoQuorum, .. "\r\n"u8];
+
     private readonly Lock _lock = new();
     private InFlightRequest[] _ring = new InFlightRequest[InitialCapacity];
     private int _head;
@@ -151,6 +154,15 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : IClie
     /// <summary>Whether the WATCH under way begins the watching. Set by whoever stages it.</summary>
     public bool IsFirstWatch { get; set; }
 
+    /// <summary>
+    /// Names the user of the requests that are submitted next (<see cref="Entries.UserPayload"/>); null: their
+    /// permissions are not checked again. Set by whoever stages them.
+    /// </summary>
+    public byte[]? UserHeader { get; set; }
+
+    /// <summary>Whether the read at the head has waited for an entry. Apply thread only.</summary>
+    public ReadRepetition HeadRepetition { get; set; }
+
     /// <summary>Reads up to this number were released. Application only.</summary>
     public long ReleasedReads { get; set; }
 
@@ -250,6 +262,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : IClie
                 ReplyMode.Skip => ReplyMode.On,
                 _ => ReplyMode,
             };
+            HeadRepetition = ReadRepetition.None;
             _ring[_head] = default;
             _head = (_head + 1) & (_ring.Length - 1);
             _count--;
@@ -308,6 +321,9 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : IClie
             else if (request.Kind == RequestKind.Proxied)
             {
                 PayloadBlock.Release(asked);
+                if (request.Command?.Has(CommandTraits.Watches) == true && reply.Span is [(byte)'+', ..])
+                    Watches?.OnWatchConfirmed();
+
                 HasLeftWaiting |= HasEnded && request.MayWait && IsNothing(reply.Span);
                 // EXEC has no row
                 request.Kind = request.Command is null && LocalParts is not null
@@ -320,6 +336,63 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : IClie
                 request.Bytes = reply;
             }
         }
+    }
+
+    /// <summary>
+    /// Gives an error to one write whose outcome is unknown. The unanswered reads before it fail too, because the state
+    /// may hold the write by the time they would run. Apply thread only.
+    /// </summary>
+    public void LoseWrite(long number)
+    {
+        lock (_lock)
+        {
+            if (number <= _taken)
+                return;
+
+            FailReads(number, confirmed: -1);
+            ref InFlightRequest write = ref _ring[(_head + (int)(number - _taken - 1)) & (_ring.Length - 1)];
+            if (write.Kind == RequestKind.Write)
+                Fail(ref write, NotCommitted);
+        }
+    }
+
+    /// <summary>Gives an error to the unconfirmed reads of a batch, and to no other request. Apply thread only.</summary>
+    /// <param name="through">The number of the batch's last request.</param>
+    public void LoseReads(long through)
+    {
+        lock (_lock)
+            FailReads(through, ReleasedReads);
+    }
+
+    /// <summary>Whether a write follows the request at the head. Apply thread only.</summary>
+    public bool HasLaterWrite()
+    {
+        lock (_lock)
+        {
+            for (int i = 1; i < _count; i++)
+            {
+                if (_ring[(_head + i) & (_ring.Length - 1)].Kind == RequestKind.Write)
+                    return true;
+            }
+
+            return false;
+        }
+    }
+
+    private void FailReads(long through, long confirmed)
+    {
+        for (int i = 0; i < Math.Min(_count, through - _taken); i++)
+        {
+            ref InFlightRequest request = ref _ring[(_head + i) & (_ring.Length - 1)];
+            if (request.Kind == RequestKind.Read && request.ReadId > confirmed)
+                Fail(ref request, NoQuorum);
+        }
+    }
+
+    private static void Fail(ref InFlightRequest request, byte[] error)
+    {
+        PayloadBlock.Release(request.Bytes);
+        (request.Kind, request.Command, request.Bytes) = (RequestKind.Reply, null, error);
     }
 
     /// <summary>A blocking command answers so when it waited for nothing, and when its client left.</summary>

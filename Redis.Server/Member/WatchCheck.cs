@@ -7,9 +7,9 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Member;
 
 /// <summary>
-/// Decides about WATCH: whether what the client of an EXEC watches is as it was, or the transaction does not take
-/// place. A doubt counts as a change. Entries dirty a <see cref="WatchSet"/> when they are applied; the rest is decided
-/// here, at the moment that counts for the transaction.
+/// Decides about the transactions with WATCH that <see cref="ReplicatedWatches"/> does not: those that only read, those
+/// that are passed on to another group, and those of a group that still has members of release 0.2.0. In such a group
+/// the leader decides before it proposes, and counts any entry that might change a watched key as a change.
 /// </summary>
 internal sealed class WatchCheck(Application application, CommandTable table)
 {
@@ -29,13 +29,13 @@ internal sealed class WatchCheck(Application application, CommandTable table)
     /// </summary>
     /// <param name="watches">What decides the transaction.</param>
     /// <param name="told">What the leader was told of on this connection.</param>
-    public static bool IsForLeader(WatchSet watches, WatchSet? told) => watches == told;
+    public static bool IsForLeader(WatchSet watches, WatchSet? told) => watches == told && !watches.HasFailed;
 
     /// <summary>Of a transaction that only reads: it runs now, and sees what is applied.</summary>
     /// <param name="watches">What decides the transaction.</param>
     /// <param name="now">The time by which keys are due.</param>
     public static bool IsClean(WatchSet watches, long now) =>
-        !watches.IsDirty && watches.EarliestExpiry >= now;
+        !watches.AbortsExec && watches.EarliestExpiry >= now;
 
     /// <summary>
     /// Of a transaction that writes, right before it is proposed. What the entries before it will do that are not
@@ -57,7 +57,7 @@ internal sealed class WatchCheck(Application application, CommandTable table)
     public WatchCondition? ConditionOf(WatchSet watches)
     {
         WatchCondition condition = new(application.AppliedIndex, application.Movers > 0, watches);
-        return watches.IsDirty ? null : condition;
+        return watches.AbortsExec ? null : condition;
     }
 
     /// <param name="watches">The keys.</param>

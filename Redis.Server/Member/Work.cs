@@ -15,8 +15,11 @@ internal enum WorkKind : byte
     /// <summary>A stream has requests that need only their turn.</summary>
     Advance,
 
-    /// <summary>Answer a stream's requests up to a number: their fate is not known, or they were refused.</summary>
-    Abandon,
+    /// <summary>The outcome of one write of a stream is unknown.</summary>
+    LoseWrite,
+
+    /// <summary>No leader confirms the reads of a stream's batch.</summary>
+    LoseReads,
 
     /// <summary>A proxied request has its reply.</summary>
     Resolve,
@@ -33,19 +36,20 @@ internal enum WorkKind : byte
 /// <param name="Entry">The entry to apply; of a proxied request its payload alone, the reply.</param>
 /// <param name="Action">The action to run: after the entry, or alone.</param>
 /// <param name="Proposal">What the run has called the entry; 0: nothing.</param>
+/// <param name="Request">The number in the stream of the write that the entry answers.</param>
 internal readonly record struct Work(WorkKind Kind, RequestStream? Stream, long Number, LogEntry Entry, Action? Action,
-    long Proposal = 0)
+    long Proposal = 0, long Request = 0)
 {
-    public static Work Apply(in LogEntry entry, RequestStream? proposer, EntryName name, Action? then) =>
-        new(WorkKind.Apply, proposer, name.Run, entry, then, name.Number);
+    public static Work Apply(in LogEntry entry, in Proposer proposer, EntryName name, Action? then) =>
+        new(WorkKind.Apply, proposer.Stream, name.Run, entry, then, name.Number, proposer.Number);
 
     public static Work ReleaseReads(RequestStream stream, long readId) =>
         new(WorkKind.ReleaseReads, stream, readId, default, null);
 
     public static Work Advance(RequestStream stream) => new(WorkKind.Advance, stream, 0, default, null);
 
-    public static Work Abandon(RequestStream stream, long through) =>
-        new(WorkKind.Abandon, stream, through, default, null);
+    public static Work Lose(in Proposer waiter) =>
+        new(waiter.IsRead ? WorkKind.LoseReads : WorkKind.LoseWrite, waiter.Stream, waiter.Number, default, null);
 
     public static Work Resolve(RequestStream stream, long number, ReadOnlyMemory<byte> reply) =>
         new(WorkKind.Resolve, stream, number, new LogEntry(default, default, 0, reply), null);

@@ -15,7 +15,7 @@ internal static class FunctionCommands
             static (context, args) => Call(context, args, isReadOnly: false),
             static (scripts, args) => scripts.Libraries.Find(args[1]) is { } found
                 && (found.Function.Flags & ScriptFlags.NoWrites) != 0,
-            KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update),
+            KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update) { IsReadByState = true },
         new ScriptCommand("fcall_ro", CommandFlags.ReadOnly,
             static (context, args) => Call(context, args, isReadOnly: true), static (_, _) => true,
             KeyFlags.ReadOnly | KeyFlags.Access),

@@ -19,6 +19,12 @@ internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHand
     /// <summary>Which calls are reads although nobody has said so, because the script's text shows it.</summary>
     public ScriptIsRead IsReadByText { get; init; } = static (_, _) => false;
 
+    /// <summary>
+    /// Whether <see cref="IsRead"/> depends on state that entries replace. A node that lags may then take a write for a
+    /// read, which it finds out at the read index.
+    /// </summary>
+    public bool IsReadByState { get; init; }
+
     /// <summary>Whether the command or the script's header says that this call writes nothing.</summary>
     public bool WritesNothing(Scripts scripts, CommandArgs args) =>
         isRead(scripts, args)

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using Redis.Server.Data;
 
@@ -12,10 +13,22 @@ namespace Redis.Server.Security;
 internal sealed class SharedUsers(CommandTable table, Action<string> changed) : ISnapshotPart
 {
     private const string Field = "raft-users";
+    private const string RevisionField = "raft-users-revision";
 
     private readonly SortedDictionary<string, SharedUser> _users = new(StringComparer.Ordinal);
+    private long _revision;
 
     public bool IsContent => true;
+
+    /// <summary>
+    /// Counts changes since the group reached <see cref="GroupVersion.OrderedRights"/>. It rises after the new rights
+    /// are visible, so whoever reads it first and rights afterwards never sees older rights. Any thread.
+    /// </summary>
+    public long Revision
+    {
+        get => Volatile.Read(ref _revision);
+        set => Volatile.Write(ref _revision, value);
+    }
 
     /// <summary>Whether the cluster knows the user: then its rights, or null if it was deleted.</summary>
     public bool TryFind(string name, out AclRights? rights)
@@ -64,6 +77,7 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
         }
 
         changed(name);
+        Revision++;
     }
 
     /// <summary>Deletes a user; false when there is none.</summary>
@@ -84,6 +98,7 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
         }
 
         changed(name);
+        Revision++;
         return true;
     }
 
@@ -105,9 +120,24 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
 
         if (text.Length > 0)
             extras.Add(Field, AclText.Bytes(text.ToString()));
+
+        if (Revision > 0)
+            extras.Add(RevisionField, AclText.Bytes(Revision.ToString(CultureInfo.InvariantCulture)));
     }
 
     public void Restore(RdbExtras extras)
+    {
+        Replace(extras);
+        Revision = extras.Find(RevisionField) is { } text ? long.Parse(text, CultureInfo.InvariantCulture) : 0;
+    }
+
+    public void RestoreBackup(RdbExtras extras)
+    {
+        Replace(extras);
+        Revision++;
+    }
+
+    private void Replace(RdbExtras extras)
     {
         AclRules rules = new(table, newSeeAllChannels: false);
         HashSet<string> names;

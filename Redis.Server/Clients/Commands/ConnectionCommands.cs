@@ -253,6 +253,7 @@ internal static class ConnectionCommands
         if (client.Requests.Watches is { } watches)
             client.Services.Host.Application.Unwatch(watches);
 
+        client.Requests.Watches = null;
         client.Local.EndPushes();
         client.Requests.ReplyMode = ReplyMode.On;
         reply.IsMuted = client.Requests.IsMuted;

@@ -24,6 +24,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, ProxiedClient> _clients = [];
     private readonly Dictionary<long, RemoteLogin> _strangers = [];
+    private readonly UserHeaders _userHeaders = new(services);
     private readonly List<ProxiedRequest> _requests = [];
     private readonly List<StagedRequest> _staged = [];
 
@@ -73,6 +74,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         }
 
         client.Identify(user, version);
+        client.Requests.UserHeader = _userHeaders.Of(user);
         byte[]? refusal = _strangers.Count > 0 ? RefusalOf(session) : null;
         foreach (ProxiedRequest request in _requests)
         {

@@ -124,8 +124,11 @@ internal sealed class CommandContext
     /// </summary>
     public bool HasFindings { get; set; }
 
-    /// <summary>Whether an entry can be asked for: during a read on the leader.</summary>
-    public bool MayHaveFindings => Databases.LeaderClock > 0;
+    /// <summary>Whether the read that runs can be proposed as an entry: on the leader, in its first run.</summary>
+    public bool MayHaveFindings => Databases.LeaderClock > 0 && !IgnoresFindings;
+
+    /// <summary>Set for reads at a follower, which wait for a tick but are never proposed as an entry.</summary>
+    public bool IgnoresFindings { get; set; }
 
     /// <summary>
     /// Whether the read that runs, or was run, is going to be run again: behind an entry, or where its long reply delays
@@ -156,6 +159,9 @@ internal sealed class CommandContext
 
     /// <summary>Lets commands wait for keys, and ends their waits.</summary>
     public Waiting Waiting => _waiting ??= new Waiting(this);
+
+    /// <summary>Decides whether transactions that depend on WATCH run.</summary>
+    public ReplicatedWatches ReplicatedWatches => field ??= new ReplicatedWatches(this);
 
     /// <summary>Runs requests with a token, and keeps their answers.</summary>
     public OnceRuns Once => field ??= new OnceRuns(this);
@@ -215,6 +221,7 @@ internal sealed class CommandContext
         Databases.ExpireDue(expiries);
         Databases.Answers.ExpireDue(Now);
         Waiting.EndEntry(); // the group that a consumer waits in may have expired
+        ReplicatedWatches.EndEntry();
         Databases.EndEntry();
         Effects?.EndEntry();
     }

@@ -126,6 +126,12 @@ internal static class GroupVersion
     /// <summary>After an election a blocked command is served only once its node has confirmed that it still waits.</summary>
     public const int SuspendedWaits = 4;
 
+    /// <summary>The entry of a transaction carries its watched keys (<see cref="Data.ReplicatedWatches"/>).</summary>
+    public const int ReplicatedWatches = 4;
+
+    /// <summary>Requests name their user, whose permissions are checked in log order.</summary>
+    public const int OrderedRights = 4;
+
     /// <summary>What this program understands: release 0.3.0.</summary>
     public const int Newest = 4;
 }

@@ -32,6 +32,7 @@ internal static class WatchCommands
             return;
         for (int i = 1; i < args.Count; i++)
             context.Databases.Watch(context.Keyspace, args[i], watches);
+        watches.OnWatchConfirmed();
         context.Reply.Ok();
     }
 }

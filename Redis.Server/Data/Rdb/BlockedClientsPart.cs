@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using Raft.Core;
+using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
@@ -165,7 +166,15 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         byte[][] keys = new byte[ReadLength(reader)][];
         for (int i = 0; i < keys.Length; i++)
             keys[i] = reader.ReadBytes(ReadLength(reader));
-        return new BlockedClient(id, deadline, type, keys, reader.ReadBytes(ReadLength(reader)));
+        byte[] frame = reader.ReadBytes(ReadLength(reader));
+        return new BlockedClient(id, deadline, type, keys, frame) { MovesOn = IsMove(frame) };
+    }
+
+    private static bool IsMove(byte[] frame)
+    {
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        return parser.Parse(frame, out _) == ParseStatus.Complete && parser.Count > 0
+            && (parser.Args(frame).Is(0, "blmove"u8) || parser.Args(frame).Is(0, "brpoplpush"u8));
     }
 
     /// <summary>A length that the bytes left can hold.</summary>

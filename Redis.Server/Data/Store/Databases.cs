@@ -262,10 +262,17 @@ internal sealed class Databases
     /// <summary>Ends the watching of all keys of a client.</summary>
     public void Unwatch(WatchSet watches)
     {
-        Watchers -= watches.Count > 0 ? 1 : 0;
+        Watchers -= watches.Count > 0 && watches.IsOfClient ? 1 : 0;
         foreach (WatchedKeys keys in watches.Databases)
             this[keys.Database].Unwatch(keys, watches);
         watches.Clear();
+    }
+
+    /// <summary>Makes all watches dirty: a snapshot replaces entries whose changes this node never sees.</summary>
+    public void InvalidateWatches()
+    {
+        foreach (Keyspace keyspace in _used)
+            keyspace.InvalidateWatches();
     }
 
     /// <summary>From now on changes of the key make <paramref name="watches"/> dirty.</summary>

@@ -372,9 +372,18 @@ internal sealed class Keyspace
         RedisValue value = Peek(key);
         long expiry = value.IsNone ? -1 : ExpiryOf(key);
         long earliest = Math.Min(expiry < 0 ? long.MaxValue : expiry, value.Object?.EarliestExpiry ?? long.MaxValue);
-        if (watches.Add(Number, key, !value.IsNone, earliest))
+        Watch(key, watches, !value.IsNone, earliest);
+    }
+
+    /// <summary>The same for a key whose state at the time of WATCH is given.</summary>
+    public void Watch(ReadOnlySpan<byte> key, WatchSet watches, bool exists, long expiry)
+    {
+        if (watches.Add(Number, key, exists, expiry))
             (_watched ??= new WatchTable(Number)).Add(key, watches);
     }
+
+    /// <summary>See <see cref="Databases.InvalidateWatches"/>.</summary>
+    public void InvalidateWatches() => _watched?.Invalidate();
 
     /// <summary>The client watches these keys of the database no more. See <see cref="Databases.Unwatch"/>.</summary>
     public void Unwatch(WatchedKeys keys, WatchSet watches)

@@ -1,14 +1,21 @@
+using Raft.Storage;
+
 namespace Redis.Server.Data;
 
 /// <summary>The keys that one client watches, and whether any of them has changed since.</summary>
 /// <remarks>
-/// The application fills it, dirties it and empties it. Consensus reads it when the client's EXEC is proposed; then no
-/// WATCH of that client is under way.
+/// The apply thread fills it, dirties it and empties it. The client's network thread reads it when it submits EXEC; no
+/// WATCH of that client is under way then.
 /// </remarks>
-internal sealed class WatchSet
+/// <param name="onChange">Set for one of the <see cref="ReplicatedWatches"/>: called at each change of a key.</param>
+internal sealed class WatchSet(Action? onChange = null)
 {
     private readonly List<WatchedKeys> _databases = [];
     private volatile bool _isDirty;
+    private volatile int _unconfirmed;
+
+    /// <summary>Whether it belongs to a client, and not to the replicated state.</summary>
+    public bool IsOfClient => onChange is null;
 
     /// <summary>Number of keys.</summary>
     public int Count { get; private set; }
@@ -19,13 +26,65 @@ internal sealed class WatchSet
     /// <summary>Whether a watched key has changed, by an entry that is applied.</summary>
     public bool IsDirty => _isDirty;
 
+    /// <summary>Whether a WATCH has not succeeded: nobody knows what has become of its keys.</summary>
+    public bool HasFailed => _unconfirmed > 0;
+
+    /// <summary>Whether EXEC answers null, by what this node has applied.</summary>
+    public bool AbortsExec => _isDirty || HasFailed;
+
     /// <summary>
     /// When the first of the watched keys, or a part of one, expires: from then on they are not as they were.
     /// </summary>
     public long EarliestExpiry { get; private set; } = long.MaxValue;
 
     /// <summary>A watched key has changed.</summary>
-    public void MakeDirty() => _isDirty = true;
+    public void MakeDirty()
+    {
+        _isDirty = true;
+        onChange?.Invoke();
+    }
+
+    /// <summary>The client has sent a WATCH. It counts as failed until <see cref="OnWatchConfirmed"/>.</summary>
+    public void OnWatchSent() => _unconfirmed++;
+
+    /// <summary>The client's latest WATCH has succeeded.</summary>
+    public void OnWatchConfirmed() => _unconfirmed = Math.Max(_unconfirmed - 1, 0);
+
+    /// <summary>For each key: database (4 bytes), whether it existed (1 byte), length (4 bytes), name.</summary>
+    public byte[] EncodeKeys()
+    {
+        using MemoryStream bytes = new();
+        using BinaryWriter writer = new(bytes);
+        foreach (WatchedKeys keys in _databases)
+        {
+            for (int i = 0; i < keys.Keys.Count; i++)
+            {
+                writer.Write(keys.Database);
+                writer.Write(keys.Keys.ValueAt(i));
+                writer.Write(keys.Keys.KeyAt(i).Length);
+                writer.Write(keys.Keys.KeyAt(i));
+            }
+        }
+
+        writer.Flush();
+        return bytes.ToArray();
+    }
+
+    /// <summary>Begins to watch the keys that <see cref="EncodeKeys"/> has written.</summary>
+    /// <exception cref="FormatException">The bytes are damaged.</exception>
+    public void AddEncodedKeys(ReadOnlySpan<byte> encoded, Databases databases)
+    {
+        ByteReader reader = new(encoded, 0);
+        while (!reader.IsAtEnd)
+        {
+            int database = reader.Int();
+            if (database < 0)
+                throw new FormatException($"a watched key is in database {database}");
+
+            bool exists = reader.Byte() != 0;
+            databases[database].Watch(reader.Take(reader.Int()), this, exists, long.MaxValue);
+        }
+    }
 
     /// <summary>The keys of this database, or null.</summary>
     public WatchedKeys? In(int database)
@@ -60,6 +119,7 @@ internal sealed class WatchSet
         _databases.Clear();
         Count = 0;
         _isDirty = false;
+        _unconfirmed = 0;
         EarliestExpiry = long.MaxValue;
     }
 }

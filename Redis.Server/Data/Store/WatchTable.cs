@@ -1,8 +1,7 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The clients that watch keys of a database on this node. Not part of the replicated state: it only observes the
-/// entries.
+/// Who watches which keys of a database: the clients of this node, and the <see cref="ReplicatedWatches"/>.
 /// </summary>
 internal sealed class WatchTable(int database)
 {
@@ -10,14 +9,15 @@ internal sealed class WatchTable(int database)
 
     public bool IsEmpty => _watchers.Count == 0;
 
-    /// <summary>Keys that somebody watches.</summary>
-    public int Count => _watchers.Count;
+    /// <summary>Keys that a client of this node watches.</summary>
+    public int Count { get; private set; }
 
     public void Add(ReadOnlySpan<byte> key, WatchSet watches)
     {
         ref List<WatchSet> watchers = ref _watchers.GetOrAdd(key, out bool existed);
         if (!existed)
             watchers = [];
+        Count += IsOnlyClient(watches, watchers) ? 1 : 0;
         watchers.Add(watches);
     }
 
@@ -26,9 +26,19 @@ internal sealed class WatchTable(int database)
         for (int i = 0; i < keys.Keys.Count; i++)
         {
             int index = _watchers.IndexOf(keys.Keys.KeyAt(i));
-            if (index >= 0 && _watchers.ValueAt(index).Remove(watches) && _watchers.ValueAt(index).Count == 0)
+            if (index < 0 || !_watchers.ValueAt(index).Remove(watches))
+                continue;
+            Count -= IsOnlyClient(watches, _watchers.ValueAt(index)) ? 1 : 0;
+            if (_watchers.ValueAt(index).Count == 0)
                 _watchers.RemoveAt(index);
         }
+    }
+
+    /// <summary>Any key may have changed.</summary>
+    public void Invalidate()
+    {
+        for (int index = 0; index < _watchers.Count; index++)
+            Modified(_watchers.KeyAt(index));
     }
 
     /// <summary>The key changed, appeared or went.</summary>
@@ -77,4 +87,7 @@ internal sealed class WatchTable(int database)
                 Modified(key);
         }
     }
+
+    private static bool IsOnlyClient(WatchSet watches, List<WatchSet> others) =>
+        watches.IsOfClient && !others.Exists(static other => other.IsOfClient);
 }

@@ -46,7 +46,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
         stream.Pursuit = pursuit;
         bool isAsk = SlotRefusal.IsAsk(refusal);
-        ReadOnlySpan<byte> plain = asked.Span;
+        ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(asked.Span);
         AskingPayload.Take(ref plain);
         byte[] payload = isAsk ? AskingPayload.Wrap(plain) : plain.ToArray();
         stream.ChangeHead(RequestKind.Proxied, payload);
@@ -93,6 +93,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         {
             stream.WatchedAt = link;
             stream.Watches = new WatchSet(); // the one that was sent elsewhere before counts as changed
+            stream.Watches.OnWatchSent();
         }
 
         ProxyTraits traits = (watches ? ProxyTraits.None : ProxyTraits.Writes)

@@ -26,7 +26,8 @@ internal readonly record struct ProxyCandidate(
         };
         return new ProxyCandidate(
             request.Watches is null ? traits : traits | ProxyTraits.EndsWatch,
-            DatabasePayload.Wrap(request.Database, request.Bytes),
+            DatabasePayload.Wrap(
+                request.Database, Envelope.Keep(Envelope.WithoutLogHeaders(request.Bytes.Span), request.Bytes)),
             inStream,
             request.MayWait,
             request.Command?.Has(CommandTraits.Watches) == true ? stream.Watches : null,

@@ -14,6 +14,6 @@ internal static class SnapshotContents
         new BlockedClientsPart(context.Databases.Blocked), context.Scripts.Cache, context.Scripts.Libraries,
         new DataOptionsPart(context), new GroupVersionPart(context), new OnceAnswersPart(context.Databases),
         context.Following, context.ReplicaFeed, context.Shards, context.Shards.Common, context.Shards.Announcements,
-        context.BackupTimes, new AppliedProposalsPart(context.Proposals),
+        context.BackupTimes, new AppliedProposalsPart(context.Proposals), context.ReplicatedWatches,
     ];
 }

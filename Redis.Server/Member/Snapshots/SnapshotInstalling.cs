@@ -14,6 +14,7 @@ internal sealed class SnapshotInstalling(
     /// <summary>On the application's turn; loading goes on on a thread of its own.</summary>
     public void Begin(SnapshotStore store, SnapshotId id)
     {
+        application.IsLoading = true;
         proxy.FallBehind();
         admission.IsInstalling = true;
         _thread = BackgroundThread.Start("snapshot install", () => Load(store, id));
@@ -56,6 +57,7 @@ internal sealed class SnapshotInstalling(
         else
         {
             application.StateStays();
+            application.IsLoading = false;
             server.SnapshotRejected(id);
         }
     }

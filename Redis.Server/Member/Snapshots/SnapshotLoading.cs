@@ -233,6 +233,7 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
 
     private void Adopt(Databases loaded, RdbExtras extras)
     {
+        context.Databases.InvalidateWatches();
         context.Databases.TakeOver(loaded);
         foreach (ISnapshotPart part in context.SnapshotParts)
             part.Restore(extras);

@@ -1,0 +1,29 @@
+using Redis.Server.Data;
+using Redis.Server.Entries;
+using Redis.Server.Security;
+
+namespace Redis.Server.Clients;
+
+/// <summary>Makes the <see cref="UserPayload"/> header of a connection, and keeps it until users change.</summary>
+internal sealed class UserHeaders(ClientServices services)
+{
+    private (string? User, long Revision) _key;
+    private byte[]? _header;
+
+    /// <summary>
+    /// The header for requests that are checked from now on; null where users are not replicated, or the group does not
+    /// know the header yet.
+    /// </summary>
+    public byte[]? Of(string user)
+    {
+        if (services.Host.AppliedGroupVersion < GroupVersion.OrderedRights || !services.SharesUsers)
+            return null;
+
+        SharedUsers users = services.Users.Shared;
+        long revision = users.Revision;
+        if (_key != (user, revision))
+            (_key, _header) = ((user, revision), UserPayload.Header(user, revision, users.TryFind(user, out _)));
+
+        return _header;
+    }
+}
