@@ -161,7 +161,7 @@ internal sealed class LocalExecutor : IDisposable
     {
         Writer.Clear();
         LogEntry entry = new(new EntryId(1, ++_index), EntryType.Application, Now, payload);
-        _runner.Lookahead.Cover([.. Enumerable.Repeat(Work.Apply(entry, null, default, null), 4)]);
+        _runner.Lookahead.Cover([.. Enumerable.Repeat(Work.Apply(entry, default, default, null), 4)]);
         _runner.Prepare(payload);
         _runner.Apply(entry, client: null);
     }
