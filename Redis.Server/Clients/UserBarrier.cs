@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Data;
 using Redis.Server.Member;
 using Redis.Server.Protocol;
@@ -49,10 +50,10 @@ internal sealed class UserBarrier(ClientServices services)
     public async Task PassAsync(long received)
     {
         (IsRequested, _coveredBytes) = (false, received);
-        TaskCompletionSource passed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        Completion passed = new();
         if (services.Host.Consensus.CatchUp(_ => passed.TrySetResult()))
         {
-            await passed.Task.WaitAsync(services.Options.Raft.ProxyResponseTimeout)
+            await passed.Task.WaitAsync(services.Options.Raft.ProxyResponseTimeout, Platform.Time)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
