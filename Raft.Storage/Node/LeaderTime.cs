@@ -12,9 +12,12 @@ internal sealed class LeaderTime(TimeProvider time)
     private long _offset = Unknown;
 
     /// <summary>Milliseconds since the Unix epoch; null if no leader has sent its time.</summary>
-    public long? Now => Volatile.Read(ref _offset) is not Unknown and long offset ? offset + time.Milliseconds() : null;
+    public long? Now => Volatile.Read(ref _offset) is not Unknown and long offset
+        ? (offset + ElapsedTicks) / TimeSpan.TicksPerMillisecond : null;
+
+    private long ElapsedTicks => time.GetElapsedTime(0).Ticks;
 
     /// <summary>Takes the time in a frame of the leader; 0 stands for a release that sends none.</summary>
-    public void OnReceived(long leaderTime) =>
-        Volatile.Write(ref _offset, leaderTime == 0 ? Unknown : leaderTime - time.Milliseconds() - 1);
+    public void OnReceived(long leaderTime) => Volatile.Write(
+        ref _offset, leaderTime == 0 ? Unknown : (leaderTime * TimeSpan.TicksPerMillisecond) - ElapsedTicks);
 }

@@ -1,0 +1,178 @@
+using NUnit.Framework;
+using Redis.Server.Data;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Requests;
+
+/// <summary>EXEC aborts if a watched key has changed or the node cannot know, and runs otherwise.</summary>
+internal sealed class WatchInLogOrderTests
+{
+    private SimulatedCluster _cluster = null!;
+
+    [SetUp]
+    public void Start() => _cluster = SimulatedCluster.Start();
+
+    [TearDown]
+    public void Stop() => _cluster.Dispose();
+
+    [Test]
+    public void OnAQuietCluster_ATransactionIsOneEntry([Values(1, 2)] int node)
+    {
+        SimulatedClient client = Watch(node, "k");
+        long before = _cluster.Leader.LastIndex;
+
+        Assert.That(Exec(client), Is.EqualTo("[1]"));
+        Assert.That(_cluster.Leader.LastIndex, Is.EqualTo(before + 1));
+    }
+
+    [Test]
+    public void UnappliedWritesOfOtherKeys_DoNotAbort([Values(1, 2)] int node,
+        [Values("SET other 1", "EVAL \"return redis.call('INCR', 'other')\" 0", "LPUSH src x", "SWAPDB 3 4", "DEL k")]
+        string before)
+    {
+        _cluster[3].Connect().Send("BLMOVE src dst LEFT LEFT 0");
+        _cluster.RunFor(100);
+        SimulatedClient client = Watch(node, "k");
+
+        Assert.That(Exec(client, before), Is.EqualTo("[1]"));
+        AssertRuns(1);
+        Assert.That(_cluster.Nodes.Select(each => each.Server.Context.ReplicatedWatches.Count), Has.All.Zero);
+    }
+
+    [Test]
+    public void UnappliedWritesOfTheKey_Abort([Values(1, 2)] int node,
+        [Values("LPUSH dst x", "EVAL \"return redis.call('SET', 'dst', 1)\" 0", "LPUSH src x")] string before)
+    {
+        _cluster[3].Connect().Send("BLMOVE src dst LEFT LEFT 0");
+        _cluster.RunFor(100);
+        SimulatedClient client = Watch(node, "dst");
+
+        Assert.That(Exec(client, before), Is.EqualTo("nil"));
+        AssertRuns(0);
+    }
+
+    [TestCase("SET k theirs", "nil")]
+    [TestCase("SET other 2", "[1]")]
+    public void AWriteBetweenTwoAttempts_Counts_AlsoAtANodeThatStartsFromASnapshot(string between, string reply)
+    {
+        SimulatedClient client = BeginUndecidedAtNode2();
+        _cluster[3].Compact();
+        _cluster[3].Restart();
+        _cluster[1].Call(between);
+        _cluster[2].WithholdEntries(false);
+
+        Assert.That(client.Read(), Is.EqualTo(reply));
+        AssertRuns(reply == "nil" ? 0 : 1);
+    }
+
+    [Test]
+    public void AReplicatedWatchThatHasExpired_IsRenewed()
+    {
+        SimulatedClient client = BeginUndecidedAtNode2("--raft.proxy-response-timeout 60000");
+        _cluster.RunFor((int)ReplicatedWatches.Lifetime + 100);
+        _cluster[1].Call("SET other 2");
+        Assert.That(_cluster[1].Server.Context.ReplicatedWatches.Count, Is.Zero);
+        _cluster[2].WithholdEntries(false);
+
+        Assert.That(client.Read(), Is.EqualTo("[1]"));
+        AssertRuns(1);
+    }
+
+    [Test]
+    public void ReplicatedWatches_AreNotCountedAsClients()
+    {
+        BeginUndecidedAtNode2();
+
+        Assert.That(_cluster[1].Call("INFO clients"),
+            Does.Contain("watching_clients:0").And.Contain("total_watched_keys:0"));
+    }
+
+    [Test]
+    public void AKeyThatHasExpired_Aborts([Values(1, 2)] int node, [Values("INCR runs", "GET k")] string queued)
+    {
+        _cluster[1].Call("SET k v PX 500");
+        SimulatedClient client = Watch(node, "k");
+        _cluster.RunFor(501);
+
+        Assert.That(client.Pipeline("MULTI", queued, "EXEC")[^1], Is.EqualTo("nil"));
+    }
+
+    [Test]
+    public void AWatchThatFailed_AbortsTheNextExecOnly([Values("INCR runs", "GET k")] string queued)
+    {
+        SimulatedClient client = _cluster[2].Connect();
+        Assert.That(client.Call("PING"), Is.EqualTo("PONG"));
+        _cluster.Network.Partition(2);
+        Assert.That(client.Call("WATCH k"), Does.StartWith("-"));
+        _cluster.Network.Heal();
+        _cluster.Converge();
+        Assert.That(client.Call("WATCH another"), Is.EqualTo("OK"));
+
+        Assert.That(client.Pipeline("MULTI", queued, "EXEC")[^1], Is.EqualTo("nil"));
+        Assert.That(Exec(client), Is.EqualTo("[1]"));
+    }
+
+    [Test]
+    public void AChangeThatASnapshotHides_Aborts()
+    {
+        SimulatedClient client = Watch(2, "lock");
+        _cluster.Network.Partition(2);
+        _cluster[1].Connect().Pipeline("SET lock other", "DEL lock");
+        _cluster[1].Compact();
+        _cluster.Network.Reset(1, 2);
+        _cluster.Network.Heal();
+        _cluster.Converge();
+        Assert.That(_cluster[2].Call("INFO raft"), Does.Contain("raft_snapshots_received:1"));
+
+        Assert.That(Exec(client), Is.EqualTo("nil"));
+    }
+
+    /// <summary>The leader of a group with members of release 0.2.0 needs this to decide about WATCH.</summary>
+    [Test]
+    public void AWaitingMove_IsKnownAsOneAfterASnapshot()
+    {
+        _cluster[2].Connect().Send("BLMOVE src dst LEFT LEFT 0");
+        _cluster[2].Connect().Send("BLPOP src 0");
+        _cluster.RunFor(100);
+        _cluster[3].Compact();
+        _cluster[3].Restart();
+        _cluster.Converge();
+
+        Assert.That(_cluster[3].Server.Host.Application.Movers, Is.EqualTo(1));
+    }
+
+    private static string Exec(SimulatedClient client, params string[] before) =>
+        client.Pipeline([.. before, "MULTI", "INCR runs", "EXEC"])[^1];
+
+    private SimulatedClient Watch(int node, string key)
+    {
+        SimulatedClient client = _cluster[node].Connect();
+        Assert.That(client.Call($"WATCH {key}"), Is.EqualTo("OK"));
+        return client;
+    }
+
+    /// <summary>The first attempt is applied at nodes 1 and 3. The client's node has not seen it yet.</summary>
+    private SimulatedClient BeginUndecidedAtNode2(string? options = null)
+    {
+        if (options is not null)
+        {
+            _cluster.Dispose();
+            _cluster = SimulatedCluster.Start(new ClusterSettings { Options = options });
+        }
+
+        SimulatedClient client = Watch(2, "k");
+        _cluster[2].WithholdEntries();
+        _cluster[1].Call("SET other 1");
+        Assert.That(client.Pipeline("MULTI", "INCR runs"), Is.EqualTo(new[] { "OK", "QUEUED" }));
+        client.Send("EXEC");
+        _cluster.RunUntil(() => _cluster[3].Server.Context.ReplicatedWatches.Count == 1);
+        return client;
+    }
+
+    private void AssertRuns(int count)
+    {
+        _cluster.Converge();
+        Assert.That(_cluster.Nodes.Select(node => node.Call("GET runs")).ToList(),
+            Has.All.EqualTo(count == 0 ? "nil" : $"{count}"));
+    }
+}
