@@ -27,6 +27,9 @@ internal static class Elements
 
     public static byte[] ToArray(PackedElement element) => element.ToArray();
 
+    /// <summary>For assertions: NUnit compares arrays byte by byte, far more slowly than strings.</summary>
+    public static string AsText(byte[] element) => Encoding.Latin1.GetString(element);
+
     private static byte[] Text(int length, int number)
     {
         byte[] text = new byte[length];

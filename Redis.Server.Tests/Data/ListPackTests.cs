@@ -115,8 +115,8 @@ internal sealed class ListPackTests
             forward.Add(pack[at].ToArray());
         for (int at = pack.Last; at != ListPack.None; at = pack.Previous(at))
             backward.Insert(0, pack[at].ToArray());
-        Assert.That(forward, Is.EqualTo(model));
-        Assert.That(backward, Is.EqualTo(model));
+        Assert.That(forward.Select(Elements.AsText), Is.EqualTo(model.Select(Elements.AsText)));
+        Assert.That(backward.Select(Elements.AsText), Is.EqualTo(model.Select(Elements.AsText)));
         Assert.That(pack.Count, Is.EqualTo(model.Count));
         Assert.That(pack.Capacity, Is.LessThanOrEqualTo(pack.Size + pack.Size / 2 + 64));
         Assert.That(ListPack.TryLoad(pack.Bytes.ToArray(), out ListPack loaded));

@@ -52,7 +52,7 @@ internal sealed class QuickListTests
                 int expected = isForward ? index : index - 1;
                 Assert.That(next.IsValid, Is.EqualTo(expected >= 0 && expected < model.Count));
                 if (next.IsValid)
-                    Assert.That(next.Element.ToArray(), Is.EqualTo(model[expected]));
+                    Assert.That(Elements.AsText(next.Element.ToArray()), Is.EqualTo(Elements.AsText(model[expected])));
                 break;
             case 5 when model.Count > 20:
                 int count = Math.Min((int)((uint)step / 256 % 20), model.Count - index);
@@ -73,11 +73,15 @@ internal sealed class QuickListTests
             forward.Add(at.Element.ToArray());
         for (QuickListCursor at = list.Last; at.IsValid; at = at.Previous())
             backward.Insert(0, at.Element.ToArray());
-        Assert.That(forward, Is.EqualTo(model));
-        Assert.That(backward, Is.EqualTo(model));
+        Assert.That(forward.Select(Elements.AsText), Is.EqualTo(model.Select(Elements.AsText)));
+        Assert.That(backward.Select(Elements.AsText), Is.EqualTo(model.Select(Elements.AsText)));
         Assert.That(list.Count, Is.EqualTo(model.Count));
         for (int index = -model.Count; index < model.Count; index++)
-            Assert.That(list.Seek(index).Element.ToArray(), Is.EqualTo(model[index < 0 ? index + model.Count : index]));
+        {
+            Assert.That(Elements.AsText(list.Seek(index).Element.ToArray()),
+                Is.EqualTo(Elements.AsText(model[index < 0 ? index + model.Count : index])));
+        }
+
         Assert.That(list.Seek(model.Count).IsValid, Is.False);
         Assert.That(list.Seek(-model.Count - 1).IsValid, Is.False);
         long bytes = 0;

@@ -11,7 +11,7 @@ namespace Redis.Server.Tests.Oracle;
 /// Every command tells the same keyspace events, in the same order, and dirties the same keys as redis-server 7.0.
 /// </summary>
 [TestFixture(6)]
-[TestFixture(60, Category = "Long")]
+[TestFixture(50, Category = "Long")]
 internal sealed class EventTests(int runs)
 {
     private const int Length = 40;
@@ -26,7 +26,7 @@ internal sealed class EventTests(int runs)
     {
         using EventOracle oracle = new();
         IEnumerable<Request[]> sequences = Gen.ArrayOf(family.Requests, Length)
-            .Sample(50, new Rnd(20_260_101UL), runs);
+            .Sample(runs, new Rnd(20_260_101UL), size: 60);
         int events = 0;
         foreach (Request[] sequence in sequences)
         {
@@ -42,7 +42,7 @@ internal sealed class EventTests(int runs)
                 // In what order SORT looks up the keys of its patterns is its own affair.
                 bool isOrdered = !sequence[i].Name.StartsWith("sort", StringComparison.Ordinal);
                 Assert.That(ours, isOrdered ? Is.EqualTo(theirs[i]) : Is.EquivalentTo(theirs[i]),
-                    string.Join('\n', sequence.Take(i + 1).Select(request => request.ToString())));
+                    () => string.Join('\n', sequence.Take(i + 1).Select(request => request.ToString())));
             }
         }
 
