@@ -536,6 +536,25 @@ Task("PublishCheck")
     System.IO.Directory.Delete(elsewhere, recursive: true);
 });
 
+Task("Wine")
+    .Description("Publishes the server for win-x64 and runs a cluster of it under Wine; skipped without Wine.")
+    .WithCriteria(() => IsRunningOnLinux() && Context.Tools.Resolve("wine") is not null, "Wine is not installed")
+    .IsDependentOn("Build")
+    .Does(() =>
+{
+    PublishServers(["win-x64"]);
+    DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
+    {
+        Configuration = configuration,
+        NoBuild = true,
+        Filter = "FullyQualifiedName~WineTests",
+        EnvironmentVariables = new Dictionary<string, string>
+        {
+            ["REDIS_RAFT_WINDOWS_SERVER"] = MakeAbsolute(artifacts + File("publish/win-x64/redis-raft-server.exe")).FullPath,
+        },
+    });
+});
+
 Task("FormatCheck")
     .Description("Says what is not formatted.")
     .Does(() => DotNetFormat(solution, new DotNetFormatSettings { VerifyNoChanges = true }));

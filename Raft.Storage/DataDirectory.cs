@@ -3,7 +3,8 @@ namespace Raft.Storage;
 /// <summary>The directory that one node keeps its files in, locked against other processes while it is open.</summary>
 public sealed class DataDirectory : IDisposable
 {
-    private const string LockName = "raft.lock";
+    /// <summary>Name of the lock file.</summary>
+    internal const string LockName = "raft.lock";
 
     private readonly IDisposable _lock;
 

@@ -26,7 +26,9 @@ internal static class FileSync
             throw LibC.LastError("fdatasync", path);
     }
 
-    private static void Sync(SafeFileHandle file, string path)
+    /// <summary>Syncs the data and metadata of a file or, on Unix, a directory.</summary>
+    /// <exception cref="IOException">It may not be on the disk.</exception>
+    public static void Sync(SafeFileHandle file, string path)
     {
         if (OperatingSystem.IsWindows())
             RandomAccess.FlushToDisk(file); // FlushFileBuffers, whose failure .NET does report

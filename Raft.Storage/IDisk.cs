@@ -34,6 +34,7 @@ public interface IDisk
     /// <summary>
     /// Gives a file another name, in place of a file that has it. Durable after <see cref="SyncDirectory"/>.
     /// </summary>
+    /// <exception cref="UnauthorizedAccessException">On Windows also if the file to be replaced is open.</exception>
     void Rename(string from, string to);
 
     /// <summary>Removes a file; none of that name is no error. Durable after <see cref="SyncDirectory"/>.</summary>

@@ -52,8 +52,7 @@ public sealed class PosixDisk : IDisk
             throw LibC.LastError("opening the directory", path);
 
         using SafeFileHandle handle = new(descriptor, ownsHandle: true);
-        if (LibC.Sync(handle) != 0)
-            throw LibC.LastError("fsync of the directory", path);
+        FileSync.Sync(handle, path);
     }
 
     /// <inheritdoc/>

@@ -15,12 +15,16 @@ namespace Raft.Storage;
 /// </remarks>
 public sealed class SnapshotStore : IDisposable
 {
+    /// <summary>Suffix of the old snapshot while it is being replaced on Windows.</summary>
+    internal const string DisplacedSuffix = ".displaced";
+
     private const string TakenSuffix = ".taken.tmp";
     private const string ReceivedSuffix = ".received.tmp";
     private const string FormerSuffix = ".former" + TakenSuffix; // so that every release removes a leftover
 
     private readonly DataDirectory _directory;
     private readonly Lock _replacing = new();
+    private readonly Lock _displacing = new(); // held while the snapshot's name is briefly absent
     private readonly Lock _gate = new();
     private readonly Lock _reception = new();
     private byte[] _chunk = [];
@@ -29,6 +33,7 @@ public sealed class SnapshotStore : IDisposable
     private Reception? _receiving;
     private Reception? _arrived;
     private long _receptions;
+    private long _displacements;
     private long _receivedBytes;
     private long _unfinished;
     private bool _isClosed;
@@ -100,6 +105,7 @@ public sealed class SnapshotStore : IDisposable
                 }
             }
 
+            store.RecoverDisplaced();
             if (directory.Disk.Exists(store.Path))
                 store._latest = directory.Disk.Open(store.Path, DiskOpen.Read);
 
@@ -146,9 +152,15 @@ public sealed class SnapshotStore : IDisposable
 
     /// <summary>The snapshot from its beginning.</summary>
     /// <exception cref="StorageException">There is none.</exception>
-    public Stream OpenRead() => Exists
-        ? new DiskFileStream(_directory.Disk.Open(Path, DiskOpen.Read))
-        : throw new StorageException($"There is no snapshot '{Path}'.");
+    public Stream OpenRead()
+    {
+        lock (_displacing)
+        {
+            return Exists
+                ? new DiskFileStream(_directory.Disk.Open(Path, DiskOpen.Read))
+                : throw new StorageException($"There is no snapshot '{Path}'.");
+        }
+    }
 
     /// <summary>
     /// Some bytes of the snapshot, at most <paramref name="maxBytes"/>; valid until the next call. Empty when
@@ -279,7 +291,7 @@ public sealed class SnapshotStore : IDisposable
             GradualRemoval? removal = PosixDisk.Has(_latest) ? GradualRemoval.Begin(Path, Path + FormerSuffix) : null;
             try
             {
-                _directory.Disk.Rename(temporary, Path);
+                MoveIntoPlace(temporary);
                 _directory.Disk.SyncDirectory(_directory.Path);
                 IDiskFile replaced = _directory.Disk.Open(Path, DiskOpen.Read);
                 IDiskFile? former;
@@ -294,6 +306,69 @@ public sealed class SnapshotStore : IDisposable
                 removal?.End();
             }
         }
+    }
+
+    private void MoveIntoPlace(string temporary)
+    {
+        try
+        {
+            _directory.Disk.Rename(temporary, Path);
+        }
+        catch (UnauthorizedAccessException) when (Exists)
+        {
+            Displace(temporary);
+        }
+    }
+
+    /// <summary>
+    /// Windows refuses to rename over an open file, and the snapshot is open here and in its readers. An open file can
+    /// be renamed away, though. <see cref="RecoverDisplaced"/> handles a crash between the steps.
+    /// </summary>
+    private void Displace(string temporary)
+    {
+        IDisk disk = _directory.Disk;
+        string displaced = Path + DisplacedSuffix;
+        lock (_displacing)
+        {
+            disk.Rename(Path, displaced);
+            try
+            {
+                disk.Rename(temporary, Path);
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                disk.Rename(displaced, Path);
+                throw;
+            }
+        }
+
+        try
+        {
+            // A deleted file may keep its name until its last reader closes it, so it needs a name of its own.
+            string obsolete = $"{Path}.{++_displacements}{FormerSuffix}";
+            disk.Rename(displaced, obsolete);
+            disk.Delete(obsolete);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The new snapshot is in place. The next start removes the leftover.
+        }
+    }
+
+    /// <summary>Restores the old snapshot if the new one never took its place; otherwise removes it.</summary>
+    private void RecoverDisplaced()
+    {
+        IDisk disk = _directory.Disk;
+        string displaced = Path + DisplacedSuffix;
+        if (!disk.Exists(displaced))
+            return;
+
+        if (disk.Exists(Path))
+            disk.Delete(displaced);
+        else
+            disk.Rename(displaced, Path);
+
+        disk.SyncDirectory(_directory.Path);
     }
 
     /// <summary>The content of a snapshot that came in whole; chunks no longer touch it.</summary>

@@ -33,6 +33,22 @@ jobs:
         with: {global-json-file: global.json}
       - run: .ci/run
 
+  # README's test command on the other systems.
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-15, windows-2025]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-dotnet@v5
+        with: {global-json-file: global.json}
+      - run: dotnet test -c Release
+        env:
+          CI: "false" # these machines have no redis-server 7.0, so comparisons with it are skipped
+
   packages:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
@@ -122,6 +138,7 @@ jobs:
         command:
           - dotnet cake --target=PlantedBugList
           - dotnet cake --target=PlantedBugs
+          - sudo apt-get install -y --no-install-recommends wine wine64 && dotnet cake --target=Wine
           - dotnet cake --target=Soak --minutes=60
           - dotnet cake --target=Differential --minutes=30
           - dotnet cake --target=KillLoop --rounds=100

@@ -133,6 +133,64 @@ internal sealed class SnapshotStoreTests
         Assert.That(disk.Paths, Has.None.Contains("dump"));
     }
 
+    [Test]
+    public void On_Windows_snapshots_replace_one_that_is_being_read()
+    {
+        FaultyDisk disk = new();
+        using DataDirectory directory = DataDirectory.Open("/data", new WindowsDisk(disk));
+        using SnapshotStore store = SnapshotStore.Open(directory, "dump.rdb");
+        Take(store, 5);
+        using Stream reader = store.OpenRead();
+        Take(store, 6);
+        Assert.That(ReadAll(store, Receive(store, 7)), Is.EqualTo(new byte[] { 7 }));
+
+        Assert.That(reader.Length, Is.EqualTo(Content.Length));
+        Assert.That(disk.Paths.Select(Path.GetFileName), Is.EqualTo(new[] { "dump.rdb", "raft.lock" }));
+    }
+
+    [Test]
+    public void On_Windows_a_crash_or_failure_at_any_step_leaves_the_old_or_the_new_snapshot(
+        [Values] CrashKind kind, [Values] bool isPowerCut)
+    {
+        bool isLast = false;
+        for (int step = 1; !isLast; step++)
+        {
+            FaultyDisk disk = new();
+            SnapshotStore store = OpenOnWindows(disk);
+            Receive(store, 1);
+            int before = disk.Steps;
+            (disk.CutAt, disk.FailAt) = isPowerCut ? (before + step, 0) : (0, before + step);
+            bool isInstalled = false;
+            try
+            {
+                Receive(store, 2);
+                isInstalled = true;
+                isLast = disk.Steps < before + step; // the fault came too late: every step has been tried
+            }
+            catch (Exception e) when (e is PowerCutException or StorageException or IOException)
+            {
+                Assert.That(isPowerCut || disk.Exists(store.Path), $"a failure at step {step} leaves a snapshot");
+            }
+
+            disk.Crash(kind, new Random(step));
+            using SnapshotStore reopened = OpenOnWindows(disk);
+            Assert.That(ReadAll(reopened, default).Single(), isInstalled ? Is.EqualTo(2) : Is.AnyOf(1, 2), $"{step}");
+            Assert.That(disk.Paths.Select(Path.GetFileName), Is.EqualTo(new[] { "dump.rdb", "raft.lock" }));
+        }
+    }
+
+    private static SnapshotStore OpenOnWindows(FaultyDisk disk) =>
+        SnapshotStore.Open(DataDirectory.Open("/data", new WindowsDisk(disk)), "dump.rdb");
+
+    /// <summary>Installs a snapshot whose only byte is its index.</summary>
+    private static SnapshotId Receive(SnapshotStore store, byte index)
+    {
+        SnapshotId id = new(new EntryId(1, index), 1, 1);
+        store.StoreChunk(id, 0, [index]);
+        Assert.That(store.Install(id), Is.True);
+        return id;
+    }
+
     private static SnapshotId Take(SnapshotStore store, long index)
     {
         using SnapshotStream stream = store.Create(new EntryId(1, index));

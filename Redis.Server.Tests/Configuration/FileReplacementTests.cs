@@ -78,6 +78,19 @@ internal sealed class FileReplacementTests
         Assert.That(Directory.GetFiles(_directory), Is.EqualTo(new[] { _file }));
     }
 
+    /// <summary>A FIFO in the place of the temporary file accepts the writes, but fsync fails on it.</summary>
+    [Test]
+    [Platform("Linux")]
+    public async Task AFailedSync_IsReported_AndTheOldFileStays()
+    {
+        string temporary = $"{_file}.new-{Environment.ProcessId}";
+        await RunAsync("mkfifo", temporary);
+        using FileStream reader = new(temporary, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
+        Assert.That(() => FileReplacement.Write(_file, "new"u8),
+            Throws.InstanceOf<IOException>().With.Message.StartsWith("fsync failed"));
+        Assert.That(File.ReadAllText(_file), Does.StartWith("old"));
+    }
+
     private static async Task<string> RunAsync(string program, params string[] arguments)
     {
         using Process process = Process.Start(

@@ -45,6 +45,7 @@ internal static class InstalledProgram
             throw;
         }
 
-        return (process.ExitCode, await output + await errors);
+        string printed = await output + await errors;
+        return (process.ExitCode, printed.Replace(Environment.NewLine, "\n", StringComparison.Ordinal));
     }
 }

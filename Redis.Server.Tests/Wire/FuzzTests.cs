@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using NUnit.Framework;
 using Redis.Server.Tests.Cluster;
 
@@ -73,9 +74,7 @@ internal sealed class FuzzTests : SingleNode
     private async Task<long> MemoryAsync(TestClient client)
     {
         await client.CallAsync("PING");
-        string line = (await File.ReadAllLinesAsync($"/proc/{Node.Process.Id}/status")).First(
-            line => line.StartsWith("VmRSS", StringComparison.Ordinal));
-        return long.Parse(line.Split(' ', StringSplitOptions.RemoveEmptyEntries)[1],
-            System.Globalization.CultureInfo.InvariantCulture) * 1024;
+        using Process process = Process.GetProcessById(Node.Process.Id);
+        return process.WorkingSet64;
     }
 }

@@ -336,9 +336,17 @@ internal sealed class Listener : IDisposable
             return;
 
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, seconds);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, Math.Max(1, seconds / 3));
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, 3);
+        try
+        {
+            const SocketOptionLevel tcp = SocketOptionLevel.Tcp;
+            socket.SetSocketOption(tcp, SocketOptionName.TcpKeepAliveTime, seconds);
+            socket.SetSocketOption(tcp, SocketOptionName.TcpKeepAliveInterval, Math.Max(1, seconds / 3));
+            socket.SetSocketOption(tcp, SocketOptionName.TcpKeepAliveRetryCount, 3);
+        }
+        catch (SocketException)
+        {
+            // A system without these options (Wine) keeps its default intervals. Redis serves the client anyway, too.
+        }
     }
 
     /// <summary>

@@ -8,7 +8,7 @@ namespace Redis.Server.Configuration;
 /// </summary>
 internal static class FileReplacement
 {
-    /// <exception cref="IOException">It could not be written; the old file is as it was.</exception>
+    /// <exception cref="IOException">It could not be made durable; the file is the old or the new one.</exception>
     /// <exception cref="UnauthorizedAccessException">This process may not write it.</exception>
     public static void Write(string path, ReadOnlySpan<byte> content)
     {
@@ -25,6 +25,8 @@ internal static class FileReplacement
             File.Delete(temporary);
             throw;
         }
+
+        new PosixDisk().SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(target))!);
     }
 
     private static void Create(string path, string? like, ReadOnlySpan<byte> content)

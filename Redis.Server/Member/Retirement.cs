@@ -84,17 +84,21 @@ internal sealed class Retirement(
     {
         string target = Path.Combine(options.Directory,
             string.Create(CultureInfo.InvariantCulture, $"{FolderPrefix}{nodeId}"));
-        Directory.CreateDirectory(target);
-        foreach (string file in Directory.EnumerateFiles(options.Directory))
-        {
-            string name = Path.GetFileName(file);
-            if (name == options.DbFileName || name.StartsWith(options.Raft.LogFileName, StringComparison.Ordinal)
-                || name.StartsWith("raft.", StringComparison.Ordinal))
-            {
-                File.Move(file, Path.Combine(target, name), overwrite: true);
-            }
-        }
+        PosixDisk disk = new();
+        disk.CreateDirectory(target);
 
+        // The lock file stays: it is still held, and Windows cannot move it. The metadata goes last, so that after an
+        // interruption the remaining snapshot is not mistaken for a file to import.
+        IEnumerable<string> names = disk.List(options.Directory)
+            .Where(name => name == options.DbFileName || name.StartsWith("raft.", StringComparison.Ordinal)
+                || name.StartsWith(options.Raft.LogFileName, StringComparison.Ordinal))
+            .Where(name => name != DataDirectory.LockName)
+            .OrderBy(name => name == MetadataFile.FileName);
+        foreach (string name in names)
+            disk.Rename(Path.Combine(options.Directory, name), Path.Combine(target, name));
+
+        disk.SyncDirectory(target);
+        disk.SyncDirectory(options.Directory);
         logger.LogWarning("Node {NodeId} was removed from its cluster; its files are now in {Directory}", nodeId,
             target);
     }

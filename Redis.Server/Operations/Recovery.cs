@@ -166,11 +166,14 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, Func<S
                 string.Create(CultureInfo.InvariantCulture, $"before-recovery-{oldClusterId[..8]}-{i}"));
         }
 
-        Directory.CreateDirectory(aside);
+        PosixDisk disk = new();
+        disk.CreateDirectory(aside);
         foreach (string file in FilesIn(options.Directory))
             File.Move(file, Path.Combine(aside, Path.GetFileName(file)));
+        disk.SyncDirectory(aside);
         foreach (string file in FilesIn(_scratch))
             File.Move(file, Path.Combine(options.Directory, Path.GetFileName(file)));
+        disk.SyncDirectory(options.Directory);
         Directory.Delete(_scratch, recursive: true);
         return aside;
     }
@@ -179,6 +182,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, Func<S
     [
         .. Directory.EnumerateFiles(directory).Where(file => Path.GetFileName(file) is var name
             && (name == options.DbFileName || name == MetadataFile.FileName
+                || name == options.DbFileName + SnapshotStore.DisplacedSuffix
                 || name.StartsWith(options.Raft.LogFileName, StringComparison.Ordinal))),
     ];
 }

@@ -32,7 +32,7 @@ internal sealed class FaultyDisk : IDisk
     /// <summary>Length up to which all files together may grow.</summary>
     public long Capacity { get; set; } = long.MaxValue;
 
-    public FaultyFile this[string path] => _names[path];
+    public FaultyFile this[string path] => _names[Path.GetFullPath(path)]; // on Windows, with a drive
 
     public IEnumerable<string> Paths => _names.Keys.Order(StringComparer.Ordinal);
 

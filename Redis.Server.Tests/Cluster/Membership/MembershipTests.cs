@@ -170,6 +170,7 @@ internal sealed class MembershipTests() : FreshCluster(3)
         Assert.That(await removed.Process.ExitAsync(), Is.Zero, removed.Output);
         Assert.That(Directory.GetFiles(Path.Combine(removed.Directory, $"removed-node-{id}"), "raft.meta"),
             Has.Length.EqualTo(1), "its files are put aside");
+        Assert.That(Directory.GetFiles(removed.Directory).Select(Path.GetFileName), Is.EqualTo(new[] { "raft.lock" }));
         removed.Start();
         await removed.ReadyAsync();
         Assert.That((await removed.InfoAsync()).IsUninitialized, "and stays dead");

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
+using NUnit.Framework;
 using Redis.Server.Operations;
 
 namespace Redis.Server.Tests.Harness;
@@ -10,9 +11,9 @@ internal sealed class ServerProcess : IDisposable
 {
     private const int LinesKept = 400;
     private const int SigTerm = 15;
-    private const int SigCont = 18;
-    private const int SigStop = 19;
 
+    private static readonly int SigCont = OperatingSystem.IsLinux() ? 18 : 19;
+    private static readonly int SigStop = OperatingSystem.IsLinux() ? 19 : 17;
     private static readonly string Executable = Published ?? Find();
 
     // What a server that lives for seconds only pays for.
@@ -121,10 +122,18 @@ internal sealed class ServerProcess : IDisposable
         _process.WaitForExit();
     }
 
-    public void Terminate() => Signal(SigTerm);
+    /// <summary>SIGTERM. Windows has none; there the end of its input shuts the server down in the same way.</summary>
+    public void Terminate()
+    {
+        if (OperatingSystem.IsWindows())
+            _process.StandardInput.Close();
+        else
+            Signal(SigTerm);
+    }
 
     /// <summary>
-    /// SIGSTOP. When this returns no thread of the process runs any more: the signal alone leaves them a moment.
+    /// SIGSTOP. On Linux, when this returns no thread of the process runs any more: the signal alone leaves them a
+    /// moment. Skips the test on Windows.
     /// </summary>
     public void Stop()
     {
@@ -182,6 +191,8 @@ internal sealed class ServerProcess : IDisposable
 
     private void Signal(int signal)
     {
+        if (OperatingSystem.IsWindows())
+            Assert.Ignore("The test pauses a process with a signal, which Windows does not have.");
         if (SendSignal(_process.Id, signal) != 0)
             throw new InvalidOperationException($"kill -{signal} {_process.Id} failed: error {Marshal.GetLastPInvokeError()}");
     }

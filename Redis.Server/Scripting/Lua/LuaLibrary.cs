@@ -14,6 +14,11 @@ internal static partial class LuaLibrary
     /// <summary>The project file embeds the library under this name when it publishes a single file.</summary>
     private const string ResourceName = "lua54.native";
 
+    private const string FolderPrefix = "redis-raft-lua-";
+
+    /// <summary>LoadLibrary appends ".dll" to a name without an extension.</summary>
+    private const string WindowsFileName = LuaApi.Library + ".dll";
+
     /// <summary>To be called before the first script; does nothing where the library lies beside the program.</summary>
     public static void UseEmbedded()
     {
@@ -46,19 +51,41 @@ internal static partial class LuaLibrary
 
     private static nint LoadFromFile(Stream library)
     {
-        string directory = Directory.CreateTempSubdirectory("redis-raft-").FullName; // for this user alone
-        string path = Path.Combine(directory, LuaApi.Library);
+        string directory = Directory.CreateTempSubdirectory(FolderPrefix).FullName; // for this user alone
+        string path = Path.Combine(directory, OperatingSystem.IsWindows() ? WindowsFileName : LuaApi.Library);
         using (FileStream file = File.Create(path))
             library.CopyTo(file);
 
         nint loaded = NativeLibrary.Load(path);
-        if (!OperatingSystem.IsWindows())
-        {
-            // a loaded library needs no file; Windows keeps it locked
-            Directory.Delete(directory, recursive: true);
-        }
+        if (OperatingSystem.IsWindows())
+            RemoveUnusedCopies();
+        else
+            Directory.Delete(directory, recursive: true); // a loaded library needs no file
 
         return loaded;
+    }
+
+    /// <summary>
+    /// Windows locks a loaded library, so each process leaves its copy behind. Recent copies are kept: another process
+    /// may be about to load one.
+    /// </summary>
+    private static void RemoveUnusedCopies()
+    {
+        foreach (DirectoryInfo folder in new DirectoryInfo(Path.GetTempPath()).GetDirectories($"{FolderPrefix}*"))
+        {
+            try
+            {
+                if (DateTime.UtcNow - folder.LastWriteTimeUtc > TimeSpan.FromHours(1))
+                {
+                    File.Delete(Path.Combine(folder.FullName, WindowsFileName));
+                    folder.Delete();
+                }
+            }
+            catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+            {
+                // It is still in use, or another user's.
+            }
+        }
     }
 
     [LibraryImport("libc", EntryPoint = "memfd_create", StringMarshalling = StringMarshalling.Utf8)]
