@@ -114,6 +114,36 @@ internal sealed class TlsTests
         }
     }
 
+    /// <summary>As certbot and cert-manager renew them.</summary>
+    [Test]
+    public async Task FilesRenewedInPlace_AreReadAgain_ByConfigSetWithTheSameNames()
+    {
+        using TestAuthority ours = new("ours");
+        using TestCluster cluster = new();
+        int port = LoopbackPorts.Next();
+        string[] options = ours.ServerOptions("old");
+        (string cert, string key) = (options[1], options[3]);
+        TestNode node = await cluster.AddAsync(["--tls-port", $"{port}", .. options]);
+        async Task<string?> ShownAsync(TestAuthority issuer)
+        {
+            using TestClient client = await TestClient.ConnectAsync(port, new TestDoor(ours, issuer.Issue("client")));
+            Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
+            return client.ServerName;
+        }
+
+        (string newCert, string newKey) = ours.IssueFiles("new");
+        File.Copy(newCert, cert, overwrite: true);
+        Assert.That(await node.AskAsync("CONFIG", "SET", "tls-cert-file", cert), Does.StartWith("-ERR"), "the old key");
+        Assert.That(await ShownAsync(ours), Is.EqualTo("CN=old"));
+        File.Copy(newKey, key, overwrite: true);
+        Assert.That(await node.AskAsync("CONFIG", "SET", "tls-key-file", key), Is.EqualTo("+OK"));
+        Assert.That(await ShownAsync(ours), Is.EqualTo("CN=new"));
+
+        await File.AppendAllTextAsync(ours.CaFile, await File.ReadAllTextAsync(_foreign.CaFile));
+        Assert.That(await node.AskAsync("CONFIG", "SET", "tls-ca-cert-file", ours.CaFile), Is.EqualTo("+OK"));
+        Assert.That(await ShownAsync(_foreign), Is.EqualTo("CN=new"));
+    }
+
     [TestCase("tls-cert-file", "/nowhere/at.all")]
     [TestCase("tls-key-file", "")]
     [TestCase("tls-ca-cert-file", "")]

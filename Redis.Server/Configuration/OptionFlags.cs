@@ -33,4 +33,7 @@ internal enum OptionFlags
     /// write back what they have read.
     /// </summary>
     Ours = 128,
+
+    /// <summary>Names a file whose content may change: CONFIG SET applies it even if the value stays the same.</summary>
+    Volatile = 256,
 }

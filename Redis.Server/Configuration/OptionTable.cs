@@ -91,7 +91,8 @@ internal sealed class OptionTable
             string[] before = [.. targets.Select(t => t.Text)];
             refusal = SetAll(pairs, targets) ?? ObjectionTo(targets);
             List<Option> changed = [.. targets.Where((t, i) => t.Text != before[i])];
-            refusal ??= Apply(changed);
+            List<Option> applied = targets.FindAll(t => t.Has(OptionFlags.Volatile) || changed.Contains(t));
+            refusal ??= Apply(applied);
             if (refusal is not null)
             {
                 for (int i = 0; i < targets.Count; i++)

@@ -4,6 +4,7 @@ namespace Redis.Server.Configuration;
 internal sealed class TlsSection(OptionTable table)
 {
     private const OptionFlags None = OptionFlags.None;
+    private const OptionFlags Volatile = OptionFlags.Volatile;
 
     private readonly IntegerOption _port = table.Begin(OptionSection.Tls).Add(new IntegerOption(
         "tls-port", 0, 0, 65535, "", None, "Port for TLS clients; 0: none."));
@@ -11,12 +12,12 @@ internal sealed class TlsSection(OptionTable table)
     public int Port => (int)_port.Value;
 
     private readonly TextOption _certFile = table.Add(new TextOption(
-        "tls-cert-file", "", None, "The server's certificate, PEM.", accepts: "path"));
+        "tls-cert-file", "", Volatile, "The server's certificate, PEM.", accepts: "path"));
 
     public string CertFile => _certFile.Value;
 
     private readonly TextOption _keyFile = table.Add(new TextOption(
-        "tls-key-file", "", None, "Its private key, PEM.", accepts: "path"));
+        "tls-key-file", "", Volatile, "Its private key, PEM.", accepts: "path"));
 
     public string KeyFile => _keyFile.Value;
 
@@ -26,12 +27,13 @@ internal sealed class TlsSection(OptionTable table)
     public string KeyFilePass => _keyFilePass.Value;
 
     private readonly TextOption _clientCertFile = table.Add(new TextOption(
-        "tls-client-cert-file", "", None, "Certificate shown to other nodes; empty: the server's.", accepts: "path"));
+        "tls-client-cert-file", "", Volatile, "Certificate shown to other nodes; empty: the server's.",
+        accepts: "path"));
 
     public string ClientCertFile => _clientCertFile.Value;
 
     private readonly TextOption _clientKeyFile = table.Add(new TextOption(
-        "tls-client-key-file", "", None, "Its private key.", accepts: "path"));
+        "tls-client-key-file", "", Volatile, "Its private key.", accepts: "path"));
 
     public string ClientKeyFile => _clientKeyFile.Value;
 
@@ -41,12 +43,12 @@ internal sealed class TlsSection(OptionTable table)
     public string ClientKeyFilePass => _clientKeyFilePass.Value;
 
     private readonly TextOption _caCertFile = table.Add(new TextOption(
-        "tls-ca-cert-file", "", None, "Certificates of the trusted authorities, PEM.", accepts: "path"));
+        "tls-ca-cert-file", "", Volatile, "Certificates of the trusted authorities, PEM.", accepts: "path"));
 
     public string CaCertFile => _caCertFile.Value;
 
     private readonly TextOption _caCertDir = table.Add(new TextOption(
-        "tls-ca-cert-dir", "", None, "Directory of such certificates.", accepts: "path"));
+        "tls-ca-cert-dir", "", Volatile, "Directory of such certificates.", accepts: "path"));
 
     public string CaCertDir => _caCertDir.Value;
 
