@@ -68,7 +68,10 @@ public sealed class PosixDisk : IDisk
     {
         try
         {
-            return question(new DriveInfo(directory));
+            // ramfs, tmpfs without a limit and some FUSE mounts report no blocks at all. They are not full.
+            DriveInfo disk = new(directory);
+            long bytes = question(disk);
+            return bytes == 0 && disk.TotalSize == 0 ? long.MaxValue : bytes;
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or ArgumentException)
         {

@@ -46,7 +46,7 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
             + $"{Info.Number("raft_last_applied_index"),10} {Behind(lastIndex),8} "
             + $"{InfoText.Human(Info.Number("raft_file_size")),10} {Info.Number("raft_snapshot_last_idx"),10} "
             + $"{Info.Number("raft_fsync_avg_microseconds") + " µs",10} "
-            + $"{InfoText.Human(Math.Max(0, Info.Number("raft_disk_free_bytes"))),10}";
+            + $"{(Info.Number("raft_disk_free_bytes") is >= 0 and long free ? InfoText.Human(free) : "unknown"),10}";
     }
 
     public JsonObject ToJson(bool leads, long lastIndex) => new()
