@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 
@@ -6,6 +7,9 @@ namespace Raft.Storage;
 /// <summary>Opens connections.</summary>
 internal static class Dialing
 {
+    // The Connection Attempt Delay of RFC 8305.
+    private static readonly TimeSpan AttemptDelay = TimeSpan.FromMilliseconds(250);
+
     /// <summary>A connection to a host, in the clear or by TLS.</summary>
     /// <param name="host">Its name or address.</param>
     /// <param name="port">Where it listens.</param>
@@ -21,12 +25,14 @@ internal static class Dialing
         if (Platform.Simulation is { } simulation)
             return await simulation.ConnectAsync(host, port, timeout, cancellation).ConfigureAwait(false);
 
-        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        Socket? socket = null;
         try
         {
             using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
             limit.CancelAfter(timeout);
-            await socket.ConnectAsync(host, port, limit.Token).ConfigureAwait(false);
+            IPAddress[] addresses = IPAddress.TryParse(host, out IPAddress? literal)
+                ? [literal] : await Dns.GetHostAddressesAsync(host, limit.Token).ConfigureAwait(false);
+            socket = await ConnectToAnyAsync(addresses, port, limit.Token).ConfigureAwait(false);
             if (tls is null)
                 return isApart ? new SocketTransport(socket) : SocketTransport.Of(socket);
 
@@ -35,13 +41,74 @@ internal static class Dialing
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
-            socket.Dispose();
+            socket?.Dispose();
             throw new IOException($"no answer within {timeout.TotalMilliseconds:0} ms");
+        }
+        catch
+        {
+            socket?.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>
+    /// The first connection to one of a name's addresses. The next address is tried when an attempt fails or is slow
+    /// (Happy Eyeballs), so that an AAAA record without a route does not use up the whole timeout.
+    /// </summary>
+    private static async Task<Socket> ConnectToAnyAsync(IPAddress[] addresses, int port, CancellationToken cancellation)
+    {
+        if (addresses.Length == 0)
+            throw new SocketException((int)SocketError.HostNotFound);
+
+        using CancellationTokenSource race = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        List<Task<Socket>> attempts = [];
+        try
+        {
+            for (int next = 0; ;)
+            {
+                if (next < addresses.Length)
+                    attempts.Add(ConnectToAsync(addresses[next++], port, race.Token));
+
+                Task[] events = next < addresses.Length
+                    ? [.. attempts, Task.Delay(AttemptDelay, race.Token)] : [.. attempts];
+                if (await Task.WhenAny(events).ConfigureAwait(false) is not Task<Socket> ended)
+                    continue;
+
+                attempts.Remove(ended);
+                if (ended.IsCompletedSuccessfully || (attempts.Count == 0 && next == addresses.Length))
+                    return await ended.ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            race.Cancel();
+            foreach (Task<Socket> loser in attempts)
+                _ = DiscardAsync(loser);
+        }
+    }
+
+    private static async Task<Socket> ConnectToAsync(IPAddress address, int port, CancellationToken cancellation)
+    {
+        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        try
+        {
+            if (address.AddressFamily == AddressFamily.InterNetworkV6 && !Socket.OSSupportsIPv6)
+                throw new SocketException((int)SocketError.AddressFamilyNotSupported);
+
+            await socket.ConnectAsync(address, port, cancellation).ConfigureAwait(false);
+            return socket;
         }
         catch
         {
             socket.Dispose();
             throw;
         }
+    }
+
+    private static async Task DiscardAsync(Task<Socket> attempt)
+    {
+        await ((Task)attempt).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (attempt.IsCompletedSuccessfully)
+            (await attempt.ConfigureAwait(false)).Dispose();
     }
 }
