@@ -65,7 +65,7 @@ internal sealed class Node : INode
             options, loggers.CreateLogger<Joining>());
         _bootstrapping = new Bootstrapping(_host.Consensus, _host.Admission, _host.Self, _host.Mesh, _host.NodeClient,
             _host.States, joining, _host.Fail, options, loggers.CreateLogger<Bootstrapping>());
-        _health = new NodeHealth(_host.Consensus, _host.Admission, _bootstrapping);
+        _health = new NodeHealth(_host.Consensus, _host.Admission, _bootstrapping, Loaded, options.Raft);
         _logger = loggers.CreateLogger<Node>();
         if (users is { UsesFile: true, LetsAnyoneIn: true } && options.Security.RequirePass.Length > 0)
         {

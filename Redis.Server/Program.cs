@@ -48,9 +48,8 @@ internal static class Program
             case ["--help" or "-h", ..]:
                 OptionHelp.Write(Console.Out);
                 return ExitCode.Success;
-            case ["local-cluster" or "status" or "reshard" or "rebalance" or "recover" or "backup" or "restore"
-                or "log", "--help" or "-h"]:
-                OptionHelp.WriteUsage(Console.Out);
+            case var _ when SubcommandHelp.Find(args) is { } help:
+                Console.WriteLine(help);
                 return ExitCode.Success;
             case ["--check-config", .. string[] rest]:
                 Refusals refusals = new();

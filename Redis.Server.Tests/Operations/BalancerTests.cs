@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net.Sockets;
+using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Redis.Server.Tests.Cluster;
 using Redis.Server.Tests.Documents;
@@ -53,6 +54,26 @@ internal sealed class BalancerTests
             balancer.Kill();
             await balancer.WaitForExitAsync();
         }
+    }
+
+    [Category("Long")]
+    [Test]
+    public async Task ANodeThatIsCutOff_FailsTheCheck_OnceItsClientsWouldGetErrors()
+    {
+        string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", $"{Name}.cfg"));
+        string check = Regex.Match(text, "tcp-check expect .*rstring \"(.*)\"").Groups[1].Value;
+        using TestCluster cluster = await TestCluster.FormAsync(2, "--raft.proxy-response-timeout", "600000");
+        TestNode follower = await cluster.FollowerAsync();
+        Task SaysAsync(string health) =>
+            Eventually.TrueAsync(health, async () => await follower.AskAsync("RAFT.HEALTH") == health);
+        await SaysAsync("+follower ready");
+        (await cluster.LeaderAsync()).Process.Kill();
+        await SaysAsync("+follower unready electing");
+        Assert.That(await follower.AskAsync("RAFT.HEALTH"), Does.Match(check), "an election ends no connection");
+
+        Assert.That(await follower.AskAsync("CONFIG", "SET", "raft.proxy-response-timeout", "100"), Is.EqualTo("+OK"));
+        await SaysAsync("+follower starting electing");
+        Assert.That(await follower.AskAsync("RAFT.HEALTH"), Does.Not.Match(check));
     }
 
     private static async Task<bool> WritesAsync(int port)

@@ -80,6 +80,8 @@ internal sealed class ClientServices
 
     public required Bootstrapping Bootstrapping { get; init; }
 
+    public ForeignClusters ForeignClusters => Bootstrapping.ForeignClusters;
+
     public required NodeHealth Health { get; init; }
 
     /// <summary>What clients of sentinel-port can call.</summary>

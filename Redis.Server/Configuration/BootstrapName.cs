@@ -1,6 +1,4 @@
 using System.Globalization;
-using System.Net;
-using System.Net.Sockets;
 using Raft.Storage;
 
 namespace Redis.Server.Configuration;
@@ -12,7 +10,7 @@ namespace Redis.Server.Configuration;
 internal sealed record BootstrapName(string Host, int Port, int Count)
 {
     /// <summary>Its address, as if it were one node's.</summary>
-    public string Address => Of(Host);
+    public string Address => HostNames.Join(Host, Port);
 
     /// <summary>Null when the text is something else, such as host:port.</summary>
     public static BootstrapName? Parse(string text) =>
@@ -21,21 +19,8 @@ internal sealed record BootstrapName(string Host, int Port, int Count)
             ? new BootstrapName(host, port, nodes) : null;
 
     /// <summary>The addresses behind it now; none while it is not known.</summary>
-    public async Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellation)
-    {
-        try
-        {
-            IPAddress[] addresses = await Dns.GetHostAddressesAsync(Host, cancellation).ConfigureAwait(false);
-            return [.. addresses.Select(address => Of($"{address}")).Distinct()];
-        }
-        catch (SocketException)
-        {
-            return [];
-        }
-    }
+    public Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellation) =>
+        HostNames.ResolveAsync(Address, cancellation);
 
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Address}/{Count}");
-
-    private string Of(string host) => string.Create(CultureInfo.InvariantCulture,
-        $"{(host.Contains(':', StringComparison.Ordinal) ? $"[{host}]" : host)}:{Port}");
 }

@@ -36,6 +36,13 @@ internal sealed class RaftSection(OptionTable table)
     /// <summary>Null where raft.bootstrap names each node.</summary>
     public BootstrapName? BootstrapName => _bootstrap.Value is [var only] ? BootstrapName.Parse(only) : null;
 
+    private readonly TextOption _clusterName = table.Add(new TextOption(
+        "raft.cluster-name", "", OptionFlags.Ours,
+        "A new node joins only a cluster whose leader has the same name; empty: only one without a name.",
+        CheckClusterName, "name"));
+
+    public string ClusterName => _clusterName.Value;
+
     private readonly TextOption _logFileName = table.Add(new TextOption(
         "raft.log-filename", "redisraft.db", Fixed, "Name of the Raft log, in the data directory.", CheckFileName,
         "file name"));
@@ -261,6 +268,10 @@ internal sealed class RaftSection(OptionTable table)
         : addresses.Distinct(StringComparer.OrdinalIgnoreCase).Count() < addresses.Count
             ? "an address stands there twice"
         : null;
+
+    private static string? CheckClusterName(string name) =>
+        name.Length <= 64 && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.')
+            ? null : "must have at most 64 characters: ASCII letters, digits, '-', '_' and '.'";
 
     private static string? CheckFileName(string name) =>
         name.Length > 0 && Path.GetFileName(name) == name ? null : "must be a file name without a path";

@@ -68,6 +68,33 @@ internal sealed class MemberAddresses(
         }
     }
 
+    /// <summary>
+    /// Whether an address that was registered for a member is that of a joining node, perhaps under another name.
+    /// </summary>
+    /// <param name="registered">From the configuration.</param>
+    /// <param name="address">What the joining node calls itself.</param>
+    /// <param name="instance">The random number of its process.</param>
+    public async Task<bool> LeadsToAsync(string registered, string address, string instance)
+    {
+        if (HostPort.AreSame(registered, address))
+            return true;
+
+        using CancellationTokenSource limit = Platform.NewTimeout(options.Raft.ConnectionTimeout);
+        try
+        {
+            RespReply answer = await nodeClient.AskAsync(
+                registered, ["RAFT.NODE", "INSTANCE"], limit.Token).ConfigureAwait(false);
+            return IsReserved(answer)
+                ? (await HostNames.ResolveAsync(registered, limit.Token).ConfigureAwait(false))
+                    .Intersect(await HostNames.ResolveAsync(address, limit.Token).ConfigureAwait(false)).Any()
+                : answer.Text == instance;
+        }
+        catch (Exception exception) when (exception is IOException or OperationCanceledException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Null when a member is at an address; otherwise what is wrong.</summary>
     public async Task<string?> FindMemberAsync(int nodeId, string address)
     {

@@ -1,12 +1,13 @@
 using System.Text;
 using Raft.Core;
 using Raft.Storage;
+using Redis.Server.Configuration;
 
 namespace Redis.Server.Member;
 
 /// <summary>
-/// Whether another node may be stopped now, as far as this one is concerned: it votes, has loaded its data, and has
-/// applied what its leader had committed a moment ago. Those who replace nodes one after the other wait for that.
+/// Whether this node is ready: it is a voter or a learner, has loaded its data, and has applied what its leader had
+/// committed a moment ago. Load balancers and rolling updates wait for that.
 /// </summary>
 internal sealed class NodeHealth : IDisposable
 {
@@ -19,17 +20,22 @@ internal sealed class NodeHealth : IDisposable
     private readonly Consensus _consensus;
     private readonly Admission _admission;
     private readonly Bootstrapping _bootstrapping;
+    private readonly Task _loaded;
+    private readonly RaftSection _options;
     private readonly CancellationTokenSource _ended = new();
     private Completion _changed = new();
-    private volatile bool _wasReady;
+    private long _readyAt = long.MinValue;
     private long _changes;
     private long _caughtUpAfter = -1;
 
-    public NodeHealth(Consensus consensus, Admission admission, Bootstrapping bootstrapping)
+    public NodeHealth(
+        Consensus consensus, Admission admission, Bootstrapping bootstrapping, Task loaded, RaftSection options)
     {
         _consensus = consensus;
         _admission = admission;
         _bootstrapping = bootstrapping;
+        _loaded = loaded;
+        _options = options;
         consensus.StateChanged += _ =>
         {
             Interlocked.Increment(ref _changes);
@@ -38,8 +44,8 @@ internal sealed class NodeHealth : IDisposable
     }
 
     /// <summary>
-    /// The role (leader, follower, none), and "ready"; or "starting" or, if it has been ready before, "unready", with
-    /// what it lacks. Any thread, without waiting for anything.
+    /// The role (leader, follower, none), and "ready"; or "unready" or "starting", with what it lacks. Any thread,
+    /// without waiting for anything.
     /// </summary>
     public string Words
     {
@@ -49,18 +55,26 @@ internal sealed class NodeHealth : IDisposable
                 : _consensus.State.Role == RaftRole.Leader ? "leader"
                 : "follower";
             string lack = Lack;
-            return lack.Length == 0 ? $"{role} ready" : $"{role} {(_wasReady ? "unready" : "starting")} {lack}";
+            return lack.Length == 0 ? $"{role} ready" : $"{role} {(IsInGracePeriod ? "unready" : "starting")} {lack}";
         }
     }
 
     /// <summary>The same as a reply.</summary>
     public byte[] Reply => Encoding.ASCII.GetBytes($"+{Words}\r\n");
 
+    /// <summary>
+    /// Whether it was ready so recently that its clients' requests still wait for a leader. A balancer keeps such a
+    /// node through an election, and drops one that is cut off.
+    /// </summary>
+    private bool IsInGracePeriod => Volatile.Read(ref _readyAt)
+        > Platform.TickCount - (long)(PauseWhenReady + _options.ProxyResponseTimeout).TotalMilliseconds;
+
     private string Lack => _admission.State switch
     {
-        NodeState.Uninitialized => "uninitialized",
+        NodeState.Uninitialized => _bootstrapping.WasRemoved ? "removed" : "uninitialized",
         NodeState.Joining => "joining",
-        NodeState.Loading => "loading",
+        // Swarm kills a task that says "starting loading" after a good check, so only the first load says that.
+        NodeState.Loading => _loaded.IsCompleted && !IsInGracePeriod ? "behind" : "loading",
         _ when _consensus.State.Leader == 0 => "electing",
         _ when !_bootstrapping.HasEnded => "joining",
         _ when !_consensus.ReachesLeader => "disconnected",
@@ -89,11 +103,13 @@ internal sealed class NodeHealth : IDisposable
                 long changes = Setbacks;
                 if (_admission.State != NodeState.Up)
                     Volatile.Write(ref _caughtUpAfter, -1); // a snapshot is loaded, and there is more behind it
-                else if (_caughtUpAfter != changes && IsVoter && await IsPromptAsync(ended).ConfigureAwait(false))
+                else if (_caughtUpAfter != changes && HasRole && await IsPromptAsync(ended).ConfigureAwait(false))
                     Volatile.Write(ref _caughtUpAfter, changes);
 
                 bool isReady = Lack.Length == 0;
-                _wasReady |= isReady;
+                if (isReady)
+                    Volatile.Write(ref _readyAt, Platform.TickCount);
+
                 await Task.WhenAny(changed.Task, Platform.Delay(isReady ? PauseWhenReady : Pause, ended))
                     .ConfigureAwait(false);
                 ended.ThrowIfCancellationRequested();
@@ -105,8 +121,9 @@ internal sealed class NodeHealth : IDisposable
         }
     }
 
-    private bool IsVoter =>
-        _consensus.Read((server, _) => server.Configuration.Find(server.NodeId) is { IsVoter: true }, false);
+    private bool HasRole => _consensus.Read(
+        (server, _) => server.Configuration.Find(server.NodeId) is { IsVoter: true } or { Role: MemberRole.Learner },
+        false);
 
     private async Task<bool> IsPromptAsync(CancellationToken ended)
     {

@@ -32,6 +32,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     private INodeClock? _clock;
     private readonly HealthLog _health;
     private readonly DeadMembers _dead;
+    private readonly BootstrapAddresses _bootstrapAddresses;
     private readonly OrphanedWaits _orphans;
     private readonly DiskRoom _room;
     private readonly GroupUpgrade _upgrade;
@@ -90,6 +91,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             group => new GroupMessenger(
                 group, Application, Self, NodeClient, ShardProposals, context.Shards, options.Raft, groupLogger));
         MemberAddresses = new MemberAddresses(Consensus, Mesh, Self, NodeClient, options, _logger);
+        _bootstrapAddresses = new BootstrapAddresses(options.Raft);
         _dead = new DeadMembers(Consensus, Mesh, Self, options, _logger);
         _orphans = new OrphanedWaits(Application, Consensus, Self, context, options.Raft, time);
         Application.LateReplies.Orphans = _orphans;
@@ -306,8 +308,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     bool IPeerHost.HasLanes(int version) => true;
 
-    IReadOnlyList<string> IPeerHost.NamedAddresses =>
-        _options.Raft.BootstrapName is { } name ? [name.Address] : _options.Raft.Bootstrap;
+    IReadOnlyList<string> IPeerHost.NamedAddresses => _bootstrapAddresses.Latest();
 
     byte[] IConsensusHost.MemoryRefusal => MemoryRefusal.Of(_context.Databases);
 

@@ -93,6 +93,7 @@ internal static class ClusterMap
         long start = Stopwatch.GetTimestamp();
         IReadOnlyList<string> candidates = known.Addresses;
         string trouble = "";
+        HashSet<string> denied = [];
         while (Stopwatch.GetElapsedTime(start) < patience)
         {
             foreach (string address in candidates)
@@ -116,6 +117,11 @@ internal static class ClusterMap
                 catch (IOException exception)
                 {
                     trouble = exception is NodeRefusalException ? exception.Message : $"{address}: {exception.Message}";
+                    if (exception is NodeRefusalException { IsDenial: true } && denied.Add(address)
+                        && denied.IsSupersetOf(candidates))
+                    {
+                        throw;
+                    }
                 }
             }
 

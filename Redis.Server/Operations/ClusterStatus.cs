@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Raft.Storage;
 using Redis.Server.Configuration;
+using Redis.Server.Links;
 
 namespace Redis.Server.Operations;
 
@@ -20,6 +21,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     {
         StatusArguments wanted = StatusArguments.Parse(arguments);
         ClusterStatus status = new(wanted.Host, wanted.Port, wanted.Access);
+        if (wanted.ChecksStop)
+            return status.CanStop(output) ? ExitCode.Success : ExitCode.CommandFailed;
         while (true)
         {
             if (wanted.Watches && !wanted.IsJson)
@@ -31,8 +34,36 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         }
     }
 
-    /// <summary>Whether there is a leader.</summary>
-    private bool Show(TextWriter output, bool json)
+    /// <summary>--can-stop: whether the node that was named can be stopped now.</summary>
+    private bool CanStop(TextWriter output)
+    {
+        if (AskFirst(output, json: false) is not { } asked)
+            return false;
+        MemberStatus[] others = [.. AskOthers(asked).Where(member => member.IsVoting)];
+        (bool canStop, string reason) = StopCheck.Decide(
+            asked.IsVoting, others.Length, others.Count(member => member.Info is not null), others.Count(IsReady));
+        output.WriteLine($"{host}:{port} {(canStop ? "can be stopped" : "must not be stopped")}: {reason}");
+        return canStop;
+    }
+
+    private bool IsReady(MemberStatus member)
+    {
+        if (member.Info is null)
+            return false;
+        try
+        {
+            (string memberHost, int memberPort) = HostPort.Parse(member.Address);
+            using RespClient connection = access.Connect(memberHost, memberPort, AnswerLimit);
+            return connection.Call("RAFT.HEALTH").Text.EndsWith(" ready", StringComparison.Ordinal);
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>INFO raft of the node that was named; null, after writing the reason, if there is none.</summary>
+    private RaftInfo? AskFirst(TextWriter output, bool json)
     {
         RaftInfo? asked = RaftInfo.Ask(host, port, AnswerLimit, access, out string refusal);
         if (asked is null)
@@ -42,13 +73,20 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
                 : refusal.Length > 0
                     ? $"{host}:{port} answers: {refusal}. For a password set REDISCLI_AUTH, or add --user and --password"
                 : $"{host}:{port} does not answer. If it needs TLS, add --tls and --cacert");
-            return false;
         }
+        return asked;
+    }
+
+    private IEnumerable<MemberStatus> AskOthers(RaftInfo asked) =>
+        asked.Members.Select(member => Ask(member, asked.Field("raft_dbid")));
+
+    /// <summary>Whether there is a leader.</summary>
+    private bool Show(TextWriter output, bool json)
+    {
+        if (AskFirst(output, json) is not { } asked)
+            return false;
         List<MemberStatus> members =
-        [
-            new(asked.NodeId, $"{host}:{port}", asked.IsVoting, asked, ""),
-            .. asked.Members.Select(member => Ask(member, asked.Field("raft_dbid"))),
-        ];
+            [new(asked.NodeId, $"{host}:{port}", asked.IsVoting, asked, ""), .. AskOthers(asked)];
         members.Sort((a, b) => a.Id.CompareTo(b.Id));
         long lastIndex = members.Max(m => m.Info?.Number("raft_current_index") ?? 0);
         long leader = LeaderOf(asked, members);
@@ -106,13 +144,20 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         TextWriter output, RaftInfo asked, List<MemberStatus> members, long leader, long lastIndex)
     {
         string leading = leader > 0 ? $"node {leader}" : "none";
+        string name = asked.Field("raft_cluster_name") is { Length: > 0 } given ? $" ({given})" : "";
         output.WriteLine(asked.IsUninitialized
             ? "not a member of a cluster yet"
-            : $"cluster {asked.Field("raft_dbid")}  term {asked.Term}  leader {leading}");
+            : $"cluster {asked.Field("raft_dbid")}{name}  term {asked.Term}  leader {leading}");
         output.WriteLine(MemberStatus.Headings);
         foreach (MemberStatus member in members)
             output.WriteLine(member.ToLine(member.Id == leader, lastIndex));
-        foreach (MemberStatus member in members.Where(member => member.Info?.Field("raft_access_warning").Length > 0))
-            output.WriteLine($"WARNING of node {member.Id}: {member.Info!.Field("raft_access_warning")}");
+        foreach (MemberStatus member in members)
+        {
+            foreach (string field in (string[])["raft_cluster_warning", "raft_access_warning"])
+            {
+                if (member.Info?.Field(field) is { Length: > 0 } warning)
+                    output.WriteLine($"WARNING of node {member.Id}: {warning}");
+            }
+        }
     }
 }

@@ -35,6 +35,7 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
     public RespReply Call(ReadOnlyMemory<byte> request)
     {
         long start = Stopwatch.GetTimestamp();
+        HashSet<string> denied = [];
         while (true)
         {
             string trouble;
@@ -59,6 +60,12 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
             }
             catch (IOException exception)
             {
+                if (exception is NodeRefusalException { IsDenial: true } && denied.Add(Address)
+                    && denied.IsSupersetOf(Addresses))
+                {
+                    throw;
+                }
+
                 trouble = $"{Address}: {exception.Message}";
                 Leave(Addresses[_next++ % Addresses.Count]);
             }

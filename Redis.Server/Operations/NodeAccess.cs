@@ -8,6 +8,9 @@ internal sealed class NodeRefusalException(string address, string answer) : IOEx
 {
     /// <summary>The error's first sentence.</summary>
     public string Answer { get; } = answer.Split(". ")[0].TrimEnd('.');
+
+    /// <summary>Whether the user, its password or its rights were refused: a retry gets the same answer.</summary>
+    public bool IsDenial => LoginRefusal.Is(Answer);
 }
 
 /// <summary>How an operator's tool connects to a node: the user, and whether by TLS.</summary>

@@ -16,19 +16,16 @@ internal static class OptionHelp
                redis-raft-server recover --dir DIRECTORY [--yes] [options of the node]
                redis-raft-server log show FILE... | log verify DIRECTORY
                redis-raft-server --check-config [/path/to/redis.conf] [options]
-               redis-raft-server --version | --help
+               redis-raft-server --version | --help | SUBCOMMAND --help
 
         Options are those of redis.conf and raft.*: one per line in the file, or --name value here, which overrides the
         file. "-" as the first or last argument reads more lines from standard input. Sizes take k, kb, m, mb, g, gb.
         """;
 
-    /// <summary>How the program is called.</summary>
-    public static void WriteUsage(TextWriter output) => output.WriteLine(Usage);
-
     public static void Write(TextWriter output)
     {
         OptionTable table = new ServerOptions().Table;
-        WriteUsage(output);
+        output.WriteLine(Usage);
         foreach (IGrouping<OptionSection, Option> section in table.All.GroupBy(o => o.Section))
         {
             if (section.Key is OptionSection.Failures or OptionSection.Accepted)

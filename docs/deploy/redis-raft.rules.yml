@@ -49,6 +49,33 @@ groups:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free. A leader whose disk is nearly full refuses writes"
           action: "Make room, or give the data directory a larger disk."
 
+      - alert: RedisRaftMemoryFull
+        expr: 100 * redis_memory_bytes / redis_memory_limit_bytes > 90
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The data of {{ $labels.instance }} takes {{ $value | humanize }} % of maxmemory. Above 100 % writes are refused"
+          action: "Delete keys, raise maxmemory on all nodes, or add a group."
+
+      - alert: RedisRaftForeignClusters
+        expr: raft_foreign_clusters > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has found nodes of another cluster: clients may reach either cluster"
+          action: "redis-raft-server status HOST:PORT names them. Find out which cluster has the data before you remove anything."
+
+      - alert: RedisRaftAccessDiffers
+        expr: raft_access_differs > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has other users or passwords for clients than another node"
+          action: "redis-raft-server status HOST:PORT says which. Give all nodes the same requirepass and users."
+
       - alert: RedisRaftCertificateExpires
         expr: tls_certificate_left_seconds < 14 * 86400
         for: 1m

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Redis.Server.Configuration;
 using Redis.Server.Member;
@@ -53,6 +54,60 @@ internal sealed class NodesBehindNameTests
         Assert.That(With(new("2", own with { Addresses = "x:1,y:1" }, "")),
             Is.EqualTo("2 has another raft.bootstrap, x:1,y:1"));
         Assert.That(With(new("2", own with { Phase = BootstrapState.Joining }, "")), Is.EqualTo("2 is joining"));
+    }
+
+    /// <summary>Who answers at the A and at the AAAA records; "-" is silent.</summary>
+    [TestCase("abc", "---", true)]
+    [TestCase("abc", "a--", true)]
+    [TestCase("abc", "abc", true)]
+    [TestCase("---", "abc", true)]
+    [TestCase("abc--", "abc--", false)]
+    [TestCase("abc-", "", false)]
+    [TestCase("ab", "--c", false)]
+    public void AnAddressFamilyThatIsNotUsed_IsNotWaitedFor(string v4, string v6, bool begins)
+    {
+        NodesBehindName plan = new(Name, "a", _ => Task.FromResult<IReadOnlyList<string>>([]));
+        BootstrapAnswer Answer(char node, string address) => new(
+            address, node == '-' ? null : new BootstrapState($"{node}", BootstrapState.Waiting, "", plan.Text), "");
+        string? Round() => plan.Obstacle(
+        [
+            .. v4.Select((node, i) => Answer(node, $"10.0.0.{i}:1")),
+            .. v6.Select((node, i) => Answer(node, $"[fd00::{i}]:1")),
+        ]);
+        Round();
+        Assert.That(Round(), begins ? Is.Null : Is.Not.Null);
+    }
+
+    [Test]
+    public void AMemberThatMoved_IsLookedForAtEveryAddressOfTheName()
+    {
+        long now = 0;
+        IReadOnlyList<string> behind = ["10.0.0.1:1", "10.0.0.2:1"];
+        BootstrapAddresses addresses = new(
+            () => ["all:1", "one:1"], name => Task.FromResult(name == "all:1" ? behind : ["10.0.0.9:1"]), () => now);
+        Assert.That(addresses.Latest(), Is.EqualTo(new[] { "10.0.0.1:1", "10.0.0.2:1", "one:1" }));
+        behind = ["10.0.0.3:1", "10.0.0.4:1"];
+        Assert.That(addresses.Latest(), Does.Contain("10.0.0.1:1"), "not every attempt asks the resolver");
+        now += 1000;
+        Assert.That(addresses.Latest(), Is.EqualTo(new[] { "10.0.0.3:1", "10.0.0.4:1", "one:1" }));
+    }
+
+    [Test]
+    public void AForeignCluster_IsReportedOnce_UntilItIsGone()
+    {
+        long now = 0;
+        ForeignClusters found = new(() => now, NullLogger.Instance);
+        found.Note("x\r\nraft_role:leader", "a:1");
+        found.Note("x", "a\r\nb:1");
+        Assert.That(found.Warning, Is.Empty, "such text would break INFO");
+        found.Note("x", "a:1");
+        now += 20_000;
+        found.Note("x", "b:1");
+        now += 20_000;
+        Assert.That(found.Count, Is.EqualTo(1));
+        Assert.That(found.Warning, Does.StartWith("The node at b:1 belongs to another cluster, x,"));
+        now += 20_000;
+        Assert.That((found.Count, found.Warning), Is.EqualTo((0, "")));
     }
 
     /// <summary>Nodes by letters, which are their addresses, too.</summary>

@@ -88,6 +88,15 @@ internal sealed class Machines : IDisposable
             answer), $"{example.Command}\npromises:\n{example.Output}\nthis came:\n{answer}");
     }
 
+    /// <summary>Types a line until what comes back contains this text.</summary>
+    public Task ExpectAsync(int machine, string command, string text) => Eventually.TrueAsync(
+        $"'{text}' from {command} on node{machine}",
+        async () => (await TypeAsync(machine, command)).Contains(text, StringComparison.Ordinal));
+
+    /// <summary>Replaces the hosts file of all machines.</summary>
+    public void SetHosts(IEnumerable<string> lines) =>
+        File.WriteAllLines(Path.Combine(_root, "hosts"), lines.Prepend("127.0.0.1 localhost"));
+
     /// <summary>Types a line that does not come back: a server in its terminal.</summary>
     public Task LeaveRunningAsync(int machine, Example example)
     {
@@ -160,6 +169,8 @@ internal sealed class Machines : IDisposable
             mount -t tmpfs tmpfs /var/lib
             mkdir /var/lib/redis-raft
             mount --bind $ROOT/hosts /etc/hosts
+            echo 'multi on' > $ROOT/host.conf
+            export RESOLV_HOST_CONF=$ROOT/host.conf
             ip link add hub type bridge
             ip link set hub up
 

@@ -102,6 +102,26 @@ internal sealed partial class AlertTests
         Assert.That(Firing(scrape), Is.EqualTo(new[] { "RedisRaftDiskFull" }));
     }
 
+    /// <summary>ramfs reports 0 blocks, as tmpfs without a limit and some FUSE mounts do.</summary>
+    [Test]
+    [Platform("Linux")]
+    [SupportedOSPlatform("linux")]
+    public async Task ADiskWithoutASize_IsNotFull()
+    {
+        using Machines machines = await Machines.StartAsync(1, machine => $"10.0.0.{machine}");
+        const string server =
+            "redis-raft-server --dir /var/lib/redis-raft --raft.bootstrap 10.0.0.1:6379 --protected-mode no --metrics-port 9121";
+        await machines.LeaveRunningAsync(1,
+            new Example($"sh -c 'mount -t ramfs none /var/lib/redis-raft && exec {server}'", ""));
+        await machines.ExpectAsync(1, "redis-cli SET a 1", "OK");
+        Assert.That(await machines.TypeAsync(1, "redis-cli SAVE"), Does.StartWith("OK"));
+        Assert.That(await machines.TypeAsync(1, "redis-raft-server status 10.0.0.1:6379"), Does.EndWith(" unknown\n"));
+        Scrape scrape = new();
+        scrape.Take("10.0.0.1:9121", await machines.TypeAsync(1,
+            "exec 3<>/dev/tcp/127.0.0.1/9121; printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; sed '1,/^\\r*$/d' <&3"));
+        Assert.That(Firing(scrape), Is.Empty);
+    }
+
     [Test]
     public async Task TheDashboard_AsksForFiguresThatThereAre()
     {
@@ -110,7 +130,7 @@ internal sealed partial class AlertTests
         using TestCluster cluster = await TestCluster.FormAsync(2);
         TestNode third = await cluster.AddAsync(
             [.. authority.ServerOptions("node"), "--tls-port", $"{LoopbackPorts.Next()}", "--metrics-port", $"{port}",
-                "--backup-every", "86400", "--backup-to", "nowhere"]);
+                "--maxmemory", "1gb", "--backup-every", "86400", "--backup-to", "nowhere"]);
         Assert.That(await third.AskAsync("RAFT.CLUSTER", "JOIN", cluster.Nodes[0].Address), Is.EqualTo("+OK"));
         await cluster.SettledAsync();
         Assert.That(await third.AskAsync("RAFT.TIMEOUT_NOW"), Does.StartWith("+OK"));

@@ -1,4 +1,7 @@
 using System.Diagnostics;
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
 using System.Text.Json;
 using NUnit.Framework;
 using Redis.Server.Tests.Cluster;
@@ -69,6 +72,44 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
         Assert.That(dom, Does.Contain("<title>All is well – Redis on Raft</title>"));
         Assert.That(dom, Does.Contain("&lt;img src=x onerror=").And.Not.Contain("<img").And.Not.Contain("<b>"));
         Assert.That(dom, Does.Contain("Node 1").And.Contain("Node 2").And.Contain("Node 3"));
+        Assert.That(dom, Does.Match("no backup yet|last backup \\d+ \\w+ ago"));
+    }
+
+    [TestCase("HEAD /", "200 OK", false)]
+    [TestCase("HEAD /metrics", "200 OK", false)]
+    [TestCase("HEAD /report", "200 OK", false)]
+    [TestCase("HEAD /other", "404 Not Found", false)]
+    [TestCase("POST /metrics", "405 Method Not Allowed", true)]
+    public async Task Head_GetsTheHeadersOfGet_AndOtherMethodsAreRefused(string request, string status, bool hasBody)
+    {
+        using TcpClient client = new();
+        await client.ConnectAsync(IPAddress.Loopback, Cluster.Nodes[0].SecondPort);
+        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes($"{request} HTTP/1.1\r\nHost: x\r\n\r\n"));
+        using StreamReader reader = new(client.GetStream());
+        string[] parts = (await reader.ReadToEndAsync().WaitAsync(Eventually.Limit)).Split("\r\n\r\n", 2);
+        Assert.That(parts[0], Does.StartWith($"HTTP/1.1 {status}\r\n").And.Match("Content-Length: [1-9]"));
+        Assert.That(parts[1], hasBody ? Is.Not.Empty : Is.Empty);
+    }
+
+    [Test]
+    public async Task TheReport_HasTheAgeOfTheLastBackup_AndWarnsAtMaxmemory()
+    {
+        TestNode node = await Cluster.LeaderAsync();
+        Assert.That((await ReportAsync(node)).GetProperty("lastBackupAge").ValueKind, Is.EqualTo(JsonValueKind.Null));
+        string place = Directory.CreateDirectory(Path.Combine(Cluster.Root, "backups")).FullName;
+        await Tool.RunAsync(0, "backup", node.Address, "--to", place);
+        Assert.That(await node.AskAsync("SET", "a", "1"), Is.EqualTo("+OK"));
+        Assert.That(await node.AskAsync("CONFIG", "SET", "maxmemory", "1"), Is.EqualTo("+OK"));
+        try
+        {
+            await Eventually.TrueAsync("both to be shown", async () => await ReportAsync(node) is var report
+                && report.GetProperty("lastBackupAge").ValueKind == JsonValueKind.Number
+                && $"{report.GetProperty("warnings")}".Contains("RedisRaftMemoryFull", StringComparison.Ordinal));
+        }
+        finally
+        {
+            await node.AskAsync("CONFIG", "SET", "maxmemory", "0");
+        }
     }
 
     /// <summary>Makes a command slow, with a key that would be markup.</summary>

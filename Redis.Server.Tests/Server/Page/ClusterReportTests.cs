@@ -88,6 +88,12 @@ internal sealed class ClusterReportTests
         "The newest snapshot of node1:6379 is 7d 1h old")]
     [TestCase("RedisRaftBackupOld", "raft_backup_age_seconds", 2 * 86400, 2 * 86400 + 3600,
         "The last backup of the cluster is 2d 1h old")]
+    [TestCase("RedisRaftMemoryFull", "redis_memory_bytes", 900, 1010,
+        "The data of node1:6379 takes 101 % of maxmemory. Above 100 % writes are refused")]
+    [TestCase("RedisRaftForeignClusters", "raft_foreign_clusters", 0, 1,
+        "node1:6379 has found nodes of another cluster: clients may reach either cluster")]
+    [TestCase("RedisRaftAccessDiffers", "raft_access_differs", 0, 1,
+        "node1:6379 has other users or passwords for clients than another node")]
     [TestCase("RedisRaftClockOff", "process_clock_seconds", 2, 2.5, "The clock of node1:6379 is 2 s off")]
     public void AWarning_IsTheAlert(string alert, string metric, double good, double bad, string summary)
     {
@@ -97,11 +103,22 @@ internal sealed class ClusterReportTests
         {
             Scrape scrape = new();
             double shown = alert == "RedisRaftClockOff" ? scrape.Time + value : value;
-            scrape.Take("node1:6379", FormattableString.Invariant($"raft_snapshot_bytes {3 * Gigabyte}\nraft_backup_interval_seconds 86400\n{metric} {shown:R}"));
+            scrape.Take("node1:6379", FormattableString.Invariant($"raft_snapshot_bytes {3 * Gigabyte}\nraft_backup_interval_seconds 86400\nredis_memory_limit_bytes 1000\n{metric} {shown:R}"));
             Assert.That(Expression.Evaluate(rule, scrape), Has.Count.EqualTo(value == bad ? 1 : 0), "the rule");
             Assert.That(With(alert, value).Warnings.Select(warning => (warning.Alert, warning.Summary)),
                 Is.EqualTo(value == bad ? [(alert, summary)] : Array.Empty<(string, string)>()));
         }
+    }
+
+    [Test]
+    public void TheLastBackup_IsTheLatestThatAnyMemberKnowsOf()
+    {
+        MemberReport waiting = Member(1, Healthy with { BackupAge = 5, BackupEvery = 60 });
+        Assert.That(Report(waiting).LastBackupAge, Is.Null, "the time since the start is no backup");
+        Assert.That(
+            Report(waiting, Member(2, Healthy with { LastBackupAge = 90 }), Member(3, Healthy with { LastBackupAge = 30 }))
+                .LastBackupAge,
+            Is.EqualTo(30));
     }
 
     [Test]
@@ -160,6 +177,9 @@ internal sealed class ClusterReportTests
             "RedisRaftCertificateExpires" => Healthy with { Certificates = [new("tls-cert-file", value)] },
             "RedisRaftSnapshotOld" => Healthy with { SnapshotAge = value },
             "RedisRaftBackupOld" => Healthy with { BackupAge = value, BackupEvery = 86400 },
+            "RedisRaftMemoryFull" => Healthy with { Memory = (long)value, MemoryLimit = 1000 },
+            "RedisRaftForeignClusters" => Healthy with { ForeignClusters = (int)value },
+            "RedisRaftAccessDiffers" => Healthy with { AccessDiffers = value > 0 },
             _ => Healthy,
         };
         FollowerReport[] followers = alert == "RedisRaftMemberSilent" ? [new(1, 0, 0, value)] : [];

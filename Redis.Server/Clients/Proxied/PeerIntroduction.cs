@@ -47,6 +47,9 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
                 ? $"connections for {Encoding.Latin1.GetString(args[6])} are not known here: run the same version on all nodes"
             : Missing(client);
         PeerPurpose purpose = args.Count > 6 ? PeerPurpose.Proxy : PeerPurpose.Raft;
+        if (purpose == PeerPurpose.Raft && host.Consensus.IsStarted && clusterId != host.Self.ClusterId)
+            services.ForeignClusters.Note(clusterId, Encoding.Latin1.GetString(args[5]));
+
         introduction = refusal.Length == 0
             ? new PeerIntroduction((int)from, Encoding.Latin1.GetString(args[5]), purpose,
                 client.Session.Node ?? client.Session.User, services)

@@ -8,7 +8,9 @@ namespace Redis.Server.Member;
 /// <param name="Phase">One of the constants.</param>
 /// <param name="ClusterId">Empty outside of a cluster.</param>
 /// <param name="Addresses">Its raft.bootstrap.</param>
-internal sealed record BootstrapState(string Instance, string Phase, string ClusterId, string Addresses)
+/// <param name="ClusterName">Its raft.cluster-name.</param>
+internal sealed record BootstrapState(
+    string Instance, string Phase, string ClusterId, string Addresses, string ClusterName = "")
 {
     /// <summary>It has no cluster and waits for the other nodes of its list.</summary>
     public const string Waiting = "waiting";
@@ -22,11 +24,14 @@ internal sealed record BootstrapState(string Instance, string Phase, string Clus
     /// <summary>It has no cluster, and does not form one by itself.</summary>
     public const string Manual = "manual";
 
-    public IReadOnlyList<string> Words => [Instance, Phase, ClusterId, Addresses];
+    /// <summary>The name is sent only if there is one, because release 0.2.0 accepts exactly four items.</summary>
+    public IReadOnlyList<string> Words => ClusterName.Length == 0
+        ? [Instance, Phase, ClusterId, Addresses] : [Instance, Phase, ClusterId, Addresses, ClusterName];
 
     /// <summary>Null where the reply is none of a node that knows the command.</summary>
     public static BootstrapState? Of(RespReply reply) =>
-        reply.Items is [var instance, var phase, var clusterId, var addresses]
-            ? new BootstrapState(instance.Text, phase.Text, clusterId.Text, addresses.Text)
+        reply.Items is [var instance, var phase, var clusterId, var addresses, ..]
+            ? new BootstrapState(instance.Text, phase.Text, clusterId.Text, addresses.Text,
+                reply.Items.Count > 4 ? reply.Items[4].Text : "")
             : null;
 }

@@ -14,6 +14,7 @@ namespace Redis.Server.Member;
 internal sealed class Bootstrapping : IDisposable
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(10);
 
     private readonly Consensus _consensus;
     private readonly Admission _admission;
@@ -38,6 +39,7 @@ internal sealed class Bootstrapping : IDisposable
     {
         (_consensus, _admission, _self, _mesh, _client, _states) = (consensus, admission, self, mesh, client, states);
         (_joining, _fail, _options, _logger) = (joining, fail, options, logger);
+        ForeignClusters = new ForeignClusters(() => Platform.TickCount, logger);
         _plan = options.Raft.BootstrapName is { } name
             ? new NodesBehindName(name, self.Instance, name.ResolveAsync)
             : options.Raft.Bootstrap.Count > 0 ? new ListedNodes(options, self.Instance)
@@ -45,9 +47,15 @@ internal sealed class Bootstrapping : IDisposable
     }
 
     /// <summary>How far this node has come. Any thread.</summary>
-    public BootstrapState State => new(_self.Instance, Phase, _self.ClusterId, _plan?.Text ?? "");
+    public BootstrapState State =>
+        new(_self.Instance, Phase, _self.ClusterId, _plan?.Text ?? "", _options.Raft.ClusterName);
 
-    /// <summary>Whether nothing is left to do: this node votes, and who it was before does not. Any thread.</summary>
+    public ForeignClusters ForeignClusters { get; }
+
+    /// <summary>Whether this node started on the directory of a member that was removed. Any thread.</summary>
+    public bool WasRemoved { get; private set; }
+
+    /// <summary>Whether this node is a voter or a learner, and its former id is removed. Any thread.</summary>
     public bool HasEnded => !_takesPart || _hasEnded;
 
     private string Phase =>
@@ -62,6 +70,8 @@ internal sealed class Bootstrapping : IDisposable
     /// </summary>
     public void Prepare()
     {
+        WasRemoved = _admission.State == NodeState.Uninitialized
+            && Directory.EnumerateDirectories(_options.Directory, $"{Retirement.FolderPrefix}*").Any();
         if (_plan is null)
             return;
 
@@ -69,7 +79,7 @@ internal sealed class Bootstrapping : IDisposable
         {
             _takesPart = true;
         }
-        else if (Directory.EnumerateDirectories(_options.Directory, $"{Retirement.FolderPrefix}*").Any())
+        else if (WasRemoved)
         {
             _logger.LogWarning(
                 "This node was removed from its cluster, so raft.bootstrap has no effect. To let it join again, empty its data directory, or call RAFT.CLUSTER JOIN");
@@ -114,6 +124,10 @@ internal sealed class Bootstrapping : IDisposable
                 await ReplaceFormerSelvesAsync(ended).ConfigureAwait(false);
 
             _hasEnded = true;
+
+            // Not with a list: it may name machines that have long had other owners, and asking means logging in.
+            if (plan is NodesBehindName)
+                await WatchForForeignClustersAsync(plan, ended).ConfigureAwait(false);
         }
         catch (Exception) when (ended.IsCancellationRequested)
         {
@@ -128,10 +142,10 @@ internal sealed class Bootstrapping : IDisposable
     /// <summary>Asks all nodes, then joins one, begins a cluster, or does nothing yet.</summary>
     private async Task AdvanceAsync(IBootstrapPlan plan, CancellationToken ended)
     {
-        IReadOnlyList<string> addresses = await plan.FindAsync(ended).ConfigureAwait(false);
-        BootstrapAnswer[] answers = await Task.WhenAll(addresses.Select(address => AskAsync(address, ended)))
-            .ConfigureAwait(false);
-        BootstrapAnswer[] members = [.. answers.Where(answer => answer.State is { ClusterId.Length: > 0 })];
+        BootstrapAnswer[] answers = await AskAllAsync(plan, ended).ConfigureAwait(false);
+        string name = _options.Raft.ClusterName;
+        BootstrapAnswer[] members =
+            [.. answers.Where(answer => answer.State is { ClusterId.Length: > 0 } state && state.ClusterName == name)];
         string[] clusters = [.. members.Select(member => member.State!.ClusterId).Distinct()];
         if (clusters.Length > 1)
         {
@@ -145,6 +159,11 @@ internal sealed class Bootstrapping : IDisposable
             _asksToJoin = false;
             Say(failure ?? "");
         }
+        else if (Array.Find(answers, answer => answer.State is { } state && state.ClusterName != name) is { } other)
+        {
+            Say($"raft.cluster-name is {ClusterName.Describe(other.State!.ClusterName)} at {other.Address}, "
+                + $"and {ClusterName.Describe(name)} on this node");
+        }
         else if (plan.Obstacle(answers) is { } obstacle)
         {
             Say(obstacle);
@@ -153,8 +172,28 @@ internal sealed class Bootstrapping : IDisposable
         {
             string id = await _states.InitAsync(null).ConfigureAwait(false);
             _logger.LogInformation("All {Count} nodes of raft.bootstrap have answered: began cluster {ClusterId}",
-                answers.Length, id);
+                answers.Select(answer => answer.State?.Instance).OfType<string>().Distinct().Count(), id);
         }
+    }
+
+    /// <summary>Two complete clusters behind one name never dial each other, so they have to be looked for.</summary>
+    private async Task WatchForForeignClustersAsync(IBootstrapPlan plan, CancellationToken ended)
+    {
+        while (true)
+        {
+            await Platform.Delay(WatchInterval, ended).ConfigureAwait(false);
+            foreach (BootstrapAnswer answer in await AskAllAsync(plan, ended).ConfigureAwait(false))
+            {
+                if (answer.State is { ClusterId.Length: > 0 } state && state.ClusterId != _self.ClusterId)
+                    ForeignClusters.Note(state.ClusterId, answer.Address);
+            }
+        }
+    }
+
+    private async Task<BootstrapAnswer[]> AskAllAsync(IBootstrapPlan plan, CancellationToken ended)
+    {
+        IReadOnlyList<string> addresses = await plan.FindAsync(ended).ConfigureAwait(false);
+        return await Task.WhenAll(addresses.Select(address => AskAsync(address, ended))).ConfigureAwait(false);
     }
 
     private async Task<BootstrapAnswer> AskAsync(string address, CancellationToken ended)
@@ -216,9 +255,9 @@ internal sealed class Bootstrapping : IDisposable
     {
         while (true)
         {
-            (bool isVoter, int former, string? leader) = _consensus.Read((server, _) => FormerSelf(server),
+            (bool hasRole, int former, string? leader) = _consensus.Read((server, _) => FormerSelf(server),
                 default);
-            if (isVoter && former == 0)
+            if (hasRole && former == 0)
                 return;
 
             if (leader is not null)
@@ -248,9 +287,12 @@ internal sealed class Bootstrapping : IDisposable
         }
     }
 
-    private (bool IsVoter, int Former, string? Leader) FormerSelf(RaftServer server)
+    private (bool HasRole, int Former, string? Leader) FormerSelf(RaftServer server)
     {
         ClusterConfiguration configuration = server.Configuration;
+        if (configuration.Find(server.NodeId) is { Role: MemberRole.Learner })
+            return (true, 0, null); // it never votes, so it replaces no voter
+
         if (configuration.Find(server.NodeId) is not { IsVoter: true } self)
             return default;
 

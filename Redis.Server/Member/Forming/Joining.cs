@@ -151,9 +151,15 @@ internal sealed class Joining(
         try
         {
             string[] request = ["RAFT.NODE", "ADD", id, options.AdvertisedAddress, self.Instance];
-            RespReply reply = await nodeClient.AskAsync(address, request, limit.Token).ConfigureAwait(false);
+            string name = options.Raft.ClusterName;
+            RespReply reply = await nodeClient.AskAsync(
+                address, name.Length > 0 ? [.. request, name] : request, limit.Token).ConfigureAwait(false);
             if (reply.IsError && reply.ToString().StartsWith("ERR wrong number of arguments", StringComparison.Ordinal))
             {
+                // Releases before 0.3.0 have no cluster names.
+                if (ClusterName.Objection("", name) is { } objection)
+                    return JoinAnswer.Without(address, Prospect.Nobody, objection);
+
                 // A leader of version 0.1.0 does not check the address.
                 reply = await nodeClient.AskAsync(address, request[..^1], limit.Token).ConfigureAwait(false);
             }
@@ -193,6 +199,9 @@ internal sealed class Joining(
             string text = reply.ToString();
             if (reply.MovedTo is { } leader)
                 return new JoinAnswer(from, Prospect.Elsewhere, 0, "", leader, text);
+
+            if (text.StartsWith($"ERR {ClusterName.Mismatch}", StringComparison.Ordinal))
+                return Without(from, Prospect.Nobody, text);
 
             bool isFinal = text.StartsWith("ERR node id", StringComparison.Ordinal)
                 || text.StartsWith("ERR invalid", StringComparison.Ordinal)

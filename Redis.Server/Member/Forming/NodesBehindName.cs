@@ -21,6 +21,7 @@ internal sealed class NodesBehindName(
 
     public string? Obstacle(IReadOnlyList<BootstrapAnswer> answers)
     {
+        answers = WithoutUnusedFamily(answers);
         string[] seen =
             [.. answers.Select(answer => answer.State?.Instance ?? answer.Address).Distinct().Order(StringComparer.Ordinal)];
         _seen = string.Join(' ', seen);
@@ -34,6 +35,17 @@ internal sealed class NodesBehindName(
             : seen[0] != instance ? "another node begins the cluster"
             : null;
     }
+
+    /// <summary>
+    /// A name may have A and AAAA records for nodes that listen, or can be reached, on only one of them. If enough
+    /// nodes answer at all addresses of one family, the silent addresses of the other are not waited for.
+    /// </summary>
+    private IReadOnlyList<BootstrapAnswer> WithoutUnusedFamily(IReadOnlyList<BootstrapAnswer> answers) =>
+        answers.GroupBy(answer => answer.Address.StartsWith('['))
+            .Any(family => family.All(answer => answer.State is not null)
+                && family.DistinctBy(answer => answer.State!.Instance).Count() >= name.Count)
+            ? [.. answers.Where(answer => answer.State is not null)]
+            : answers;
 
     private string? Obstacle(BootstrapAnswer answer) =>
         answer.State is { } state && state.Phase != BootstrapState.Manual

@@ -18,6 +18,8 @@ internal static class MemberCommands
     private const CommandFlags Flags =
         CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Loading | CommandFlags.Stale;
 
+    private const string IdUsed = "node id has already been used in this cluster";
+
     public static IReadOnlyList<Command> Rows { get; } =
         [new LocalCommand("raft.node", -2, Flags, AclCategories.None, Node)];
 
@@ -49,6 +51,9 @@ internal static class MemberCommands
 
     private static bool Node(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        if (RaftHelp.TryWrite("RAFT.NODE", args, reply))
+            return true;
+
         RaftHost host = client.Services.Host;
         if (args.Is(1, "instance"u8) && args.Count == 2)
         {
@@ -72,8 +77,11 @@ internal static class MemberCommands
         {
             case ("replace", >= 4) when args.Count % 2 == 0:
                 return Replace(client, args, reply);
-            case ("add", 4 or 5):
+            case ("add", 4):
+            case ("add", 5) when args.Is(4, "learner"u8):
                 return Add(client, args, reply);
+            case ("add", 5 or 6) when !args.Is(4, "learner"u8):
+                return Join(client, args, reply);
             case ("role", 4):
                 return Role(client, args, reply);
             case ("move", 4):
@@ -89,7 +97,7 @@ internal static class MemberCommands
                 client.Services.Replicas.Propose();
                 reply.Ok();
                 return true;
-            case ("add" or "move" or "remove" or "instance" or "replicas" or "role" or "replace", _):
+            case ("add" or "move" or "remove" or "instance" or "report" or "replicas" or "role" or "replace", _):
                 reply.Error("ERR wrong number of arguments for 'raft.node' command"u8);
                 return true;
             default:
@@ -111,64 +119,101 @@ internal static class MemberCommands
         }, null);
     }
 
-    /// <summary>
-    /// ADD id host:port [instance | LEARNER]: a node that joins gives its instance, and must be reachable at its
-    /// address. An operator may keep a place for a learner, which the node finds when it joins.
-    /// </summary>
+    /// <summary>ADD id host:port [LEARNER]: an operator registers a node, which gets this id when it joins.</summary>
     private static bool Add(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (!TryMember(args, least: 0, reply, out int wanted, out string address))
             return true;
 
         RaftHost host = client.Services.Host;
-        MemberRole role = args.Count > 4 && args.Is(4, "learner"u8) ? MemberRole.Learner : MemberRole.Voter;
+        MemberRole role = args.Count > 4 ? MemberRole.Learner : MemberRole.Voter;
         if (role == MemberRole.Learner && RefusesLearners(host, reply))
             return true;
 
-        string? instance = args.Count > 4 && role == MemberRole.Voter ? Encoding.Latin1.GetString(args[4]) : null;
-        if (wanted > 0 && host.Consensus.Read(
-            (server, _) => server.Configuration.UsedIds.Contains(wanted)
-                && (instance is null || PlaceKept(host, server, wanted, address) == 0),
-            false))
+        if (host.Consensus.Read((server, _) => server.Configuration.UsedIds.Contains(wanted), false))
         {
-            reply.Error("ERR node id has already been used in this cluster"u8);
+            reply.Error($"ERR {IdUsed}");
             return true;
         }
 
         int id = 0;
-        EntryProposal propose = (RaftServer server, out EntryId entry) =>
-        {
-            id = instance is null ? 0 : PlaceKept(host, server, wanted, address);
-            if (id > 0)
-                return server.MoveMember(id, address, out entry); // changes nothing, and is committed
-
-            id = wanted > 0 ? wanted : server.Configuration.UsedIds[^1] + 1;
-            return server.AddMember(id, address, role, out entry);
-        };
-        void Done(RespWriter done)
-        {
-            done.ArrayHeader(2);
-            done.Integer(id);
-            done.BulkString(host.Self.ClusterId);
-        }
-
-        if (instance is null)
-            return Change(client, reply, propose, Done);
-
-        _ = ChangeUnlessAsync(client, host.MemberAddresses.FindStrangerAsync(address, instance), propose, Done);
-        return false;
+        return Change(
+            client,
+            reply,
+            (RaftServer server, out EntryId entry) =>
+                server.AddMember(id = NewId(server, wanted), address, role, out entry),
+            done => WriteAdded(done, id, host));
     }
 
     /// <summary>
-    /// The id that a node has been given before, if the answer was lost: with the leader, with the connection, or
-    /// because the node ended. It belongs to no cluster, and nobody else is at its address, so that member can only be
-    /// the node itself. Without a vote it has promised nothing that it could have forgotten.
+    /// ADD id host:port instance [cluster-name]: a node asks to join, and must be reachable at its address. If a member
+    /// was registered for it, under whatever name, it becomes that member.
     /// </summary>
-    /// <returns>0 when there is none.</returns>
-    private static int PlaceKept(RaftHost host, RaftServer server, int wanted, string address) =>
-        server.Configuration.Members.FirstOrDefault(member =>
-            !member.IsVoter && (wanted == 0 || member.Id == wanted) && HostPort.AreSame(member.Address, address)
-            && !host.Mesh.IsConnected(member.Id))?.Id ?? 0;
+    private static bool Join(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (!TryMember(args, least: 0, reply, out int wanted, out string address))
+            return true;
+
+        RaftHost host = client.Services.Host;
+        string instance = Encoding.Latin1.GetString(args[4]);
+        string name = args.Count > 5 ? Encoding.Latin1.GetString(args[5]) : "";
+        if (ClusterName.Objection(client.Services.Options.Raft.ClusterName, name) is { } mismatch)
+        {
+            reply.Error($"ERR {mismatch}");
+            return true;
+        }
+
+        ClusterConfiguration members = host.Consensus.Read(
+            (server, _) => server.Configuration, ClusterConfiguration.Empty);
+        Raft.Core.Member[] registered = [];
+        int id = 0;
+        _ = ChangeUnlessAsync(client, ObjectionAsync(), Admit, done => WriteAdded(done, id, host));
+        return false;
+
+        async Task<string?> ObjectionAsync()
+        {
+            Task<string?> stranger = host.MemberAddresses.FindStrangerAsync(address, instance);
+            Raft.Core.Member[] vacant = [.. members.Members.Where(member => IsVacant(host, member))];
+            bool[] matches = await Task.WhenAll(vacant.Select(
+                member => host.MemberAddresses.LeadsToAsync(member.Address, address, instance))).ConfigureAwait(false);
+            registered = [.. vacant.Where((_, i) => matches[i])];
+            bool wantsOtherId = wanted > 0 && registered.All(member => member.Id != wanted);
+            return wantsOtherId && members.UsedIds.Contains(wanted) ? IdUsed
+                : wantsOtherId && Array.Find(registered, member => member.Role == MemberRole.Learner) is { } learner
+                    ? $"address {address} is registered for learner {learner.Id}: set raft.id to that, or to 0"
+                : await stranger.ConfigureAwait(false);
+        }
+
+        ProposeResult Admit(RaftServer server, out EntryId entry)
+        {
+            // An earlier request of this node may have added it during the check.
+            Raft.Core.Member? own = server.Configuration.Members
+                .Where(member => IsVacant(host, member) && (wanted == 0 || member.Id == wanted)
+                    && (HostPort.AreSame(member.Address, address) || registered.Any(one => one.Id == member.Id)))
+                .MinBy(member => member.Role != MemberRole.Learner);
+            id = own?.Id ?? NewId(server, wanted);
+            return own is null
+                ? server.AddMember(id, address, MemberRole.Voter, out entry)
+                : server.MoveMember(id, address, out entry); // committed even if the address stays the same
+        }
+    }
+
+    /// <summary>
+    /// Whether a joining node at a member's address may take its id: an operator has registered it, or the node has
+    /// asked before and lost the reply. Without a vote the member has promised nothing that it could have forgotten.
+    /// </summary>
+    private static bool IsVacant(RaftHost host, Raft.Core.Member member) =>
+        !member.IsVoter && !host.Mesh.IsConnected(member.Id);
+
+    private static int NewId(RaftServer server, int wanted) =>
+        wanted > 0 ? wanted : server.Configuration.UsedIds[^1] + 1;
+
+    private static void WriteAdded(RespWriter reply, int id, RaftHost host)
+    {
+        reply.ArrayHeader(2);
+        reply.Integer(id);
+        reply.BulkString(host.Self.ClusterId);
+    }
 
     /// <summary>MOVE id host:port: the member has another address.</summary>
     private static bool Move(ClientConnection client, CommandArgs args, RespWriter reply)

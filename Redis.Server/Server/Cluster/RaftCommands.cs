@@ -27,6 +27,9 @@ internal static class RaftCommands
 
     private static bool Cluster(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        if (RaftHelp.TryWrite("RAFT.CLUSTER", args, reply))
+            return true;
+
         if (args.Is(1, "init"u8))
             return Init(client, args, reply);
 

@@ -19,6 +19,9 @@ internal static class RaftConfigCommand
 
     private static void Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        if (RaftHelp.TryWrite("RAFT.CONFIG", args, reply))
+            return;
+
         if (args.Is(1, "get"u8) && args.Count == 3)
         {
             List<(string Name, string Value)> found = client.Services.Options.Table.Get([FullName(args[2])],

@@ -22,6 +22,9 @@ internal static class RaftDebugCommands
 
     private static bool Debug(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        if (RaftHelp.TryWrite("RAFT.DEBUG", args, reply))
+            return true;
+
         switch (Encoding.ASCII.GetString(args[1]).ToLowerInvariant(), args.Count)
         {
             case ("exec", > 2):

@@ -26,6 +26,9 @@ internal static class ShardGroupCommand
 
     private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        if (RaftHelp.TryWrite("RAFT.SHARDGROUP", args, reply))
+            return true;
+
         if (!client.Services.Options.Raft.Sharding)
         {
             reply.Error("ERR RedisRaft sharding not enabled"u8);

@@ -11,7 +11,7 @@ namespace Redis.Server.Server;
 
 /// <summary>INFO raft, with RedisRaft's fields.</summary>
 internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, KeyMigration migration,
-    Func<Databases> databases, Func<string> accessWarning)
+    Func<Databases> databases, Func<string> accessWarning, ForeignClusters foreignClusters)
 {
     public void Write(StringBuilder text)
     {
@@ -29,6 +29,9 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, KeyM
         Field(text, "proxy_outstanding_reqs", proxied.Outstanding);
         if (accessWarning() is { Length: > 0 } warning)
             Field(text, "access_warning", warning);
+
+        if (foreignClusters.Warning is { Length: > 0 } foreign)
+            Field(text, "cluster_warning", foreign);
 
         Section(text, "stats");
         Field(text, "appendreq_received", host.Consensus.Counters.AppendsReceived);
@@ -84,6 +87,9 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, KeyM
         Field(text, "num_nodes", members.Count);
         Field(text, "num_voting_nodes", members.Count(m => m.IsVoter));
         Field(text, "group_version", host.GroupVersion);
+        if (options.Raft.ClusterName.Length > 0)
+            Field(text, "cluster_name", options.Raft.ClusterName);
+
         int number = 0; // of the line, not of the node
         foreach (Raft.Core.Member member in members.Where(m => m.Id != host.Self.NodeId))
             WritePeer(text, ++number, member);

@@ -14,7 +14,7 @@ internal sealed record HttpAnswer(string Type, byte[] Body);
 
 /// <summary>
 /// metrics-port: answers GET /metrics with the node's figures for Prometheus, and GET / with a page about the cluster.
-/// One request for each connection, and nothing else of HTTP. Protected mode applies as it does to clients.
+/// HEAD gets the same headers. One request for each connection. Protected mode applies as it does to clients.
 /// </summary>
 internal sealed class MetricsEndpoint(
     PrometheusText figures, ClusterPage page, ProtectedMode protection, ILogger logger) : IDisposable
@@ -84,9 +84,11 @@ internal sealed class MetricsEndpoint(
             {
                 using CancellationTokenSource limit = new(RequestLimit);
                 string request = await ReadRequestAsync(client, limit.Token).ConfigureAwait(false);
-                byte[] response = protection.Refuses(client.RemoteEndPoint) ? Response("403 Forbidden", Text(Protected))
-                    : await FindAsync(PathOf(request)).ConfigureAwait(false) is { } found ? Response("200 OK", found)
-                    : Response("404 Not Found", Text("The figures are at /metrics, and a page about the cluster at /\n"));
+                (string method, string path) = ParseRequestLine(request);
+                (string status, HttpAnswer answer) = protection.Refuses(client.RemoteEndPoint)
+                    ? ("403 Forbidden", Text(Protected))
+                    : await RouteAsync(method, path).ConfigureAwait(false);
+                byte[] response = [.. Headers(status, answer), .. method == "HEAD" ? [] : answer.Body];
                 await client.SendAsync(response, SocketFlags.None, limit.Token).ConfigureAwait(false);
                 client.Shutdown(SocketShutdown.Send);
             }
@@ -101,13 +103,18 @@ internal sealed class MetricsEndpoint(
         }
     }
 
+    private async ValueTask<(string Status, HttpAnswer Answer)> RouteAsync(string method, string path) =>
+        method is not ("GET" or "HEAD") ? ("405 Method Not Allowed", Text("Only GET and HEAD are supported\n"))
+        : await FindAsync(path).ConfigureAwait(false) is { } found ? ("200 OK", found)
+        : ("404 Not Found", Text("The figures are at /metrics, and a page about the cluster at /\n"));
+
     private async ValueTask<HttpAnswer?> FindAsync(string path) => path == "/metrics"
         ? new HttpAnswer("text/plain; version=0.0.4; charset=utf-8", Encoding.UTF8.GetBytes(figures.Scrape()))
         : await page.FindAsync(path).ConfigureAwait(false);
 
-    /// <summary>What is asked for, without a query; empty: it is no GET.</summary>
-    private static string PathOf(string request) =>
-        request.Split(' ', 3) is ["GET", var target, _] ? target.Split('?')[0] : "";
+    /// <summary>The method, and the path without a query; both empty if the request is malformed.</summary>
+    private static (string Method, string Path) ParseRequestLine(string request) =>
+        request.Split(' ', 3) is [var method, var target, _] ? (method, target.Split('?')[0]) : ("", "");
 
     private static async Task<string> ReadRequestAsync(Socket client, CancellationToken cancellation)
     {
@@ -128,10 +135,7 @@ internal sealed class MetricsEndpoint(
 
     private static HttpAnswer Text(string text) => new("text/plain", Encoding.UTF8.GetBytes(text));
 
-    private static byte[] Response(string status, HttpAnswer answer) =>
-    [
-        .. Encoding.ASCII.GetBytes(
-            $"HTTP/1.1 {status}\r\nContent-Type: {answer.Type}\r\nContent-Length: {answer.Body.Length}\r\n{Rules}Connection: close\r\n\r\n"),
-        .. answer.Body,
-    ];
+    private static byte[] Headers(string status, HttpAnswer answer) => Encoding.ASCII.GetBytes(
+        $"HTTP/1.1 {status}\r\nContent-Type: {answer.Type}\r\nContent-Length: {answer.Body.Length}\r\n"
+        + $"Allow: GET, HEAD\r\n{Rules}Connection: close\r\n\r\n");
 }

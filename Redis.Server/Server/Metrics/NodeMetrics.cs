@@ -111,7 +111,7 @@ internal sealed class NodeMetrics : IDisposable
             new InstrumentAdvice<double> { HistogramBucketBoundaries = SyncBounds });
         host.LogEvents.SyncMeasured = elapsed => durations.Record(elapsed.TotalSeconds);
         Gauge("raft.log.bytes", "Size of the log's files", () => host.Consensus.Read((_, log) => log.FileSize, 0L));
-        Gauge("raft.disk.free.bytes", "Free space where the data directory is",
+        OptionalGauge("raft.disk.free.bytes", "Free space where the data directory is, if the file system reports it",
             () => DiskSpace.FreeBytes(_services.Options.Directory));
     }
 
@@ -141,6 +141,12 @@ internal sealed class NodeMetrics : IDisposable
         Count("redis.commands", "Commands processed", () => services.Meter.Statistics.Processed);
         Gauge("redis.keys", "Keys", () => services.Databases.Count);
         Gauge("redis.memory.bytes", "Memory of the data", () => services.UsedMemory);
+        OptionalGauge("redis.memory.limit.bytes", "maxmemory, if it is set",
+            () => services.Options.Data.MaxMemory is > 0 and long limit ? limit : -1);
+        Gauge("raft.foreign.clusters", "Other clusters whose nodes dial this one or share its name in raft.bootstrap",
+            () => services.ForeignClusters.Count);
+        Gauge("raft.access.differs", "1 while another node has other users or passwords for clients",
+            () => services.Access.Warning.Length > 0 ? 1 : 0);
         _meter.CreateObservableGauge(
             "tls.certificate.left.seconds",
             () => services.Tls.Terms.Select(term =>
@@ -204,6 +210,11 @@ internal sealed class NodeMetrics : IDisposable
 
     private void Gauge(string name, string description, Func<long> value) =>
         _meter.CreateObservableGauge(name, value, null, description);
+
+    /// <summary>A gauge that has no sample while its value is negative, so that no alert compares with it.</summary>
+    private void OptionalGauge(string name, string description, Func<long> value) => _meter.CreateObservableGauge(
+        name, IEnumerable<Measurement<long>> () => value() is >= 0 and long known ? [new(known)] : [], null,
+        description);
 
     private void Count(string name, string description, Func<long> value) =>
         _meter.CreateObservableCounter(name, value, null, description);

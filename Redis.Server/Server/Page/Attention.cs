@@ -13,6 +13,7 @@ internal static class Attention
     private const long LeastRoom = 1_000_000_000;
     private const double Day = 86400;
     private const double ClockTolerance = 2;
+    private const double MaxMemoryPercent = 90;
 
     /// <param name="leader">Who leads; 0: nobody.</param>
     /// <param name="members">All members; what a node said that does not answer any more does not count.</param>
@@ -46,6 +47,15 @@ internal static class Attention
         (string, string) instance = ("instance", member.Address);
         if (node.DiskFree >= 0 && node.DiskFree < LeastRoom + (2 * node.Snapshot))
             yield return AlertWords.Of("RedisRaftDiskFull", instance, ("value", InfoText.Human(node.DiskFree)[..^1] + " " + InfoText.Human(node.DiskFree)[^1]));
+
+        if (node.MemoryLimit > 0 && 100.0 * node.Memory / node.MemoryLimit is > MaxMemoryPercent and double percent)
+            yield return AlertWords.Of("RedisRaftMemoryFull", instance, ("value", Number((long)percent)));
+
+        if (node.ForeignClusters > 0)
+            yield return AlertWords.Of("RedisRaftForeignClusters", instance);
+
+        if (node.AccessDiffers)
+            yield return AlertWords.Of("RedisRaftAccessDiffers", instance);
 
         foreach (CertificateReport certificate in node.Certificates.Where(one => one.SecondsLeft < 14 * Day))
         {

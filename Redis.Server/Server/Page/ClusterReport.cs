@@ -53,6 +53,9 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
 {
     private const int MostSlow = 10;
 
+    /// <summary>Seconds since the latest backup that any member knows of; null: there has been none.</summary>
+    public double? LastBackupAge => Members.Min(member => member.Latest?.LastBackupAge + member.Age);
+
     /// <summary>Puts together what the members told.</summary>
     public static ClusterReport Of(int asked, string cluster, IReadOnlyList<MemberReport> members,
         IReadOnlyList<GroupReport> groups)

@@ -85,6 +85,15 @@ internal sealed record NodeReport
     /// <summary>backup-every, in seconds.</summary>
     public required double BackupEvery { get; init; }
 
+    /// <summary>Seconds since the last backup of the cluster; null: there has been none.</summary>
+    public double? LastBackupAge { get; init; }
+
+    /// <summary>How many other clusters it has found where its own members are.</summary>
+    public int ForeignClusters { get; init; }
+
+    /// <summary>Whether another node has other users or passwords for clients.</summary>
+    public bool AccessDiffers { get; init; }
+
     public required IReadOnlyList<CertificateReport> Certificates { get; init; }
 
     /// <summary>Where its own page is; 0: it has none.</summary>
@@ -134,6 +143,9 @@ internal sealed record NodeReport
             SnapshotAge = NodeMetrics.SnapshotAge(services),
             BackupAge = NodeMetrics.BackupAge(services),
             BackupEvery = services.Options.Backups.Every.TotalSeconds,
+            LastBackupAge = services.BackupTimes.LastAt > 0 ? Math.Max(0, NodeMetrics.BackupAge(services)) : null,
+            ForeignClusters = services.ForeignClusters.Count,
+            AccessDiffers = services.Access.Warning.Length > 0,
             Certificates = [.. services.Tls.Terms.Select(term =>
                 new CertificateReport(term.Option, (term.End - DateTime.UtcNow).TotalSeconds))],
             PagePort = services.Options.Diagnostics.MetricsPort,

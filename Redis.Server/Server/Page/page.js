@@ -54,7 +54,7 @@ function stateOf(member, leader) {
   if (member.trouble)
     return [member.trouble + (member.latest ? `; last heard ${duration(member.age)} ago` : ""), "bad"];
   const { health } = member.latest;
-  if (health.endsWith(" ready") || member.role === "learner") {
+  if (health.endsWith(" ready")) {
     const lag = member.lag;
     if (member.id === leader || !lag || (lag.lagSeconds !== null && lag.lagSeconds < 1))
       return ["up to date", "good"];
@@ -62,7 +62,8 @@ function stateOf(member, leader) {
       "warn"];
   }
   const words = { uninitialized: "belongs to no cluster", joining: "joins the cluster", loading: "loads its data",
-    electing: "looks for a leader", disconnected: "cannot reach the leader", behind: "catches up" };
+    electing: "looks for a leader", disconnected: "cannot reach the leader", behind: "catches up",
+    removed: "was removed from its cluster" };
   return [words[health.split(" ").at(-1)] ?? health, "warn"];
 }
 
@@ -136,8 +137,8 @@ function chartsOf(history, stepLength) {
   return [
     chart("Requests a second", [{ name: "", values: history.map(step => step.requests) }],
       { ...common, write: count, hasPowers: false }),
-    chart("Time until the reply", [{ name: "half within", values: history.map(step => step.median) },
-      { name: "99 of 100 within", values: history.map(step => step.slow) }],
+    chart("Time until the reply", [{ name: "p50", values: history.map(step => step.median) },
+      { name: "p99", values: history.map(step => step.slow) }],
     { ...common, write: micros, hasPowers: true })];
 }
 
@@ -156,8 +157,11 @@ function draw(report) {
     : warnings.length > 0 ? `${warnings.length === 1 ? "One thing needs" : `${warnings.length} things need`} attention`
     : gone > 0 ? `${gone === 1 ? "One node does" : `${gone} nodes do`} not answer` : "All is well";
   drawHeadline(headline, severe || leader === 0 ? "bad" : warnings.length + gone > 0 ? "warn" : "good");
+  const backup = report.cluster === "" ? ""
+    : report.lastBackupAge === null ? "no backup yet" : `last backup ${duration(report.lastBackupAge)} ago`;
   place("summary").textContent = [`${members.length === 1 ? "1 node" : `${members.length} nodes`}`,
-    leader ? `node ${leader} leads` : "", `${count(now.requests)} requests a second`].filter(Boolean).join(" · ");
+    leader ? `node ${leader} leads` : "", `${count(now.requests)} requests a second`, backup]
+    .filter(Boolean).join(" · ");
 
   show("attention", warnings, () => warnings.map(warning =>
     element("div", `note ${warning.severity === "critical" ? "bad" : "warn"}`,

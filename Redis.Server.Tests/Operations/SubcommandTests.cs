@@ -1,0 +1,90 @@
+using System.Text.RegularExpressions;
+using NUnit.Framework;
+using Redis.Server.Operations;
+
+namespace Redis.Server.Tests.Operations;
+
+/// <summary>The help of the program's subcommands and of RAFT.*, and how subcommands refuse.</summary>
+[TestFixture]
+internal sealed class SubcommandTests() : SharedCluster(1, "--raft.sharding", "yes")
+{
+    /// <summary>The parser's own usage line names every option that it takes.</summary>
+    [TestCase("status")]
+    [TestCase("reshard")]
+    [TestCase("rebalance")]
+    [TestCase("backup")]
+    [TestCase("restore")]
+    [TestCase("recover")]
+    [TestCase("log")]
+    public async Task Help_NamesEveryOptionOfTheUsageLine(string command)
+    {
+        (int code, string usage) = await InstalledProgram.RunAsync(ServerProcess.Program, command);
+        Assert.That(code, Is.EqualTo(ExitCode.BadOptions));
+        Assert.That(usage, Does.Contain($"use: {command}"));
+        string help = SubcommandHelp.Find([command, "--help"])!;
+        Assert.That(help, Does.StartWith($"Usage: redis-raft-server {command} "));
+        Assert.That(OptionsIn(usage), Is.SubsetOf(OptionsIn(help)));
+    }
+
+    [TestCase("log show --help", true)]
+    [TestCase("log verify -h", true)]
+    [TestCase("local-cluster --nodes 3 --help", true)]
+    [TestCase("backup node1:6379 --help --to here", true)]
+    [TestCase("status node1:6379 --password -h", false)]
+    [TestCase("--port 1 --help", false)]
+    public void Help_IsFoundAnywhereAfterASubcommand(string line, bool isHelp) =>
+        Assert.That(SubcommandHelp.Find(line.Split(' ')), isHelp ? Is.Not.Null : Is.Null);
+
+    [TestCase("RAFT.NODE", "ADD REMOVE MOVE ROLE REPLACE")]
+    [TestCase("RAFT.CLUSTER", "INIT JOIN")]
+    [TestCase("RAFT.CONFIG", "GET SET")]
+    [TestCase("RAFT.SHARDGROUP", "GET LINK ADD REPLACE MIGRATE")]
+    [TestCase("RAFT.DEBUG", "COMPACT DIGEST NODECFG")]
+    public async Task ARaftCommand_ListsItsSubcommands(string command, string subcommands)
+    {
+        string help = await Cluster.Nodes[0].AskAsync(command, "help");
+        Assert.That(help, Does.StartWith($"[+{command} <subcommand>"));
+        foreach (string name in subcommands.Split(' '))
+            Assert.That(help, Does.Contain($", +{name}"));
+    }
+
+    /// <summary>They used to retry for 30 or 60 seconds, which is longer than the test waits.</summary>
+    [TestCase("backup", "--to .", "WRONGPASS", "--password wrong")]
+    [TestCase("backup", "--to .", "NOAUTH", "")]
+    [TestCase("rebalance", "", "WRONGPASS", "--password wrong")]
+    [TestCase("reshard", "--back", "NOAUTH", "")]
+    public async Task AWrongPassword_IsReportedAtOnce(string command, string options, string error, string login)
+    {
+        using TestClient admin = await Cluster.Nodes[0].ConnectAsync();
+        Assert.That(await admin.AskAsync("CONFIG", "SET", "requirepass", "right"), Is.EqualTo("+OK"));
+        try
+        {
+            using ServerProcess tool = ServerProcess.Start($"{command} {Cluster.Nodes[0].Address} {options} {login}"
+                .Split(' ', StringSplitOptions.RemoveEmptyEntries));
+            Assert.That(await tool.ExitAsync(), Is.EqualTo(ExitCode.CommandFailed));
+            Assert.That(tool.Output, Does.Contain(error));
+        }
+        finally
+        {
+            await admin.AskAsync("AUTH", "right");
+            await admin.AskAsync("CONFIG", "SET", "requirepass", "");
+        }
+    }
+
+    [TestCase(true, 2, 2, 2, true)]
+    [TestCase(true, 2, 2, 1, false)]
+    [TestCase(true, 2, 1, 1, false)]
+    [TestCase(true, 2, 0, 0, true)]
+    [TestCase(true, 3, 3, 2, false)]
+    [TestCase(true, 4, 3, 3, true)]
+    [TestCase(true, 4, 2, 2, false)]
+    [TestCase(true, 1, 1, 1, true)]
+    [TestCase(true, 0, 0, 0, true)]
+    [TestCase(false, 3, 2, 1, true)]
+    public void ANode_CanStop_UnlessWaitingWouldAvoidAnOutage(
+        bool isVoter, int others, int running, int ready, bool canStop) =>
+        Assert.That(StopCheck.Decide(isVoter, others, running, ready).CanStop, Is.EqualTo(canStop));
+
+    private static string[] OptionsIn(string text) =>
+        [.. Regex.Matches(text, "--[a-z][a-z-]+").Select(option => option.Value).Distinct()];
+}
