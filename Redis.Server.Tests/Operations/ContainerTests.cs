@@ -50,6 +50,14 @@ internal sealed class ContainerTests
         "--dir /data --raft.addr node1:6379 --protected-mode no --protected-mode yes")]
     [TestCase("redis-server --bind 0.0.0.0 --loadmodule redisraft.so", "",
         "--dir /data --protected-mode no --bind 0.0.0.0 --loadmodule redisraft.so")]
+    [TestCase("redis-server /etc/node.conf --hz 1", "", "/etc/node.conf --dir /data --hz 1")]
+    [TestCase("redis-raft-server /etc/redis/config", "", "/etc/redis/config --dir /data")]
+    [TestCase("redis-server", "", "--dir /data --protected-mode no")]
+    [TestCase("redis-raft-server status node1:6379", "node1:6379", "status node1:6379", "1")]
+    [TestCase("redis-raft-server recover --dir /data", "", "recover --dir /data")]
+    [TestCase("backup node1:6379 --to /b", "", "backup node1:6379 --to /b")]
+    [TestCase("redis-server --version", "", "--version")]
+    [TestCase("--check-config /etc/node.conf", "", "--check-config /etc/node.conf")]
     public async Task TheEntryPoint_AddsWhatTheOptionsMayOverride(
         string arguments, string address, string started, string port = "")
     {
@@ -60,10 +68,10 @@ internal sealed class ContainerTests
     }
 
     /// <summary>Whoever gives a container a host name with a dot has chosen it.</summary>
-    [TestCase("x9.redisraft.host", "--port {0}", "x9.redisraft.host:{0}")]
-    [TestCase("x9.redisraft.host", "--PORT {0}", "x9.redisraft.host:{0}")]
-    [TestCase("x9.redisraft.host", "--port {0} --RAFT.ADDR other.host:{0}", "other.host:{0}")]
-    [TestCase("x9.redisraft.host", "node.conf", "from.file:{0}")]
+    [TestCase("x9.redisraft.internal", "--port {0}", "x9.redisraft.internal:{0}")]
+    [TestCase("x9.redisraft.internal", "--PORT {0}", "x9.redisraft.internal:{0}")]
+    [TestCase("x9.redisraft.internal", "--port {0} --RAFT.ADDR other.host:{0}", "other.host:{0}")]
+    [TestCase("x9.redisraft.internal", "node.conf", "from.file:{0}")]
     [TestCase("a1b2c3", "--port {0}", "")]
     public async Task AHostNameWithADot_IsTheAddress_WhereNothingElseIsSaid(
         string hostName, string arguments, string address)
@@ -140,6 +148,7 @@ internal sealed class ContainerTests
     {
         string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", "kubernetes.yml"));
         Assert.That(text, Does.Match(@"readinessProbe:\n +exec: {command: \[health-check.sh, ready\]}"));
+        Assert.That(text, Does.Match(@"preStop:\n +exec: .*until health-check.sh can-stop;"));
         Assert.That(text, Does.Match(@"livenessProbe:\n +exec: {command: \[health-check.sh, alive\]}"));
         string[] services = [.. text.Split("---\n").Where(part => part.Contains("kind: Service\n",
             StringComparison.Ordinal))];
@@ -266,6 +275,77 @@ internal sealed class ContainerTests
         Assert.That((await HealthAsync("alive", node), await HealthAsync("started", node),
             await HealthAsync("ready", node)), Is.EqualTo((0, 1, 1)));
         await Eventually.TrueAsync("it to be ready", async () => await HealthAsync("ready", node) == 0);
+    }
+
+    /// <summary>Swarm makes a task reachable after its first good check, and kills it after some bad ones.</summary>
+    [Category("Long")]
+    [Test]
+    public async Task InSwarm_ANodeThatCatchesUpStaysHealthy_AndARemovedOneIsNot()
+    {
+        NeedsCli();
+        using TestCluster cluster = await TestCluster.FormAsync(1);
+        TestNode leader = cluster.Nodes[0];
+        Assert.That(await leader.AskAsync("SET", "a", new string('x', 100)), Is.EqualTo("+OK"));
+        Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
+        TestNode node = await cluster.AddAsync("--key-load-delay", "2000000");
+        Assert.That(await HealthAsync("started", node), Is.Zero, "the leader has to reach it");
+        Task<string> joining = node.AskAsync("RAFT.CLUSTER", "JOIN", leader.Address);
+        await Eventually.TrueAsync("it to catch up", async () =>
+        {
+            Assert.That(await HealthAsync("started", node), Is.Zero);
+            return await HealthAsync("ready", node) == 0;
+        });
+        Assert.That(await joining, Is.EqualTo("+OK"));
+        Assert.That((await node.InfoAsync()).Number("raft_snapshots_received"), Is.EqualTo(1));
+
+        await Eventually.TrueAsync("its removal", async () => await leader.AskAsync("RAFT.NODE", "REMOVE", "2") == "+OK");
+        Assert.That(await node.Process.ExitAsync(), Is.Zero);
+        node.Start();
+        await node.ReadyAsync();
+        Assert.That(await node.AskAsync("RAFT.HEALTH"), Is.EqualTo("+none starting removed"));
+        Assert.That((await HealthAsync("alive", node), await HealthAsync("started", node)), Is.EqualTo((0, 1)));
+    }
+
+    /// <summary>The preStop hook: the update of a Parallel StatefulSet does not look at the other pods.</summary>
+    [Category("Long")]
+    [Test]
+    public async Task ANode_CannotStop_WhileTheMajorityNeedsIt()
+    {
+        Fake("redis-raft-server", $"exec \"{ServerProcess.Program}\" \"$@\"");
+        using TestCluster cluster = await TestCluster.FormAsync(3);
+        TestNode node = cluster.Nodes[0];
+        cluster.Nodes[2].Process.Kill();
+        await Eventually.TrueAsync("it to have to wait", async () => await HealthAsync("can-stop", node) == 1);
+        cluster.Nodes[2].Start();
+        await Eventually.TrueAsync("it to be free to stop", async () => await HealthAsync("can-stop", node) == 0);
+        node.Process.Kill();
+        Assert.That(await HealthAsync("can-stop", node), Is.Zero, "a node that does not answer holds nothing up");
+    }
+
+    /// <summary>Docker forwards a name without a healthy task to the public DNS.</summary>
+    [Test]
+    public void TheNamesOfTheStack_AreInADomainThatNobodyCanOwn()
+    {
+        string stack = File.ReadAllText(SourceTree.PathOf("docs", "deploy", "stack.yml"));
+        Assert.That(Regex.Matches(stack, @"redisraft2?\.(\w+)").Select(name => name.Groups[1].Value),
+            Is.Not.Empty.And.All.EqualTo("internal"));
+    }
+
+    [TestCase("x86_64", "linux-x64")]
+    [TestCase("aarch64", "linux-arm64")]
+    [TestCase("arm64", "linux-arm64")]
+    public async Task TheImage_IsBuiltForThisProcessor_WithoutBuildKit(string machine, string platform)
+    {
+        string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", "Dockerfile"));
+        Assert.That(text, Does.Not.Match(@"--(chmod|link|mount)\b|<<|# *syntax=|TARGETARCH"), "these need BuildKit");
+        Fake("uname", $"echo {machine}");
+        foreach (string program in (string[])["dotnet", "cp", "docker"])
+            Fake(program, "echo \"$@\"");
+        Fake("steps", string.Join('\n', Regex.Matches(text, "(?m)^#   (.*)$").Select(line => line.Groups[1].Value)));
+        (int code, string output) = await InstalledProgram.RunAsync(Shell(Path.Combine(_root, "steps"), ""));
+        Assert.That(code, Is.Zero, output);
+        Assert.That(output.Trim().Split('\n'), Has.Length.EqualTo(3).And.All.EndWith(platform));
+        Assert.That(output, Does.Contain($"-t redis-on-raft:{ServerVersion.Text} "), "the tag in kubernetes.yml");
     }
 
     /// <summary>

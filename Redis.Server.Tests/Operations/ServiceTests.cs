@@ -149,6 +149,15 @@ internal sealed class ServiceTests
         Assert.That(document, Does.Match("(?m)^\\$ install -d .*-o redis-raft .*/etc/redis-raft$"), "for a new file");
     }
 
+    [Test]
+    public void TheBackupDirectoryOfTheManual_IsWritableForTheService()
+    {
+        string place = File.ReadLines(SourceTree.PathOf("docs", "operations.md"))
+            .First(line => line.StartsWith("backup-to ", StringComparison.Ordinal))["backup-to ".Length..];
+        Assert.That(File.ReadLines(SourceTree.PathOf("docs", "deploy", "redis-raft.service")),
+            Does.Contain($"ReadWritePaths=-{place}"));
+    }
+
     /// <summary>With the built server in the place of the installed one, which is all that verify may miss.</summary>
     [Test]
     public async Task TheUnitFile_IsWhatSystemdUnderstands()

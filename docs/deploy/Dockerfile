@@ -1,7 +1,15 @@
-# The published program on a small base image, with redis-cli for health checks and operators:
-#   dotnet cake --target=Publish --platforms=linux-x64
-#   cp docs/deploy/entrypoint.sh docs/deploy/health-check.sh artifacts/publish/linux-x64
-#   docker build -f docs/deploy/Dockerfile -t redis-on-raft artifacts/publish/linux-x64
+# The published program on a small base image, with redis-cli for health checks and operators. For x64 and arm64, with or
+# without BuildKit:
+#   platform=linux-$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/')
+#   dotnet cake --target=Publish --platforms=$platform
+#   cp docs/deploy/entrypoint.sh docs/deploy/health-check.sh artifacts/publish/$platform
+#   docker build -f docs/deploy/Dockerfile -t redis-on-raft -t redis-on-raft:0.3.0 artifacts/publish/$platform
+
+# A stage of its own, because changing the mode in the final image would store the program twice.
+FROM debian:bookworm-slim AS programs
+COPY redis-raft-server entrypoint.sh health-check.sh /programs/
+RUN chmod 755 /programs/*
+
 FROM debian:bookworm-slim
 # hadolint ignore=DL3008
 RUN apt-get update \
@@ -11,9 +19,11 @@ RUN apt-get update \
     && useradd --system --uid 999 --gid 999 --no-create-home redis-raft \
     && mkdir /data \
     && chown redis-raft:redis-raft /data
-COPY --chmod=755 redis-raft-server entrypoint.sh health-check.sh /usr/local/bin/
+COPY --from=programs /programs/ /usr/local/bin/
 # No socket for debuggers and profilers, which needs a writable /tmp.
 ENV DOTNET_EnableDiagnostics=0
+# Fails the build if the program was published for another processor than the image's.
+RUN redis-raft-server --version
 VOLUME /data
 WORKDIR /data
 USER redis-raft

@@ -1,6 +1,7 @@
 # kubectl apply -f docs/deploy/kubernetes.yml
 # Three nodes that form a cluster by themselves. Clients inside Kubernetes use redis-raft-clients:6379, which leads to
 # nodes that are ready. Updates replace one node after the other, each when the one before is ready.
+# The image of docs/deploy/Dockerfile must be on the machines; or put your registry in front of its name.
 #
 # To grow, raise replicas and leave raft.bootstrap as it is. To shrink, call RAFT.NODE REMOVE for the last node, and then
 # lower replicas. If the set grows again, that node joins as a new one, and its volume keeps the old files.
@@ -8,6 +9,18 @@
 # To add a group, start the same under another name and without slots:
 #   sed 's/redis-raft/redis-raft-b/g; s/0:16383//' docs/deploy/kubernetes.yml | kubectl apply -f -
 #   kubectl exec redis-raft-0 -- redis-raft-server rebalance redis-raft-0.redis-raft:6379 redis-raft-b-0.redis-raft-b:6379
+#
+# Everything below is generated from the chart in docs/deploy/helm (HelmChartTests, with REWRITE_DOCS=1).
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: redis-raft
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: redis-raft}
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -31,15 +44,6 @@ spec:
   ports:
     - {name: redis, port: 6379}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: redis-raft
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app: redis-raft}
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -49,13 +53,17 @@ spec:
   replicas: 3
   # All at once, because the cluster forms when all nodes are there.
   podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+    # Counts pods that are down, but only with the feature gate MaxUnavailableStatefulSet. Otherwise see preStop.
+    rollingUpdate: {maxUnavailable: 1}
   selector:
     matchLabels: {app: redis-raft}
   template:
     metadata:
       labels: {app: redis-raft}
     spec:
-      terminationGracePeriodSeconds: 20
+      terminationGracePeriodSeconds: 620
       securityContext:
         runAsNonRoot: true
         runAsUser: 999
@@ -70,7 +78,8 @@ spec:
                 matchLabels: {app: redis-raft}
       containers:
         - name: node
-          image: redis-on-raft
+          image: redis-on-raft:0.3.0
+          imagePullPolicy: IfNotPresent
           args:
             - --bind
             - 0.0.0.0
@@ -93,6 +102,10 @@ spec:
               value: $(POD_NAME).redis-raft:6379
           ports:
             - {name: redis, containerPort: 6379}
+          # The update of a Parallel set stops this pod even if another one is down. Wait until the others are a majority.
+          lifecycle:
+            preStop:
+              exec: {command: [timeout, "600", sh, -c, "until health-check.sh can-stop; do sleep 5; done"]}
           startupProbe:
             exec: {command: [health-check.sh, alive]}
             periodSeconds: 2
@@ -107,8 +120,11 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
           resources:
-            requests: {cpu: 250m, memory: 256Mi}
-            limits: {memory: 1Gi}
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 250m
+              memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

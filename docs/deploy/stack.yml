@@ -4,33 +4,38 @@
 # number of machines to begin with, change the 3 behind raft.bootstrap: more than half of them, so that there are never
 # two clusters.
 #
-# Clients on the network redisraft use redisraft.host:6379: redis-cli -h redisraft.host INFO raft
+# Clients on the network redisraft use redisraft.internal:6379: redis-cli -h redisraft.internal INFO raft
 #
 # A second group runs on the machines with the label redisraft2, which may be the same ones. Give it half of the slots:
-#   redis-raft-server rebalance redisraft.host:6379 redisraft2.host:6379
+#   redis-raft-server rebalance redisraft.internal:6379 redisraft2.internal:6379
+#
+# Keep the names in .internal: Docker forwards a name without a healthy task to the public DNS, and nodes would log in
+# wherever the answer points. To update a stack whose names end in .host, see stack-upgrade.yml.
 version: "3.8"
 
 services:
   redisraft:
     image: redis-on-raft
-    hostname: "{{.Node.ID}}.redisraft.host"
-    command: --bind 0.0.0.0 --raft.follower-proxy yes --raft.sharding yes --raft.bootstrap tasks.redisraft.host:6379/3
+    hostname: "{{.Node.ID}}.redisraft.internal"
+    command: --bind 0.0.0.0 --raft.follower-proxy yes --raft.sharding yes --raft.bootstrap tasks.redisraft.internal:6379/3
     networks:
       redisraft:
         aliases:
-          - redisraft.host
+          - redisraft.internal
     volumes:
       - data:/data
     stop_grace_period: 20s
-    # Others find a node by its name only when it is healthy, and an update goes on to the next one then.
+    # Others find a node by its name only when it is healthy. The start period ends with the first good check; it is the
+    # time that a node has to load its data.
     healthcheck: &healthcheck
       test: ["CMD", "health-check.sh", "started"]
       interval: 5s
       timeout: 3s
       retries: 6
-      start_period: 10m
+      start_period: 1h
     deploy:
       mode: global
+      # An update does not wait for a node to catch up. Make the delay longer than that takes.
       update_config: &update
         parallelism: 1
         delay: 30s
@@ -44,12 +49,12 @@ services:
 
   redisraft2:
     image: redis-on-raft
-    hostname: "{{.Node.ID}}.redisraft2.host"
-    command: ["--bind", "0.0.0.0", "--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.slot-config", "", "--raft.bootstrap", "tasks.redisraft2.host:6379/3"]
+    hostname: "{{.Node.ID}}.redisraft2.internal"
+    command: ["--bind", "0.0.0.0", "--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.slot-config", "", "--raft.bootstrap", "tasks.redisraft2.internal:6379/3"]
     networks:
       redisraft:
         aliases:
-          - redisraft2.host
+          - redisraft2.internal
     volumes:
       - data2:/data
     stop_grace_period: 20s

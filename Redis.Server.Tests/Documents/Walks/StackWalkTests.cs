@@ -27,7 +27,7 @@ internal sealed partial class StackWalkTests
         string host = Host().Match(stack).Groups[1].Value;
         string command = Command().Match(stack).Groups[1].Value;
         using Machines machines = await Machines.StartAsync(4, machine => $"10.0.0.{machine}",
-            machine => machine == 4 ? [HostOf(4)] : [HostOf(machine), "redisraft.host", "tasks.redisraft.host"]);
+            machine => machine == 4 ? [HostOf(4)] : [HostOf(machine), "redisraft.internal", "tasks.redisraft.internal"]);
         string HostOf(int machine) => host.Replace("{{.Node.ID}}", Ids[machine - 1], StringComparison.Ordinal);
         async Task DeployAsync(int machine)
         {
@@ -47,7 +47,7 @@ internal sealed partial class StackWalkTests
                     StringComparison.Ordinal));
         }
 
-        Example info = page.Find(Containers, "redis-cli -h redisraft.host INFO");
+        Example info = page.Find(Containers, "redis-cli -h redisraft.internal INFO");
         await Eventually.TrueAsync("three voters",
             async () => (await machines.TypeAsync(2, info.Command)).Contains("raft_num_voting_nodes:3",
                 StringComparison.Ordinal));
@@ -64,6 +64,47 @@ internal sealed partial class StackWalkTests
             (await machines.TypeAsync(4, "redis-cli INFO raft")).Contains("raft_num_voting_nodes:4",
                 StringComparison.Ordinal));
         Assert.That(page.NotFollowed(Containers), Is.Empty);
+    }
+
+    /// <summary>As in a Swarm, a task's names resolve only while it runs.</summary>
+    [Category("Long")]
+    [Test]
+    public async Task AStackWithTheFormerNames_IsUpdatedNodeByNode_AndKeepsItsData()
+    {
+        if (OperatingSystem.IsWindows())
+            Assert.Ignore("Machines are made of namespaces, which Linux has.");
+        string stack = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", "stack.yml"));
+        using Machines machines = await Machines.StartAsync(3, machine => $"10.0.0.{machine}");
+        int[] all = [1, 2, 3];
+        string[] domains = [".host", ".host", ".host"];
+        string Of(int machine, string text) => text.Replace(".internal", domains[machine - 1], StringComparison.Ordinal)
+            .Replace("{{.Node.ID}}", Ids[machine - 1], StringComparison.Ordinal);
+        string HostOf(int machine) => Of(machine, Host().Match(stack).Groups[1].Value);
+        Task DeployAsync(int machine)
+        {
+            machines.SetHosts(all.Select(i => $"10.0.0.{i} {HostOf(i)} {Of(i, "tasks.redisraft.internal")}"));
+            string entryPoint = SourceTree.PathOf("docs", "deploy", "entrypoint.sh");
+            string command = Of(machine, Command().Match(stack).Groups[1].Value);
+            return machines.LeaveRunningAsync(machine, new Example("env DATA_DIR=/var/lib/redis-raft unshare --uts "
+                + $"sh -c 'hostname {HostOf(machine)}; exec sh {entryPoint} {command}'", ""));
+        }
+
+        foreach (int machine in all)
+            await DeployAsync(machine);
+        await machines.ExpectAsync(1, "redis-cli INFO raft", "raft_num_voting_nodes:3");
+        foreach (int machine in all)
+        {
+            await machines.ExpectAsync(machine, $"redis-cli SET key{machine} 1", "OK");
+            await machines.TypeAsync(machine, "redis-cli SHUTDOWN");
+            await machines.EndAsync(machine);
+            domains[machine - 1] = ".internal";
+            await DeployAsync(machine);
+            await machines.ExpectAsync(machine, "redis-cli RAFT.HEALTH", " ready");
+        }
+
+        foreach (int machine in all)
+            await machines.ExpectAsync(machine, "redis-cli INFO raft | grep -c 'addr=.*[.]internal,'", "2");
+        Assert.That(await machines.TypeAsync(1, "redis-cli EXISTS key1 key2 key3"), Is.EqualTo("3\n"));
     }
 
     [GeneratedRegex("(?m)^ *hostname: \"(.*)\"$")]

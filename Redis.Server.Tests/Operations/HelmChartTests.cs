@@ -1,0 +1,84 @@
+using System.Diagnostics;
+using System.Text.RegularExpressions;
+using NUnit.Framework;
+using Redis.Server.Configuration;
+
+namespace Redis.Server.Tests.Operations;
+
+/// <summary>The chart in docs/deploy/helm, checked by Helm itself and without a cluster.</summary>
+[TestFixture]
+internal sealed class HelmChartTests
+{
+    private static string Chart => SourceTree.PathOf("docs", "deploy", "helm");
+
+    private static string Manifest => SourceTree.PathOf("docs", "deploy", "kubernetes.yml");
+
+    [Test]
+    public async Task TheChart_PassesLint()
+    {
+        (int code, string output) = await HelmAsync("lint", "--strict", Chart);
+        Assert.That(code, Is.Zero, output);
+    }
+
+    /// <summary>With REWRITE_DOCS=1 the file is written anew, below its opening comment.</summary>
+    [Test]
+    public async Task KubernetesYml_IsTheChartWithItsDefaults()
+    {
+        string text = await File.ReadAllTextAsync(Manifest);
+        string expected = text[..text.IndexOf("---\n", StringComparison.Ordinal)] + await RenderAsync("redis-raft");
+        if (Environment.GetEnvironmentVariable("REWRITE_DOCS") == "1")
+            await File.WriteAllTextAsync(Manifest, text = expected);
+        Assert.That(text, Is.EqualTo(expected), "Run the tests once with REWRITE_DOCS=1 and commit kubernetes.yml.");
+    }
+
+    [Test]
+    public void TheImage_IsThatOfThisRelease_AndIsNotPulledIfPresent() => Assert.That(File.ReadAllText(Manifest),
+        Does.Contain($"image: redis-on-raft:{ServerVersion.Text}\n").And.Contain("imagePullPolicy: IfNotPresent\n"));
+
+    [Test]
+    public async Task Values_BecomeOptionsThatTheServerAccepts()
+    {
+        string text = await RenderAsync("app", "--set-json", """extraArgs=["--maxmemory",200000000]""", "--set",
+            "replicas=5,bootstrapReplicas=2,clusterName=production,slots=,passwordSecret=login,stopWaitSeconds=0,"
+            + "updateStrategy=OnDelete,antiAffinity=false,storage.className=fast,imagePullSecrets[0].name=pull");
+        string[] arguments = [.. Regex.Match(text, @"args:\n(?: +- (.*)\n)+").Groups[1].Captures
+            .Select(argument => argument.Value.Trim('"'))];
+        ServerOptions options = CommandLine.Parse(arguments, TextReader.Null);
+        Assert.That(options.Raft.Bootstrap,
+            Is.EqualTo(new[] { "app-redis-raft-0.app-redis-raft:6379", "app-redis-raft-1.app-redis-raft:6379" }),
+            "a name that ends in .app would be public");
+        Assert.That(
+            (options.Raft.ClusterName, options.Raft.SlotConfig, options.Data.MaxMemory, options.Security.RequirePass),
+            Is.EqualTo(("production", "", 200_000_000, "$(REDISCLI_AUTH)")));
+        Assert.That(text, Does.Contain("replicas: 5\n").And.Contain("secretKeyRef: {name: \"login\"")
+            .And.Contain("storageClassName: \"fast\"").And.Contain("terminationGracePeriodSeconds: 20\n")
+            .And.Not.Match("preStop|rollingUpdate|affinity"));
+    }
+
+    [TestCase("redis-raft", "replicas=1", "bootstrapReplicas must be between 1 and replicas")]
+    [TestCase("my.app", "replicas=3", "cannot name a StatefulSet")]
+    public async Task ValuesThatFormNoCluster_AreRefused(string release, string value, string message)
+    {
+        (int code, string output) = await HelmAsync("template", release, Chart, "--set", value);
+        Assert.That(code, Is.Not.Zero);
+        Assert.That(output, Does.Contain(message));
+    }
+
+    /// <summary>Without the blank lines and source comments, in which versions of Helm differ.</summary>
+    private static async Task<string> RenderAsync(string release, params string[] options)
+    {
+        (int code, string output) = await HelmAsync(["template", release, Chart, .. options]);
+        Assert.That(code, Is.Zero, output);
+        return Regex.Replace(output.ReplaceLineEndings("\n"), "(?m)^(# Source: .*)?\n", "");
+    }
+
+    private static Task<(int Code, string Output)> HelmAsync(params string[] arguments)
+    {
+        string? helm = InstalledProgram.Find("helm");
+        if (helm is null)
+            Assert.Ignore("Helm is not installed.");
+        ProcessStartInfo start = new(helm!, arguments);
+        start.Environment["KUBECONFIG"] = Path.Combine(Chart, "none"); // keeps the user's clusters out of it
+        return InstalledProgram.RunAsync(start);
+    }
+}

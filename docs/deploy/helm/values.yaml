@@ -1,0 +1,37 @@
+# Number of pods. To grow, raise it. To shrink, call RAFT.NODE REMOVE for the last node first.
+replicas: 3
+# The first pods, which bootstrap the cluster when all of them run; later pods join. Keep it when you change replicas.
+bootstrapReplicas: 3
+
+image:
+  # docs/deploy/Dockerfile builds it. Load it on the machines, or push it to your registry and name that here.
+  repository: redis-on-raft
+  # Empty: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# raft.cluster-name: a new node joins only a cluster with the same name.
+clusterName: ""
+# raft.slot-config. Empty for a further group, which gets its slots from "rebalance".
+slots: "0:16383"
+# Name of a Secret whose key "password" becomes requirepass. Empty: every pod that reaches the service has access.
+passwordSecret: ""
+# More options for the server, such as ["--metrics-port", "9121"].
+extraArgs: []
+
+# With OnDelete a pod is updated only when you delete or evict it.
+updateStrategy: RollingUpdate
+# How long a pod that is to stop waits while the cluster would have no majority without it. 0: not at all.
+stopWaitSeconds: 600
+# One node per machine. Turn it off only to try the chart on a single machine.
+antiAffinity: true
+
+# maxmemory defaults to about a third of the memory limit.
+resources:
+  requests: {cpu: 250m, memory: 256Mi}
+  limits: {memory: 1Gi}
+storage:
+  size: 2Gi
+  # Empty: the default class.
+  className: ""

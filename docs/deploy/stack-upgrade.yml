@@ -1,0 +1,20 @@
+# For a running stack whose names end in .host (release 0.2.0 and earlier). Deploy it once, on top of stack.yml:
+#   docker stack deploy -c docs/deploy/stack.yml -c docs/deploy/stack-upgrade.yml redisraft
+# docs/deployment.md, "Upgrade a stack from 0.2.0", has all steps.
+version: "3.8"
+
+services:
+  redisraft:
+    # Nodes look for members under their former names. Nothing listens at this address in the container, so Docker
+    # cannot forward those names to the public DNS.
+    dns: [127.0.0.1]
+    # Clients keep the former name until they have changed over.
+    networks:
+      redisraft:
+        aliases: [redisraft.internal, redisraft.host]
+
+  redisraft2:
+    dns: [127.0.0.1]
+    networks:
+      redisraft:
+        aliases: [redisraft2.internal, redisraft2.host]
