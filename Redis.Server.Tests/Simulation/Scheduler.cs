@@ -60,6 +60,7 @@ internal sealed class Scheduler : IDisposable
         _returned.WaitOne();
         if (_hasEscape)
         {
+            _hasEscape = false;
             throw new SimulationException(
                 "escape", "server code ran on the thread pool: use Platform and Completion, not Task.Delay or a timer");
         }

@@ -36,16 +36,18 @@ internal sealed class ElectionPause(ServerOptions options)
     private sealed class Period
     {
         private readonly Completion _ended = new();
+        private readonly Task _timedOut;
 
         public Period(TimeSpan length)
         {
             Until = Platform.TickCount + (long)length.TotalMilliseconds;
-            Ended = Task.WhenAny(_ended.Task, Platform.Delay(length));
+            _timedOut = Platform.Delay(length);
         }
 
         public long Until { get; }
 
-        public Task Ended { get; }
+        // A task for each waiter: of several that await one task, all but the first continue on the thread pool.
+        public Task Ended => Task.WhenAny(_ended.Task, _timedOut);
 
         public void End() => _ended.TrySetResult();
     }

@@ -1,0 +1,90 @@
+using System.Text;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>Everything that was sent and received on one connection of a generated client.</summary>
+internal sealed class ClientHistory
+{
+    private readonly Func<SimulatedNode, Moment> _now;
+    private int _answered;
+
+    public ClientHistory(string name, SimulatedNode node, Func<SimulatedNode, Moment> now)
+    {
+        (Name, Node, _now) = (name, node, now);
+        Connection = node.Connect();
+        Connection.Received = OnReceived;
+        Node server = node.Server;
+        Connection.Ended = () =>
+        {
+            ClosedAt = now(node).Time;
+
+            // Subscribers are dismissed after a snapshot, and the connections of a deleted user are closed.
+            if (node.IsUp && node.Server == server && name[0] == Workload.General)
+                throw new SimulationException("connection closed", $"n{node.Id} closed {name} without cause");
+        };
+    }
+
+    /// <summary>The first letter is its role in <see cref="Workload"/>.</summary>
+    public string Name { get; }
+
+    public SimulatedNode Node { get; }
+
+    public SimulatedClient Connection { get; }
+
+    public List<Operation> Operations { get; } = [];
+
+    /// <summary>The oldest request without a reply.</summary>
+    public Operation? Pending => _answered < Operations.Count ? Operations[_answered] : null;
+
+    public TimeSpan? ClosedAt { get; private set; }
+
+    public bool IsReadingPaused { get; private set; }
+
+    /// <summary>The last moment at which it received a reply, or could not have received one.</summary>
+    public TimeSpan ProgressAt { get; set; }
+
+    /// <summary>The messages of its subscription.</summary>
+    public List<string> Messages { get; } = [];
+
+    /// <summary>The GET of each key that it has cached and for which no invalidation has arrived.</summary>
+    public Dictionary<string, Operation> Cached { get; } = [];
+
+    public void PauseReading(bool isPaused)
+    {
+        IsReadingPaused = isPaused;
+        ProgressAt = _now(Node).Time;
+        Connection.PauseReading(isPaused);
+    }
+
+    public void Close()
+    {
+        ClosedAt ??= _now(Node).Time;
+        Connection.Dispose();
+    }
+
+    private void OnReceived(Reply reply)
+    {
+        if (reply.Kind == '>' && reply.Elements[0].AsString == "invalidate")
+        {
+            if (reply.Elements[1].IsNull)
+                Cached.Clear();
+
+            foreach (Reply key in reply.Elements[1].Elements)
+                Cached.Remove(key.AsString);
+        }
+        else if (Name[0] == Workload.Subscriber && reply.Elements is [{ AsString: "message" }, _, Reply message])
+        {
+            Messages.Add(message.AsString);
+        }
+        else
+        {
+            Operation operation = Pending
+                ?? throw new SimulationException("extra reply", $"{Name}@n{Node.Id} received {reply} for no request");
+            _answered++;
+            (operation.Reply, operation.Answered) = (reply, _now(Node));
+            ProgressAt = operation.Answered.Time;
+            if (Name[0] == Workload.Tracker && operation.Name == "get" && reply.Kind != '-')
+                Cached[Encoding.Latin1.GetString(operation.Request.Args[1])] = operation;
+        }
+    }
+}

@@ -1,0 +1,116 @@
+using System.Globalization;
+using Raft.Core.Tests.Harness;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>The steps of a schedule that disturb the cluster. A fault lasts until the next <c>heal</c>.</summary>
+internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
+{
+    private readonly HashSet<SimulatedNode> _stalled = [];
+
+    /// <summary>Whether a fault has been injected since the last <c>heal</c>.</summary>
+    public bool IsAnyActive { get; private set; }
+
+    /// <summary>Whether the node itself is held up, so that no deadline applies to its clients.</summary>
+    public bool IsStalled(SimulatedNode node) => _stalled.Contains(node);
+
+    /// <summary>A node by its id, or <c>leader</c>, or <c>f1</c>, <c>f2</c> and so on for the others.</summary>
+    public SimulatedNode NodeOf(string word)
+    {
+        SimulatedNode leader = cluster.CurrentLeader ?? cluster[1];
+        return word == "leader" ? leader
+            : word[0] == 'f' ? cluster.Nodes.Where(node => node != leader).ElementAt((word[1] - '1') % (cluster.Nodes.Count - 1))
+            : cluster[((word[0] - '1') % cluster.Nodes.Count) + 1];
+    }
+
+    public void Execute(ServerStep step)
+    {
+        if (step.Verb == "heal")
+        {
+            Heal();
+            return;
+        }
+
+        SimulatedNode node = NodeOf(step.Words[0]);
+        switch (step.Verb)
+        {
+            case "start":
+                node.Start();
+                break;
+            case "compact":
+                node.Post(() => node.Server.Host.SnapshotOrders.TakeAsync(keepsTail: false));
+                break;
+            case "maxmemory":
+                node.Configure("maxmemory", step.Words[1]);
+                break;
+            case "skew":
+                node.ClockSkew = Milliseconds(step.Words[1]);
+                break;
+            default:
+                IsAnyActive = true;
+                history.FirstFaultAt = history.FirstFaultAt < cluster.Now ? history.FirstFaultAt : cluster.Now;
+                Inject(step.Verb, node, step.Words);
+                break;
+        }
+    }
+
+    public void Heal()
+    {
+        IsAnyActive = false;
+        cluster.Network.Heal();
+        foreach (SimulatedNode node in cluster.Nodes)
+        {
+            (node.Disk.CutAt, node.Disk.FailAt, node.SyncDelay) = (0, 0, TimeSpan.Zero);
+            node.FreeDisk();
+            if (_stalled.Remove(node))
+            {
+                node.Pause(false);
+                node.StallApply(false);
+                node.WithholdEntries(false);
+                node.StallSnapshotLoading(false);
+            }
+
+            node.Start();
+        }
+    }
+
+    private static int Number(string word) => int.Parse(word, CultureInfo.InvariantCulture);
+
+    private static TimeSpan Milliseconds(string word) => TimeSpan.FromMilliseconds(Number(word));
+
+    private void Inject(string verb, SimulatedNode node, string[] words)
+    {
+        int Other() => NodeOf(words[1]).Id;
+        if (verb is "pause" or "stall-apply" or "withhold-entries" or "stall-loading")
+            _stalled.Add(node);
+
+        node.MayFailOnDisk |= verb is "fail-disk" or "fill-disk";
+        Action inject = verb switch
+        {
+            "crash" => () => node.Crash(Enum.Parse<CrashKind>(words[1])),
+            "cut-power" => () => node.Disk.CutAt = node.Disk.Steps + Number(words[1]),
+            "fail-disk" => () => node.Disk.FailAt = node.Disk.Steps + Number(words[1]),
+            "fill-disk" => () => node.FillDisk(Number(words[1])),
+            "slow-disk" => () => node.SyncDelay = Milliseconds(words[1]),
+            "pause" => () => node.Pause(),
+            "stall-apply" => () => node.StallApply(),
+            "withhold-entries" => () => node.WithholdEntries(),
+            "stall-loading" => () => node.StallSnapshotLoading(),
+            "isolate" => () => cluster.Network.Partition([.. words.Select(word => NodeOf(word).Id)]),
+            "cut" => () => cluster.Network.Cut(node.Id, Other()),
+            "delay" => () => cluster.Network.Delay(node.Id, Other(), Milliseconds(words[2])),
+            "hold" => () => cluster.Network.Hold(node.Id, Other()),
+            "reset" => () => cluster.Network.Reset(node.Id, Other()),
+            "reconnect" => cluster.Network.Heal,
+            "transfer" => () => TransferLeadership(node.Id),
+            _ => throw new FormatException($"Not a step: {verb}"),
+        };
+        inject();
+    }
+
+    private void TransferLeadership(int to)
+    {
+        if (cluster.CurrentLeader is { } leader)
+            leader.Post(() => leader.Server.Host.Consensus.Step(server => server.TransferLeadership(to)));
+    }
+}

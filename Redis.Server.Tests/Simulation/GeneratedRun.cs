@@ -1,0 +1,248 @@
+using System.Globalization;
+using Raft.Core;
+using Redis.Server.Entries;
+using Redis.Server.Member;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>What came of a schedule.</summary>
+/// <param name="Requests">How many the clients sent.</param>
+/// <param name="Failure">Null if every rule held.</param>
+internal sealed record RunResult(long Requests, SimulationException? Failure);
+
+/// <summary>Runs a schedule on a simulated cluster, ends all faults, and checks what happened.</summary>
+internal sealed class GeneratedRun : IDisposable
+{
+    public static readonly TimeSpan ElectionTimeout = TimeSpan.FromMilliseconds(200);
+
+    private const int ResponseTimeout = 1000;
+    private const int DigestInterval = 64;
+
+    private static readonly TimeSpan MonitorInterval = TimeSpan.FromMilliseconds(50);
+
+    // A request may wait for a leader, for a barrier, for its entry, and for its own timeout.
+    private static readonly TimeSpan ReplyDeadline = TimeSpan.FromMilliseconds(5 * ResponseTimeout);
+
+    // Within this time a healthy cluster removes the waiter of a client that has left.
+    private static readonly TimeSpan CleanUpTime = TimeSpan.FromSeconds(2.5);
+
+    private readonly SimulatedCluster _cluster;
+    private readonly RunHistory _history = new();
+    private readonly GeneratedClients _clients;
+    private readonly Faults _faults;
+    private readonly (Node? Server, long Snapshots, long Index)[] _sampled;
+    private TimeSpan _disturbedAt;
+    private long _term;
+
+    private GeneratedRun(int seed, Action<string>? trace)
+    {
+        _cluster = new SimulatedCluster(SettingsOf(seed) with { Trace = trace });
+        _clients = new GeneratedClients(_cluster, _history);
+        _faults = new Faults(_cluster, _history);
+        _sampled = new (Node?, long, long)[_cluster.Nodes.Count + 1];
+        _cluster.Stepped += Observe;
+    }
+
+    public static ClusterSettings SettingsOf(int seed)
+    {
+        Random random = new(seed);
+        return new ClusterSettings
+        {
+            Seed = seed,
+            Nodes = random.Next(4) == 0 ? 5 : 3,
+            ElectionTimeout = ElectionTimeout,
+            NetworkLatency = TimeSpan.FromMicroseconds(random.Next(2) == 0 ? 300 : 3000),
+            SyncLatency = TimeSpan.FromMicroseconds(random.Next(2) == 0 ? 500 : 5000),
+            ThreadLatency = TimeSpan.FromMicroseconds(random.Next(2) == 0 ? 50 : 500),
+            PreemptionPercent = random.Next(3) * 40,
+            BatchesSockets = random.Next(4) > 0,
+            WindowBytes = random.Next(2) == 0 ? 4096 : 256 * 1024,
+            Options = $"--raft.proxy-response-timeout {ResponseTimeout} --raft.connection-timeout 600 "
+                + "--raft.response-timeout 400 --raft.reconnect-interval 30 --proto-max-bulk-len 1mb "
+                + $"--raft.log-max-file-size {(random.Next(2) == 0 ? "50kb" : "10mb")} "
+                + $"--raft.log-max-cache-size {(random.Next(2) == 0 ? "4kb" : "10mb")} "
+                + $"--raft.snapshot-req-max-size {(random.Next(2) == 0 ? "2kb" : "64kb")} "
+                + $"--raft.append-req-max-size {(random.Next(3) == 0 ? "1kb" : "2mb")}",
+        };
+    }
+
+    public static RunResult Run(ServerSchedule schedule, Action<string>? trace = null)
+    {
+        using GeneratedRun run = new(schedule.Seed, trace);
+        try
+        {
+            run.Execute(schedule.Steps);
+            HistoryChecker.Check(run._history);
+            return new RunResult(run._clients.RequestsSent, null);
+        }
+        catch (Exception exception)
+        {
+            return new RunResult(run._clients.RequestsSent,
+                exception as SimulationException ?? new SimulationException("exception", exception.Message, exception));
+        }
+    }
+
+    public void Dispose()
+    {
+        _history.Clients.ForEach(client => client.Close());
+        _cluster.Dispose();
+        _clients.Dispose();
+    }
+
+    private void Execute(IReadOnlyList<ServerStep> steps)
+    {
+        _cluster.Form();
+        _cluster.Scheduler.After(TimeSpan.Zero, null, Monitor);
+        TimeSpan at = TimeSpan.Zero;
+        foreach (ServerStep step in steps)
+        {
+            if (step.Verb == "run")
+                at += TimeSpan.FromMicroseconds(long.Parse(step.Words[0], CultureInfo.InvariantCulture));
+            else
+                _cluster.Scheduler.After(at, null, () => Execute(step));
+        }
+
+        _cluster.RunFor(at);
+        Settle();
+        _history.Clients.ForEach(client => client.Close());
+        _cluster.RunFor(CleanUpTime + (2 * MonitorInterval));
+        CheckLogIsQuiet();
+    }
+
+    private void Execute(ServerStep step)
+    {
+        if (step.Verb != "send" && _cluster.Settings.Trace is not null)
+            _cluster.Trace(step.ToString());
+
+        switch (step.Verb)
+        {
+            case "send":
+                _clients.Send(step.Words[0], step.Requests);
+                break;
+            case "connect":
+                _clients.Connect(step.Words[0], _faults.NodeOf(step.Words[1]));
+                break;
+            case "close":
+                _clients.Find(step.Words[0])?.Close();
+                break;
+            case "stop-reading" or "resume-reading":
+                _clients.Find(step.Words[0])?.PauseReading(step.Verb == "stop-reading");
+                break;
+            default:
+                _faults.Execute(step);
+                break;
+        }
+    }
+
+    /// <summary>Ends all faults, and lets time pass until only blocked commands are unanswered.</summary>
+    private void Settle()
+    {
+        _cluster.Scheduler.Invoke(() =>
+        {
+            _faults.Heal();
+            foreach (ClientHistory client in _clients.Open)
+                client.PauseReading(false);
+        });
+        TimeSpan deadline = _cluster.Now + SimulatedCluster.DefaultLimit;
+        long committed;
+        do
+        {
+            if (_cluster.Now > deadline)
+                throw new SimulationException("no rest", $"the log still grows or has no leader, at {_history.Log.Count}");
+
+            committed = _history.Log.Count;
+            _cluster.Scheduler.Invoke(() => _cluster.Nodes.ToList().ForEach(node => node.Start()));
+            _cluster.RunFor(3 * ElectionTimeout);
+        }
+        while (_history.Log.Count > committed || _cluster.Now - _disturbedAt < 3 * ElectionTimeout
+            || _cluster.Nodes.Any(node => node.AppliedIndex < committed)
+            || _clients.Open.Any(client => client.Pending is { MayBlockForever: false }));
+
+        _history.SettledIndex = committed;
+        _history.OpenWhenSettled.AddRange(_clients.Open);
+        foreach (ClientHistory client in _history.OpenWhenSettled)
+            client.Connection.Received = static _ => { };
+
+        foreach (SimulatedNode node in _cluster.Nodes)
+            _history.Digests.Add((node.AppliedIndex, node.Id, StateDigest.Of(node.Server.Context)));
+    }
+
+    /// <summary>Without clients, only the expiry of keys makes entries.</summary>
+    private void CheckLogIsQuiet()
+    {
+        const int mostTicks = 20;
+        int before = _history.Log.Count;
+        _cluster.RunFor(3 * ElectionTimeout);
+        List<LogEntry> added = _history.Log[before..];
+        if (added.Count > mostTicks || added.Exists(entry =>
+            entry.Type != EntryType.Application || OracleEngine.PayloadOf(entry)[0] != EntryPayload.Tick))
+        {
+            throw new SimulationException("no rest", $"{added.Count} entries after {before}, without any client");
+        }
+    }
+
+    /// <summary>After each event: copies newly committed entries, and samples the node's state.</summary>
+    private void Observe(SimulatedNode node)
+    {
+        RaftHost host = node.Server.Host;
+        if (host.Consensus.Read(static (server, _) => server.Cursors.Committed, 0L) is long committed
+            && committed > _history.Log.Count)
+        {
+            CopyEntries(host, committed);
+        }
+
+        if (node.ClockSkew != TimeSpan.Zero && (node.IsLeader || node.ClockSkew.Duration().TotalSeconds >= 4))
+        {
+            // Followers' clocks count only if they differ so much that a majority of them corrects the leader's.
+            long skew = (long)node.ClockSkew.TotalMilliseconds;
+            _history.LeaderSkew = (Math.Min(_history.LeaderSkew.Least, skew), Math.Max(_history.LeaderSkew.Most, skew));
+        }
+
+        (Node?, long, long) sample = (node.Server, host.States.SnapshotsReceived, node.AppliedIndex / DigestInterval);
+        if (sample != _sampled[node.Id] && node.AppliedIndex > 0 && host.Admission.State == NodeState.Up
+            && !node.HasBlockedThread)
+        {
+            _sampled[node.Id] = sample;
+            _history.Digests.Add((node.AppliedIndex, node.Id, StateDigest.Of(node.Server.Context)));
+        }
+    }
+
+    private void CopyEntries(RaftHost host, long committed)
+    {
+        List<LogEntry> log = _history.Log;
+        while (log.Count < committed)
+        {
+            foreach (LogEntry entry in host.States.Files!.Log!.Slice(log.Count + 1, (int)(committed - log.Count), long.MaxValue).Span)
+            {
+                log.Add(entry with { Payload = entry.Payload.ToArray() });
+                if (_cluster.Settings.Trace is not null)
+                    _cluster.Trace($"commit {entry.Id} time {entry.Time % 1_000_000} {entry.Type} {Harness.Request.Quote(entry.Payload.ToArray())}");
+            }
+        }
+    }
+
+    /// <summary>Enforces the deadline of requests, and notes when the cluster has been healthy for a while.</summary>
+    private void Monitor()
+    {
+        TimeSpan now = _cluster.Now;
+        SimulatedNode? leader = _cluster.CurrentLeader;
+        if (_faults.IsAnyActive || leader?.Term != _term
+            || _cluster.Nodes.Any(node => !node.IsUp || node.Server.Host.Admission.State != NodeState.Up))
+        {
+            (_disturbedAt, _term) = (now, leader?.Term ?? 0);
+        }
+
+        if (now - _disturbedAt > CleanUpTime)
+            _history.Checkpoints.Add((_history.Log.Count, now - CleanUpTime));
+
+        foreach (ClientHistory client in _clients.Open)
+        {
+            if (client.IsReadingPaused || _faults.IsStalled(client.Node) || client.Pending is not { MayBlockForever: false })
+                client.ProgressAt = now;
+            else if (now - client.ProgressAt > ReplyDeadline && now - client.Pending.Sent.Time > ReplyDeadline)
+                throw new SimulationException("no reply", $"{client.Pending} at {now.TotalMilliseconds:0} ms");
+        }
+
+        _cluster.Scheduler.After(MonitorInterval, null, Monitor);
+    }
+}

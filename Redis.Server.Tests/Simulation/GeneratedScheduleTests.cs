@@ -1,0 +1,50 @@
+using NUnit.Framework;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>Generated clients and faults on whole nodes, checked against the oracle.</summary>
+public sealed class GeneratedScheduleTests
+{
+    [Test]
+    public void TheFirstSeedsBreakNoRule() => AssertSeedsHold(first: 0, count: 8);
+
+    [Test]
+    [Category("Long")]
+    public void FurtherSeedsBreakNoRule([Values(200, 400, 600)] int first) => AssertSeedsHold(first, count: 200);
+
+    [Test]
+    public void AScheduleReplaysFromItsText()
+    {
+        ServerSchedule generated = ServerScheduleGenerator.Generate(3);
+        ServerSchedule schedule = generated with { Steps = [.. generated.Steps.Take(300)] };
+        (List<string> first, List<string> second) = ([], []);
+
+        GeneratedRun.Run(schedule, first.Add);
+        GeneratedRun.Run(ServerSchedule.Parse(schedule.ToString().ReplaceLineEndings("\r\n")), second.Add);
+
+        Assert.That(first, Has.Count.GreaterThan(500));
+        Assert.That(second.SequenceEqual(first));
+    }
+
+    [Test]
+    public void ShrinkingKeepsOnlyTheStepsThatAFailureNeeds()
+    {
+        ServerSchedule schedule = ServerScheduleGenerator.Generate(1);
+        ServerStep[] needed = [schedule.Steps[17], schedule.Steps[400]];
+
+        ServerSchedule shrunk = schedule.Shrink(
+            shorter => needed.All(step => shorter.Steps.Any(kept => ReferenceEquals(kept, step))), maxRuns: 200);
+
+        Assert.That(shrunk.Steps, Is.EqualTo(needed));
+    }
+
+    private static void AssertSeedsHold(int first, int count)
+    {
+        foreach (int seed in Enumerable.Range(first, count))
+        {
+            RunResult result = GeneratedRun.Run(ServerScheduleGenerator.Generate(seed));
+            Assert.That(result.Failure, Is.Null, $"dotnet run -c Release --project Redis.Server.Tests -- shrink {seed}");
+            Assert.That(result.Requests, Is.GreaterThan(100));
+        }
+    }
+}

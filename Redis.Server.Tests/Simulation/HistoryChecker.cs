@@ -1,0 +1,195 @@
+using System.Text;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>Checks the history of a generated run against the oracle and the rules of the request path.</summary>
+internal sealed class HistoryChecker
+{
+    private readonly RunHistory _history;
+    private readonly LogReplay _replay;
+    private readonly KeyChanges _changes;
+
+    private HistoryChecker(RunHistory history, OracleEngine engine)
+    {
+        _history = history;
+        _changes = new KeyChanges(engine);
+        _replay = new LogReplay(history, engine, _changes);
+    }
+
+    /// <exception cref="SimulationException">A rule is broken.</exception>
+    public static void Check(RunHistory history)
+    {
+        history.Clients.ForEach(SessionModel.Check);
+        using OracleEngine engine = new();
+        new HistoryChecker(history, engine).Run();
+    }
+
+    /// <summary>Whether the entry ran its request, or made it wait.</summary>
+    private static bool TookEffect(Operation operation, Outcome outcome) => outcome.Reply is not { } reply
+        || (reply.Length > 0 && !Replies.IsRefusal(reply) && !(operation.Name == "exec" && Replies.IsNullArray(reply)));
+
+    private static bool IsResult(Operation operation) =>
+        operation.Reply is { } reply && !Replies.IsRefusal(reply.Raw) && !Replies.IsUnknown(reply.Raw);
+
+    private void Run()
+    {
+        List<Action> afterReplay =
+        [
+            .. _history.Operations.Where(operation => operation.Queued is not null).Select(PrepareWatchCheck),
+            .. _history.OpenWhenSettled.SelectMany(client => client.Cached.Values).Select(PrepareCacheCheck),
+        ];
+        _replay.Run();
+        afterReplay.ForEach(check => check());
+        foreach (Operation operation in _history.Operations)
+        {
+            CheckEffects(operation);
+            CheckError(operation);
+        }
+
+        foreach (IGrouping<string?, Operation> sameToken in _history.Operations
+            .Where(operation => operation is { Token: not null, Session: not null } && IsResult(operation))
+            .GroupBy(operation => operation.Token))
+        {
+            CheckToken([.. sameToken]);
+        }
+
+        CheckSubscribers();
+    }
+
+    /// <summary>A write takes effect at most once, and not at all if its reply says so.</summary>
+    private static void CheckEffects(Operation operation)
+    {
+        if (operation.SharesEntries || !LogReplay.Writes(operation))
+            return;
+
+        long[] entries = [.. operation.Outcomes.Where(one => TookEffect(operation, one)).Select(one => one.Index)];
+        if (entries.Length > 1)
+            throw new SimulationException("applied twice", $"{operation}: entries {string.Join(", ", entries)}");
+
+        if (entries.Length > 0 && operation.Reply is { } reply
+            && (Replies.IsRefusal(reply.Raw) || (operation.Name == "exec" && reply.IsNull)))
+        {
+            throw new SimulationException("false refusal", $"{operation} took effect in entry {entries[0]}");
+        }
+    }
+
+    private void CheckError(Operation operation)
+    {
+        if (operation.Reply is not { } reply)
+            return;
+
+        if (Replies.IsUnavailable(reply.Raw) && operation.Answered.Time < _history.FirstFaultAt)
+            throw new SimulationException("needless error", $"{operation} before any fault");
+
+        // A read can be repeated at the next leader, so it gives up only at its deadline.
+        if (reply.Raw.AsSpan().StartsWith("-TIMEOUT no quorum"u8) && operation.Sent.Snapshots == operation.Answered.Snapshots
+            && operation.Answered.Time - operation.Sent.Time < GeneratedRun.ElectionTimeout / 2
+            && operation.Client.Operations[0] == operation)
+        {
+            throw new SimulationException("needless error", $"{operation} before its deadline");
+        }
+
+        if (operation is { NeedsOracle: true, Session.User: Workload.RestrictedUser } && reply.Kind != '-'
+            && operation.Request.Args[^1].AsSpan().SequenceEqual("forbidden"u8))
+        {
+            throw new SimulationException("permission", $"{operation} wrote a key that its user may not write");
+        }
+    }
+
+    /// <summary>
+    /// EXEC aborts if a watched key changed, and otherwise runs, unless its node cannot know. WATCH ran somewhere
+    /// between its sending and its answer: a change after the first may abort, one after the second must.
+    /// </summary>
+    private Action PrepareWatchCheck(Operation exec)
+    {
+        long end = exec.Answered.Committed;
+        long firstEntry = exec.Outcomes.Count > 0 && LogReplay.Writes(exec) ? exec.Outcomes[0].Index : long.MaxValue;
+        Operation[] watches = [.. exec.Watches.Where(watch => watch is { Reply.Kind: '+', Session: not null })];
+        KeyChanges.Probe[] early = [.. watches.Select(watch => Probe(watch, watch.Sent.Committed))];
+        KeyChanges.Probe[] late = [.. watches.Select(watch => Probe(watch, Math.Min(watch.Answered.Committed, firstEntry - 1)))];
+        return () =>
+        {
+            bool mayAbort = watches.Length < exec.Watches.Count
+                || watches.Any(watch => watch.Sent.Snapshots != exec.Answered.Snapshots || watch.Sent.Snapshots < 0)
+                || early.Any(probe => probe.ChangedAt <= end || probe.ExpiresAt <= _replay.LatestTime(exec.Answered));
+            if (exec.Reply!.IsNull && !mayAbort)
+                throw new SimulationException("needless abort", $"{exec} after {string.Join("; ", exec.Watches)}");
+
+            if (exec.Reply.Kind != '*' || !_replay.Points.TryGetValue(exec, out long point))
+                return;
+
+            // A read-only transaction at a point sees that entry's changes. A write's own entry does not count.
+            long seen = firstEntry == long.MaxValue ? point : point - 1;
+            if (late.Any(probe => probe.ChangedAt <= seen || probe.ExpiresAt < _history.Log[(int)point - 1].Time)
+                || exec.Watches.Any(watch => Replies.IsUnavailable(watch.Reply!.Raw)))
+            {
+                throw new SimulationException("missed change", $"{exec} ran at {point} after {string.Join("; ", exec.Watches)}");
+            }
+        };
+
+        KeyChanges.Probe Probe(Operation watch, long from) =>
+            _changes.Add(watch.Session!.Database, watch.Request.Args[1..], from, end);
+    }
+
+    /// <summary>What a tracking client still has in its cache when the cluster is at rest has not changed.</summary>
+    private Action PrepareCacheCheck(Operation get)
+    {
+        KeyChanges.Probe probe = _changes.Add(0, get.Request.Args[1..], get.Answered.Committed, _history.SettledIndex);
+        return () =>
+        {
+            // As in Redis, SWAPDB invalidates nothing.
+            if (probe.ChangedAt <= _history.SettledIndex && _replay.Requests[probe.ChangedAt] is var change
+                && (change?.Queued ?? [change!]).All(one => one?.Name is not ("swapdb" or "exec")))
+            {
+                throw new SimulationException("stale cache", $"{get}: no invalidation for entry {probe.ChangedAt}");
+            }
+        };
+    }
+
+    /// <summary>A user's retries get the first reply. The workload makes replies differ between executions.</summary>
+    private static void CheckToken(Operation[] attempts)
+    {
+        Operation first = attempts[0];
+        foreach (Operation retry in attempts.Skip(1))
+        {
+            bool isSameUser = retry.Session!.User == first.Session!.User;
+            bool isSameRequest = retry.Frame.AsSpan().SequenceEqual(first.Frame);
+            bool isSameReply = SimulatedClient.Format(retry.Reply!) == SimulatedClient.Format(first.Reply!);
+            if (isSameUser && isSameRequest && retry.Session.Database == first.Session.Database && !isSameReply)
+                throw new SimulationException("token runs twice", $"{first}, then {retry}");
+
+            if (isSameReply && first.Name == "eval" && !(isSameUser && isSameRequest)
+                && first.Reply!.AsString.StartsWith("unique", StringComparison.Ordinal))
+            {
+                throw new SimulationException("token of another", $"{first}, then {retry}");
+            }
+        }
+    }
+
+    /// <summary>A subscriber receives the published messages in log order, from its subscription on, without a gap.</summary>
+    private void CheckSubscribers()
+    {
+        List<(int Index, string Message)> published =
+        [
+            .. from entry in _replay.Requests.Index()
+               where entry.Item?.Name == "publish"
+                   && entry.Item.Outcomes.Exists(one => one.Index == entry.Index && TookEffect(entry.Item, one))
+               select (entry.Index, Encoding.Latin1.GetString(entry.Item!.Inner.Args[2])),
+        ];
+        foreach (ClientHistory client in _history.Clients)
+        {
+            if (client.Operations is not [{ Name: "subscribe", Reply.Kind: '*' } subscribe, ..])
+                continue;
+
+            int due = published.Count(one => one.Index <= subscribe.Answered.Committed);
+            int start = client.Messages.Count == 0 ? due : published.FindIndex(one => one.Message == client.Messages[0]);
+            int end = _history.OpenWhenSettled.Contains(client) ? published.Count(one => one.Index <= _history.SettledIndex) : 0;
+            if (start < 0 || start > due || start + client.Messages.Count < end
+                || !published.Skip(start).Take(client.Messages.Count).Select(one => one.Message).SequenceEqual(client.Messages))
+            {
+                throw new SimulationException("messages", $"{subscribe} received {string.Join(' ', client.Messages)} "
+                    + $"of {string.Join(' ', published.Select(one => $"{one.Index}:{one.Message}"))}");
+            }
+        }
+    }
+}

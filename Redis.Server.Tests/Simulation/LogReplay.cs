@@ -1,0 +1,217 @@
+using System.Globalization;
+using Raft.Core;
+using Redis.Server.Clients;
+using Redis.Server.Data;
+using Redis.Server.Entries;
+using Redis.Server.Protocol;
+using Redis.Server.Scripting;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// Replays the committed log on the oracle, and finds for every reply a point in it at which the oracle gives that reply.
+/// The point lies between the request's sending and its answer, and the points of a connection are in its order.
+/// </summary>
+/// <remarks>A write's point is its entry. A read takes the earliest point that fits, which leaves most to later ones.</remarks>
+internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChanges changes)
+{
+    // Milliseconds by which a node's estimate of the leader's clock may lag.
+    private const long ClockSlack = 5;
+
+    private readonly Dictionary<Operation, long> _points = [];
+
+    /// <summary>Where in the log a request was found to have run.</summary>
+    public IReadOnlyDictionary<Operation, long> Points => _points;
+
+    /// <summary>The request that each entry carries, by index.</summary>
+    public Operation?[] Requests { get; } = Attribute(history);
+
+    /// <summary>The latest cluster time that is possible at a moment.</summary>
+    public long LatestTime(Moment moment) => WallClock(moment) + history.LeaderSkew.Most + ClockSlack;
+
+    public void Run()
+    {
+        PriorityQueue<Cursor, long> cursors = new(history.Clients.Select(client => (new Cursor(client), 0L)));
+        Queue<(long Index, int Node, StateDigest Digest)> digests = new(history.Digests.OrderBy(sample => sample.Index));
+        Queue<(long Index, TimeSpan LeftBefore)> checkpoints = new(history.Checkpoints);
+        foreach (LogEntry entry in history.Log)
+        {
+            engine.Apply(entry, Requests[entry.Index]);
+            changes.OnApplied();
+            StateDigest? digest = null;
+            while (digests.TryPeek(out (long Index, int Node, StateDigest Digest) sample) && sample.Index == entry.Index)
+            {
+                if (digests.Dequeue().Digest != (digest ??= StateDigest.Of(engine.Context)))
+                    throw new SimulationException("replicas differ", $"n{sample.Node} at entry {entry.Id}");
+            }
+
+            while (checkpoints.TryPeek(out (long Index, TimeSpan) checkpoint) && checkpoint.Index == entry.Index)
+                CheckWaiters(checkpoints.Dequeue().LeftBefore);
+
+            if (entry.Index == history.SettledIndex)
+                CheckAllAnswered();
+
+            while (cursors.TryPeek(out Cursor? cursor, out long due) && due <= entry.Index)
+                cursors.DequeueEnqueue(cursor, Advance(cursor));
+        }
+    }
+
+    private static long WallClock(Moment moment) => (SimulatedTime.Start + moment.Time).ToUnixTimeMilliseconds();
+
+    private static Operation?[] Attribute(RunHistory history)
+    {
+        Operation?[] requests = new Operation?[history.Log.Count + 1];
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        foreach (LogEntry entry in history.Log.Where(entry => entry.Type == EntryType.Application))
+        {
+            Envelope envelope = new(OracleEngine.PayloadOf(entry));
+            if (envelope.ResumedDeadline != 0 || EntryKeys.OfEntry(envelope.Request, parser) is not { } key)
+                continue;
+
+            Operation operation = requests[entry.Index] =
+                history.ByEntryKey.GetValueOrDefault(key)?.FindLast(one => one.Sent.Committed < entry.Index)
+                ?? throw new SimulationException("entry without request", $"{entry.Id}: {key.ReplaceLineEndings(" ")}");
+            operation.Outcomes.Add(new Outcome(entry.Index));
+            if (Writes(operation) && !operation.SharesEntries && operation.Session is { } session
+                && session.Database != envelope.Database)
+            {
+                throw new SimulationException("wrong database", $"{operation} ran in {envelope.Database}");
+            }
+        }
+
+        return requests;
+    }
+
+    /// <summary>Whether an entry of the request is its one execution. Those of reads only store what the read found.</summary>
+    public static bool Writes(Operation operation) => operation.Queued is { } queued ? queued.Any(Writes)
+        : operation.Command is { } command && (command.EntersLog || command.Has(CommandFlags.Blocking)
+            || (command is ScriptCommand && !command.Has(CommandFlags.ReadOnly)));
+
+    /// <summary>Explains a connection's replies as far as possible. Returns the index at which to continue.</summary>
+    private long Advance(Cursor cursor)
+    {
+        long index = engine.Last.Index;
+        List<Operation> operations = cursor.Client.Operations;
+        for (; cursor.Position < operations.Count && operations[cursor.Position].Reply is { } reply; cursor.Position++)
+        {
+            Operation operation = operations[cursor.Position];
+            if (!operation.NeedsOracle || operation.Session is null || Replies.IsRefusal(reply.Raw)
+                || Replies.IsUnknown(reply.Raw) || (operation.Queued is not null && reply.IsNull))
+            {
+                continue;
+            }
+
+            if (operation.Sent.Committed > index)
+                return operation.Sent.Committed;
+
+            if (IsExplainedByEntry(operation, cursor.Point) || IsExplainedAsRead(operation))
+                _points[operation] = cursor.Point = index;
+            else if (index < operation.Answered.Committed)
+                return index + 1;
+            else
+                throw new SimulationException("wrong reply", Describe(operation, cursor.Point));
+        }
+
+        return long.MaxValue;
+    }
+
+    private bool IsExplainedByEntry(Operation operation, long after)
+    {
+        Outcome? outcome = operation.Outcomes.Find(one => one.Index > after && one.RepliedAt == engine.Last.Index
+            && one.Reply is { } expected && ReplyMatch.Matches(operation, expected));
+        if (outcome is not null && outcome.Index == engine.Last.Index && !operation.SharesEntries && !IsAllowed(operation))
+            throw new SimulationException("permission", $"{operation} ran in entry {outcome.Index} without the right");
+
+        return outcome is not null;
+    }
+
+    private bool IsExplainedAsRead(Operation operation)
+    {
+        if ((Writes(operation) && operation.Outcomes.Count > 0) || !(operation.Queued ?? [operation]).All(MayBeRead)
+            || !IsAllowed(operation))
+        {
+            return false;
+        }
+
+        // A read directly before a write of its pipeline runs at the time of that write's entry.
+        long index = engine.Last.Index;
+        long nextTime = index < history.Log.Count ? history.Log[(int)index].Time : engine.Time;
+        return IsExplainedAt(operation, engine.Time) || (nextTime != engine.Time && IsExplainedAt(operation, nextTime));
+    }
+
+    private bool IsExplainedAt(Operation operation, long time)
+    {
+        // While there has been no fault, a read never sees a key that had expired before it was sent.
+        long earliest = WallClock(operation.Sent) + history.LeaderSkew.Least - ClockSlack;
+        bool isPunctual = operation.Answered.Time < history.FirstFaultAt && earliest > time && operation.Queued is null;
+        if (engine.Read(operation, time, isPunctual ? earliest : time, isPunctual) is not { } expected
+            || !ReplyMatch.Matches(operation, expected))
+        {
+            return false;
+        }
+
+        if (operation.Name != "pttl" || operation.Reply!.Kind != ':')
+            return true;
+
+        long left = IntegerOf(operation.Reply.Raw);
+        return left <= IntegerOf(expected) && left >= IntegerOf(engine.Read(operation, time, LatestTime(operation.Answered))!);
+    }
+
+    private static long IntegerOf(byte[] reply) => long.Parse(reply.AsSpan(1..^2), CultureInfo.InvariantCulture);
+
+    private bool MayBeRead(Operation operation) => operation.Command switch
+    {
+        null or LocalCommand => true,
+        ScriptCommand { Name: "fcall" } call => call.IsRead(engine.Context.Scripts, engine.Parse(operation.Frame)),
+        Command command => !command.EntersLog || command is ScriptCommand,
+    };
+
+    private bool IsAllowed(Operation operation) => operation.Queued is { } queued
+        ? queued.Index().All(one => operation.Reply!.Elements.ElementAtOrDefault(one.Index) is not { Kind: not '-' }
+            || engine.Allows(operation.Session!.User, one.Item))
+        : operation.Reply!.Kind == '-' || engine.Allows(operation.Session!.User, operation);
+
+    private string Describe(Operation operation, long after)
+    {
+        IEnumerable<string> outcomes = operation.Outcomes.Select(
+            one => $"entry {one.Index} gives {(one.Reply is null ? "nothing yet" : Request.Quote(one.Reply))}");
+        string read = (operation.Queued ?? [operation]).All(MayBeRead)
+            ? $"a read at {engine.Last.Index} gives {Request.Quote(engine.Read(operation, engine.Time, engine.Time)!)}"
+            : "it needs an entry";
+        return $"{operation}; {operation.Session}; the request before it ran at {after}; "
+            + $"{string.Join("; ", [.. outcomes, read])}; queued: {string.Join(" | ", operation.Queued?.Select(one => one.Request) ?? [])}";
+    }
+
+    /// <summary>A waiter whose client has left, or has had its reply, would take an element that nobody receives.</summary>
+    private void CheckWaiters(TimeSpan leftBefore)
+    {
+        foreach (Operation waiter in engine.Blocked)
+        {
+            if ((waiter.Reply is null ? waiter.Client.ClosedAt : waiter.Answered.Time) < leftBefore
+                && waiter.Answered.Committed <= engine.Last.Index && !waiter.SharesEntries)
+            {
+                throw new SimulationException("orphaned waiter", $"{waiter} still waits at entry {engine.Last}");
+            }
+        }
+    }
+
+    private void CheckAllAnswered()
+    {
+        foreach (Operation? pending in history.OpenWhenSettled.Select(client => client.Pending))
+        {
+            if (pending is not null && !engine.Blocked.Contains(pending))
+                throw new SimulationException("no reply", $"{pending}, although all faults have ended");
+        }
+    }
+
+    private sealed class Cursor(ClientHistory client)
+    {
+        public ClientHistory Client => client;
+
+        /// <summary>The first request that is not explained yet.</summary>
+        public int Position { get; set; }
+
+        /// <summary>Where the last explained request ran.</summary>
+        public long Point { get; set; }
+    }
+}

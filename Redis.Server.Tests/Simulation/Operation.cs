@@ -1,0 +1,78 @@
+using Redis.Server.Data;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>A moment of a run.</summary>
+/// <param name="Time">Simulated time.</param>
+/// <param name="Committed">The highest index that any node knew to be committed.</param>
+/// <param name="Snapshots">How many snapshots the client's node had installed; negative while it installed one.</param>
+internal readonly record struct Moment(TimeSpan Time, long Committed, long Snapshots);
+
+/// <summary>What a committed entry did for the request that it carries, according to the oracle.</summary>
+internal sealed class Outcome(long index)
+{
+    public long Index { get; } = index;
+
+    /// <summary>Null while the command is blocked; empty if the entry gave no reply.</summary>
+    public byte[]? Reply { get; set; }
+
+    /// <summary>The entry that gave the reply: a later one if the command was blocked.</summary>
+    public long RepliedAt { get; set; } = index;
+}
+
+/// <summary>One request of a generated client, what the client saw of it, and what the checks derive from that.</summary>
+internal sealed class Operation(ClientHistory client, Request request, Command? command, byte[] frame, Moment sent)
+{
+    public ClientHistory Client => client;
+
+    public Request Request { get; } = request;
+
+    /// <summary>The command inside RAFT.ONCE or RAFT, or else the request itself.</summary>
+    public Request Inner { get; init; } = request;
+
+    /// <summary>Of <see cref="Inner"/>; null if it is unknown or has the wrong number of arguments.</summary>
+    public Command? Command => command;
+
+    /// <summary><see cref="Inner"/> as RESP.</summary>
+    public byte[] Frame => frame;
+
+    /// <summary>The command's lower-case name.</summary>
+    public string Name => command?.Container?.Name ?? command?.Name ?? "";
+
+    public Moment Sent => sent;
+
+    public Moment Answered { get; set; }
+
+    /// <summary>Null if none arrived.</summary>
+    public Reply? Reply { get; set; }
+
+    public string? Token { get; set; }
+
+    /// <summary>Whether it may block without a timeout.</summary>
+    public bool MayBlockForever { get; init; }
+
+    /// <summary>The session in which it ran; null if an earlier request has left that unknown.</summary>
+    public SessionState? Session { get; set; }
+
+    /// <summary>Whether its reply depends on replicated state, so that the oracle has to explain it.</summary>
+    public bool NeedsOracle { get; set; }
+
+    /// <summary>Of EXEC: the requests that were queued.</summary>
+    public IReadOnlyList<Operation>? Queued { get; set; }
+
+    /// <summary>Of EXEC: the WATCH requests that it depends on.</summary>
+    public IReadOnlyList<Operation> Watches { get; set; } = [];
+
+    /// <summary>The committed entries that carry it.</summary>
+    public List<Outcome> Outcomes => field ??= [];
+
+    /// <summary>Whether other requests have the same token, so that an entry may belong to any of them.</summary>
+    public bool SharesEntries { get; set; }
+
+    public override string ToString() => FormattableString.Invariant(
+        $"{client.Name}@n{client.Node.Id} '{Shorten(Request.ToString())}' sent at {sent.Time.TotalMilliseconds:0.000} ms (committed {sent.Committed}), ")
+        + (Reply is null ? "unanswered" : FormattableString.Invariant(
+            $"answered {Shorten(Reply.ToString())} at {Answered.Time.TotalMilliseconds:0.000} ms (committed {Answered.Committed})"));
+
+    private static string Shorten(string text) => text.Length <= 400 ? text : $"{text[..400]}...";
+}

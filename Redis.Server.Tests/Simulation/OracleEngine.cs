@@ -1,0 +1,147 @@
+using Microsoft.Extensions.Logging.Abstractions;
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Configuration;
+using Redis.Server.Data;
+using Redis.Server.Entries;
+using Redis.Server.Member;
+using Redis.Server.Protocol;
+using Redis.Server.Scripting;
+using Redis.Server.Security;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// A single engine that replays the committed log. It has no clients, no consensus, no snapshots and no limits of its
+/// own, and it writes every reply.
+/// </summary>
+internal sealed class OracleEngine : IWaiterReplies, IDisposable
+{
+    private readonly Node.State _state = Node.State.New(new ServerOptions());
+    private readonly CommandRunner _runner;
+    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    private readonly RespWriter _reply = new();
+    private readonly RespWriter _late = new();
+    private readonly Dictionary<EntryId, (Operation Operation, Outcome Outcome)> _blocked = [];
+    private readonly Dictionary<string, Operation> _interrupted = [];
+
+    public OracleEngine()
+    {
+        Context.Reply = _reply;
+        Context.Waiting.Replies = this;
+        _runner = new CommandRunner(Context, new CommandMeter(new ServerOptions()), NullLogger.Instance);
+    }
+
+    public CommandContext Context => _state.Context;
+
+    public EntryId Last { get; private set; }
+
+    /// <summary>Cluster time as of <see cref="Last"/>.</summary>
+    public long Time { get; private set; }
+
+    /// <summary>The requests whose commands are blocked.</summary>
+    public IEnumerable<Operation> Blocked => _blocked.Values.Select(waiter => waiter.Operation);
+
+    /// <summary>The payload of an application entry, without the id of its proposal.</summary>
+    public static ReadOnlySpan<byte> PayloadOf(in LogEntry entry) => NamedPayload.Names.Proper(entry.Payload.Span);
+
+    /// <summary>Whether the user may send the request, as of <see cref="Last"/>.</summary>
+    public bool Allows(string user, Operation operation) => user == "default" || operation.Command is null
+        || _state.Users.Find(user)?.Rights.Check(operation.Command, Parse(operation.Frame)).IsDenied == false;
+
+    public CommandArgs Parse(byte[] frame)
+    {
+        _parser.Parse(frame, out _);
+        return _parser.Args(frame);
+    }
+
+    /// <summary>Applies the next entry, and notes its outcome with the request that it carries, if any.</summary>
+    public void Apply(LogEntry entry, Operation? operation)
+    {
+        ReadOnlyMemory<byte> payload = entry.Payload;
+        EntryName name = entry.Type == EntryType.Application ? NamedPayload.Names.Take(ref payload) : default;
+        (Last, Time) = (entry.Id, entry.Time);
+        Context.Waiting.Run = name.Run;
+        Context.Proposals.Add(name.Run, name.Number);
+        if (entry.Type != EntryType.Application)
+        {
+            _runner.Observe(entry);
+            if (entry.Type == EntryType.Configuration)
+                Context.Observe(ClusterConfiguration.Decode(payload.Span));
+
+            return;
+        }
+
+        Outcome? outcome = operation?.Outcomes.Find(one => one.Index == entry.Index);
+        if (new Envelope(payload.Span) is { ResumedDeadline: not 0 } resumed)
+        {
+            operation = _interrupted.GetValueOrDefault(ResumeKey(name.Run, resumed))
+                ?? throw new SimulationException("entry without request", $"{entry.Id} resumes nobody's command");
+            operation.Outcomes.Add(outcome = new Outcome(entry.Index));
+        }
+
+        Begin(_reply, operation);
+        _runner.Prepare(payload);
+        _runner.Apply(entry with { Payload = payload }, client: null);
+        if (_reply.Written.IndexOf("ERR internal error"u8) >= 0)
+            throw new SimulationException("exception", $"entry {entry.Id} throws: {operation}");
+
+        if (operation is not null && Context.Waiting.IsWaiting)
+            _blocked[entry.Id] = (operation, outcome!);
+        else
+            outcome?.Reply = _reply.Written.ToArray();
+    }
+
+    /// <summary>The reply to a request as a read of the current state; null if a key in it is due by then.</summary>
+    /// <param name="operation">A command or a transaction.</param>
+    /// <param name="clusterTime">By which keys have expired.</param>
+    /// <param name="now">From which times to live are counted.</param>
+    /// <param name="isDueByNow">Whether to look for keys that are due by <paramref name="now"/>.</param>
+    public byte[]? Read(Operation operation, long clusterTime, long now, bool isDueByNow = false)
+    {
+        ReadOnlyMemory<byte> request = operation.Queued is { } queued
+            ? TransactionPayload.Build([.. queued.Select(one => one.Frame)]) : operation.Frame;
+        if (_state.Users.Find(operation.Session!.User) is { Rights.IsUnrestricted: false } user)
+            request = OnBehalfPayload.Build(CallerRights.TextOf(user, Context.Version), request.Span);
+
+        Begin(_reply, operation);
+        _runner.Prepare(DatabasePayload.Wrap(operation.Session.Database, request));
+        _runner.Read(Last, clusterTime, now, isByClusterTime: !isDueByNow, client: null);
+        Context.Databases.Now = Time;
+        return isDueByNow && Context.Databases.MetDueKey ? null : _reply.Written.ToArray();
+    }
+
+    public void Dispose()
+    {
+        Context.Scripts.Dispose();
+        _reply.Dispose();
+        _late.Dispose();
+    }
+
+    RespWriter IWaiterReplies.Begin(EntryId waiter) => Begin(_late, _blocked.GetValueOrDefault(waiter).Operation);
+
+    void IWaiterReplies.End(EntryId waiter)
+    {
+        if (_blocked.Remove(waiter, out (Operation, Outcome Outcome) blocked))
+            (blocked.Outcome.Reply, blocked.Outcome.RepliedAt) = (_late.Written.ToArray(), Last.Index);
+    }
+
+    void IWaiterReplies.Interrupted(BlockedClient waiter)
+    {
+        if (_blocked.Remove(waiter.Id, out (Operation Operation, Outcome Outcome) blocked))
+        {
+            blocked.Outcome.Reply = [];
+            _interrupted[ResumeKey(waiter.Run, new Envelope(ResumedPayload.Build(waiter)))] = blocked.Operation;
+        }
+    }
+
+    private static string ResumeKey(long run, Envelope envelope) =>
+        $"{run} {envelope.ResumedDeadline} {envelope.Database} {EntryKeys.OfFrame(envelope.Request)}";
+
+    private static RespWriter Begin(RespWriter reply, Operation? operation)
+    {
+        reply.Clear();
+        reply.Version = operation?.Session?.Protocol ?? 2;
+        return reply;
+    }
+}

@@ -1,0 +1,44 @@
+using Raft.Core;
+using Redis.Server.Data;
+using Redis.Server.Scripting;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>The state of a replica, reduced to what can be compared.</summary>
+internal readonly record struct StateDigest(Digest Data, int Waiters, long FunctionBytes)
+{
+    public static StateDigest Of(CommandContext state) =>
+        new(Digest.Of(state.Databases), state.Databases.Blocked.Count, state.Scripts.Libraries.Bytes);
+}
+
+/// <summary>What a generated run has recorded for the checks that follow it.</summary>
+internal sealed class RunHistory
+{
+    /// <summary>The committed log, from index 1.</summary>
+    public List<LogEntry> Log { get; } = [];
+
+    public List<ClientHistory> Clients { get; } = [];
+
+    /// <summary>The requests that an entry may carry, by <see cref="EntryKeys"/>, in the order of their sending.</summary>
+    public Dictionary<string, List<Operation>> ByEntryKey { get; } = [];
+
+    /// <summary>Samples of the replicas' states.</summary>
+    public List<(long Index, int Node, StateDigest Digest)> Digests { get; } = [];
+
+    /// <summary>Indexes at which no client may wait any more that had left before the given time.</summary>
+    public List<(long Index, TimeSpan LeftBefore)> Checkpoints { get; } = [];
+
+    /// <summary>When the first fault was injected. Before that no request may fail for lack of a leader.</summary>
+    public TimeSpan FirstFaultAt { get; set; } = TimeSpan.MaxValue;
+
+    /// <summary>The range of the errors of the clocks that can have set cluster time, in milliseconds.</summary>
+    public (long Least, long Most) LeaderSkew { get; set; }
+
+    /// <summary>The committed index when all faults had ended and the cluster had come to rest.</summary>
+    public long SettledIndex { get; set; }
+
+    /// <summary>The connections that were open then.</summary>
+    public List<ClientHistory> OpenWhenSettled { get; } = [];
+
+    public IEnumerable<Operation> Operations => Clients.SelectMany(client => client.Operations);
+}

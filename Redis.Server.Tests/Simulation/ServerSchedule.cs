@@ -1,0 +1,61 @@
+using System.Globalization;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>One line of a <see cref="ServerSchedule"/>: a verb, its words, and for <c>send</c> the requests.</summary>
+internal sealed record ServerStep(string Verb, params string[] Words)
+{
+    private const string Separator = "\t";
+
+    public Request[] Requests { get; init; } = [];
+
+    public static ServerStep Parse(string line)
+    {
+        string[] parts = line.Split(Separator);
+        string[] words = parts[0].Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        return new ServerStep(words[0], words[1..]) { Requests = [.. parts[1..].Select(Request.Parse)] };
+    }
+
+    public override string ToString() =>
+        string.Join(Separator, [string.Join(' ', [Verb, .. Words]), .. Requests.Select(request => request.ToString())]);
+}
+
+/// <summary>
+/// Everything that clients and faults do in one generated run. As text it has one step a line, and tabs before requests.
+/// </summary>
+/// <param name="Seed">Decides the cluster's settings and all latencies.</param>
+/// <param name="Steps">In their order.</param>
+internal sealed record ServerSchedule(int Seed, IReadOnlyList<ServerStep> Steps)
+{
+    public static ServerSchedule Parse(string text)
+    {
+        ServerStep[] steps = [.. text.Split(['\r', '\n'], StringSplitOptions.RemoveEmptyEntries).Select(ServerStep.Parse)];
+        return steps is [{ Verb: "seed", Words: [string seed] }, .. ServerStep[] rest]
+            ? new ServerSchedule(int.Parse(seed, CultureInfo.InvariantCulture), rest)
+            : throw new FormatException("A schedule begins with: seed NUMBER");
+    }
+
+    /// <summary>A shorter schedule for which <paramref name="fails"/> still holds, by removing ever smaller parts.</summary>
+    public ServerSchedule Shrink(Func<ServerSchedule, bool> fails, int maxRuns)
+    {
+        ServerSchedule best = this;
+        for (int size = Math.Max(1, Steps.Count / 2); maxRuns > 0; size = (size + 1) / 2)
+        {
+            int before = best.Steps.Count;
+            for (int end = before; end > 0 && maxRuns-- > 0; end -= size)
+            {
+                ServerSchedule shorter = best.Without(Math.Max(0, end - size), Math.Min(end, best.Steps.Count));
+                best = fails(shorter) ? shorter : best;
+            }
+
+            if (size == 1 && best.Steps.Count == before)
+                break;
+        }
+
+        return best;
+    }
+
+    public override string ToString() => string.Join('\n', [$"seed {Seed}", .. Steps.Select(step => step.ToString())]);
+
+    private ServerSchedule Without(int start, int end) => this with { Steps = [.. Steps.Take(start), .. Steps.Skip(end)] };
+}

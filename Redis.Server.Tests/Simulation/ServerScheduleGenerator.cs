@@ -1,0 +1,214 @@
+using Raft.Core.Tests.Harness;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>Makes the schedule of a seed: traffic of clients at all nodes, through several episodes of faults.</summary>
+internal sealed class ServerScheduleGenerator
+{
+    private const int Millisecond = 1000;
+    private const int Election = 200 * Millisecond;
+
+    private readonly Random _random;
+    private readonly Workload _workload;
+    private readonly List<ServerStep> _steps = [];
+    private readonly List<string> _clients;
+
+    // The rest of what a client has begun to send, such as the transaction after a WATCH.
+    private readonly Dictionary<string, Request[]> _unsent = [];
+    private readonly int _nodes;
+    private readonly int _pipeline;
+
+    private ServerScheduleGenerator(int seed)
+    {
+        _random = new Random(~seed);
+        _nodes = GeneratedRun.SettingsOf(seed).Nodes;
+        _workload = new Workload(seed, _random);
+        _pipeline = Pick(1, 4, 8, 16);
+        _clients = [.. Enumerable.Range(1, _random.Next(3, 12)).Select(number => $"{Workload.General}{number}")];
+        if (_random.Next(3) == 0)
+            _clients.AddRange($"{Workload.Restricted}1", $"{Workload.Restricted}2", $"{Workload.Administrator}1");
+
+        if (_random.Next(3) == 0)
+            _clients.AddRange($"{Workload.Subscriber}1", $"{Workload.Tracker}1");
+    }
+
+    public static ServerSchedule Generate(int seed) => new(seed, new ServerScheduleGenerator(seed).Generate());
+
+    private List<ServerStep> Generate()
+    {
+        _steps.Add(new ServerStep("send", $"{Workload.Administrator}1") { Requests = _workload.Setup });
+        Add($"run {50 * Millisecond}");
+        _clients.ForEach(client => Add($"connect {client} {AnyNode()}"));
+        if (_random.Next(4) == 0)
+            Add($"skew {Follower()} {Pick(-3000, -200, 200, 3000)}");
+
+        Traffic(Election, 60);
+        Action[] episodes =
+        [
+            LoseLeader, LoseLeader, InstallSnapshot, InstallSnapshot, LateFrames, Lag, LoseMajority, Disks, Restart,
+            Links, Settings, () => Add($"transfer {Follower()}"),
+        ];
+        Action[] chosen = [.. Enumerable.Range(0, _random.Next(1, 5)).Select(_ => Pick(episodes))];
+        for (int count = _random.Next(4, 10); count > 0; count--)
+        {
+            Pick(chosen)();
+            Traffic(_random.Next(Election), 30);
+            if (_random.Next(5) > 0)
+                Add("heal");
+
+            Traffic(_random.Next(3 * Election), 60);
+        }
+
+        return _steps;
+    }
+
+    private T Pick<T>(params T[] choices) => choices[_random.Next(choices.Length)];
+
+    private void Add(string line) => _steps.Add(ServerStep.Parse(line));
+
+    private string AnyNode() => $"{_random.Next(_nodes) + 1}";
+
+    private string Follower() => $"f{_random.Next(_nodes - 1) + 1}";
+
+    private string Victim() => _random.Next(2) == 0 ? "leader" : Follower();
+
+    private string Crash(string node) => $"crash {node} {Pick(CrashKind.Killed, CrashKind.Killed, CrashKind.Lost, CrashKind.Torn)}";
+
+    /// <summary>So many actions of clients over so many microseconds, in bursts.</summary>
+    private void Traffic(int duration, int actions)
+    {
+        while (actions > 0)
+        {
+            int burst = Math.Min(actions, _random.Next(1, 12));
+            int pause = (int)((long)duration * burst / actions);
+            (actions, duration) = (actions - burst, duration - pause);
+            while (burst-- > 0)
+                Act(_clients[_random.Next(_clients.Count)]);
+
+            Add($"run {pause}");
+        }
+    }
+
+    private void Act(string client)
+    {
+        int choice = _random.Next(100);
+        if (choice < 5)
+        {
+            _unsent.Remove(client);
+            Add(choice == 0 ? $"close {client}" : $"connect {client} {AnyNode()}");
+        }
+        else if (choice < 9)
+        {
+            Add($"{(choice == 5 ? "stop" : "resume")}-reading {client}");
+        }
+        else
+        {
+            int count = client[0] == Workload.Administrator ? 1 : _random.Next(1, _pipeline + 1);
+            Request[] requests = _unsent.Remove(client, out Request[]? rest)
+                ? rest : [.. Enumerable.Range(0, count).SelectMany(_ => _workload.Next(client))];
+            int watch = Array.FindLastIndex(requests, request => request.Args[0].AsSpan().SequenceEqual("TYPE"u8));
+            if (rest is null && watch > 0 && requests[watch - 1].Name == "watch" && _random.Next(3) > 0)
+                (requests, _unsent[client]) = (requests[..watch], requests[watch..]);
+
+            _steps.Add(new ServerStep("send", client) { Requests = requests });
+        }
+    }
+
+    private void LoseLeader()
+    {
+        Traffic(2 * Millisecond, 10);
+        Add(Pick("isolate leader", "isolate leader", Crash("leader"), "pause leader", $"isolate leader {Follower()}"));
+        Traffic(_random.Next(Election, 4 * Election), 50);
+    }
+
+    /// <summary>A follower that keeps its clients misses entries that are then compacted.</summary>
+    private void InstallSnapshot()
+    {
+        string victim = AnyNode();
+        Add(Pick($"isolate {victim}", $"isolate {victim}", $"pause {victim}"));
+        Traffic(3 * Election, 50);
+        for (int node = 1; node <= _nodes; node++)
+        {
+            if ($"{node}" != victim)
+                Add($"compact {node}");
+
+            Add($"reset {node} {victim}");
+        }
+
+        Traffic(Election / 2, 20);
+        if (_random.Next(2) == 0)
+            Add($"stall-loading {victim}");
+
+        Add($"reconnect {victim}");
+        Traffic(Election, 50);
+    }
+
+    /// <summary>What a node sent before it was killed arrives after its restart.</summary>
+    private void LateFrames()
+    {
+        string victim = Follower();
+        Add($"hold {victim} leader");
+        Traffic(20 * Millisecond, 15);
+        Add($"crash {victim} Killed");
+        Add($"start {victim}");
+        Traffic(2 * Election, 40);
+        Add($"reconnect {victim}");
+        Traffic(10 * Millisecond, 15);
+        if (_random.Next(2) == 0)
+            InstallSnapshot();
+    }
+
+    private void Lag()
+    {
+        Add(Pick($"withhold-entries {Follower()}", $"stall-apply {Victim()}", $"delay leader {Follower()} {Pick(10, 50, 150)}",
+            $"slow-disk {Victim()} {Pick(10, 100, 500)}"));
+        Traffic(_random.Next(3 * Election), 60);
+    }
+
+    /// <summary>Long enough for every deadline to pass.</summary>
+    private void LoseMajority()
+    {
+        if (_random.Next(2) == 0)
+        {
+            Add($"cut {Follower()} leader");
+        }
+        else
+        {
+            for (int node = 1; node <= _nodes; node++)
+                Add($"isolate {node}");
+        }
+
+        Traffic(2 * Election, 40);
+        Traffic(Pick(3, 6, 30) * Election, 30);
+    }
+
+    private void Disks()
+    {
+        int free = Pick(200_000, 600_000, 1_100_000);
+        for (int count = Pick(1, _nodes); count > 0; count--)
+            Add($"fill-disk {AnyNode()} {free}");
+
+        Add(Pick($"fail-disk {Victim()} {_random.Next(1, 20)}", $"cut-power {Victim()} {_random.Next(1, 20)}", "isolate leader"));
+        Traffic(3 * Election, 50);
+    }
+
+    private void Restart()
+    {
+        Add($"compact {AnyNode()}");
+        Traffic(_random.Next(20 * Millisecond), 15);
+        for (int count = Pick(1, 1, 2, 2 * _nodes); count > 0; count--)
+            Add(Crash(AnyNode()));
+    }
+
+    private void Links()
+    {
+        for (int count = _random.Next(1, 5); count > 0; count--)
+        {
+            Add($"{Pick("cut", "reset", "reset", "hold")} {Victim()} {Victim()}");
+            Traffic(_random.Next(Election), 20);
+        }
+    }
+
+    private void Settings() => Add(Pick(
+        $"maxmemory {Victim()} {Pick(1, 1, 0)}", $"maxmemory {AnyNode()} 0", $"skew {Victim()} {Pick(-8000, -300, 0, 300, 8000)}"));
+}

@@ -1,0 +1,200 @@
+using System.Collections.Concurrent;
+using System.Globalization;
+using System.Text;
+using FsCheck;
+using FsCheck.Fluent;
+using Redis.Server.Tests.Oracle.Families;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// What generated clients send. Each run draws its own mix and leaves some kinds of requests out, because a kind that is
+/// always there hides the faults that need its absence (swarm testing).
+/// </summary>
+internal sealed class Workload
+{
+    /// <summary>The first letter of a client's name is its role.</summary>
+    public const char General = 'g', Restricted = 'r', Subscriber = 's', Tracker = 't', Administrator = 'a';
+
+    public const string RestrictedUser = "limited";
+
+    private const int SeedsPerPool = 200;
+    private const int PoolSize = 400;
+
+    private const string Grant = $"ACL SETUSER {RestrictedUser} on >pw ~? ~?? ~txn:* ~unique &* +@all";
+    private const string Unique = "local t = redis.call('time') local u = 'unique' .. redis.call('incr', KEYS[1]) .. t[1] .. t[2] ";
+
+    private static readonly ConcurrentDictionary<(int Pool, string Family), Request[]> Pools = [];
+
+    private readonly Random _random;
+    private readonly Request[][] _families;
+    private readonly Func<Request[]>[] _mix;
+    private readonly List<Request[]> _withTokens = [];
+    private readonly int _databases;
+    private int _counter;
+
+    public Workload(int seed, Random random)
+    {
+        _random = random;
+        _databases = random.Next(3) == 0 ? 16 : random.Next(1, 3);
+        _families = [.. AllFamilies.List.OrderBy(_ => random.Next()).Take(random.Next(1, 5))
+            .Select(family => Pools.GetOrAdd((seed / SeedsPerPool, family.Name), key => Sample(family, key.Pool)))];
+        Func<Request[]>[] kinds =
+        [
+            () => [FromFamily()], () => [FromFamily()], Counters, Expiring, Cardinality, Transaction, Optimistic, Queues,
+            Scripts, Functions, Tokens, Session, Mistakes, Publishing,
+        ];
+        _mix = [Counters, .. kinds.SelectMany(kind => Enumerable.Repeat(kind, random.Next(2) * random.Next(1, 5)))];
+    }
+
+    /// <summary>What every run begins with.</summary>
+    public Request[] Setup => [.. Lines(Grant, "GEOADD gg 1 1 here"), Library()];
+
+    /// <summary>What a client sends first on each connection.</summary>
+    public static Request[] Greeting(string client) => client[0] switch
+    {
+        Restricted => Lines($"AUTH {RestrictedUser} pw"),
+        Subscriber => Lines("SUBSCRIBE news"),
+        Tracker => Lines("HELLO 3", "CLIENT TRACKING ON"),
+        _ => [],
+    };
+
+    /// <summary>The next requests of a client.</summary>
+    public Request[] Next(string client) => client[0] switch
+    {
+        Subscriber => [],
+        Tracker => Lines($"GET {Key()}"),
+        Administrator => Lines(Pick(Grant, Grant, Grant, $"ACL SETUSER {RestrictedUser} -@write",
+            $"ACL SETUSER {RestrictedUser} -get -incr -blpop", $"ACL DELUSER {RestrictedUser}")),
+        Restricted when _random.Next(20) == 0 => Lines(Pick(
+            "GEORADIUS gg 1 1 100 km STORE a STORE forbidden", "SORT q1 ALPHA STORE a STORE forbidden", "COPY n1 forbidden")),
+        _ => Pick(_mix)(),
+    };
+
+    private static Request[] Lines(params string[] lines) => Array.ConvertAll(lines, line => new Request(line.Split(' ')));
+
+    private static Request[] Sample(CommandFamily family, int pool) =>
+        [.. Gen.ArrayOf(family.RequestsFor(OracleRelease.Redis88), PoolSize).Sample(1, new Rnd((ulong)pool + 1), 100)[0].Where(IsCheap)];
+
+    /// <summary>Huge values and replies cost processor time, and are the subject of other tests.</summary>
+    private static bool IsCheap(Request request) => request.Args.Sum(arg => arg.Length + 8) < 4000
+        && request.Name is not ("pfselftest" or "pfdebug")
+        && (request.Name is not ("setbit" or "setrange" or "bitfield" or "srandmember" or "hrandfield" or "zrandmember")
+            || !request.Args.Any(arg => long.TryParse(Encoding.Latin1.GetString(arg).TrimStart('#', '-'),
+                CultureInfo.InvariantCulture, out long number) && number > 1000));
+
+    private T Pick<T>(params T[] choices) => choices[_random.Next(choices.Length)];
+
+    private Request FromFamily() => Pick(Pick(_families));
+
+    private string Key() => Pick("n1", "n2", "x1", "x2", "w1", "a");
+
+    private string Queue() => Pick("q1", "q2", "w2");
+
+    private string Database() => _random.Next(10) == 0 ? Pick("-1", "16", "x") : $"{_random.Next(_databases)}";
+
+    private Request[] Counters() => Lines(_random.Next(5) switch
+    {
+        0 or 1 => $"INCRBY {Pick("n1", "n2")} {++_counter}",
+        2 => $"SET {Pick("w1", "a")} v{++_counter}",
+        3 => "MGET n1 n2 w1",
+        _ => $"GET {Key()}",
+    });
+
+    private Request[] Expiring() => Lines(_random.Next(8) switch
+    {
+        0 or 1 => $"SET {Pick("x1", "x2")} v{++_counter} PX {Pick(1, 3, 10, 40, 300, 3000)}",
+        2 => $"PEXPIRE {Pick("a", "b", "c", "w1", "q1")} {_random.Next(1, 200)}",
+        3 => $"PTTL {Pick("x1", "x2")}",
+        4 => Pick($"HSETEX hx PX {_random.Next(1, 50)} FIELDS 1 f{_random.Next(4)} v", "HGETALL hx", "HLEN hx"),
+        _ => $"GET {Pick("x1", "x2")}",
+    });
+
+    private Request[] Cardinality() => Lines(Pick($"PFADD hl e{++_counter}", "PFCOUNT hl"));
+
+    private Request[] Publishing() => Lines($"PUBLISH news m{++_counter}");
+
+    private Request[] Queues() => Lines(_random.Next(12) switch
+    {
+        < 5 => $"RPUSH {Queue()} j{++_counter}",
+        5 or 6 => $"BLPOP {Queue()} {Queue()} {Timeout()}",
+        7 => $"BLMOVE {Queue()} {Queue()} LEFT RIGHT {Timeout()}",
+        8 => Pick($"BLMOVE idle w2 LEFT RIGHT {Timeout()}", $"BLPOP idle {Timeout()}", $"BZPOPMIN zq {Timeout()}"),
+        9 => Pick($"ZADD zq 1 j{++_counter}", $"XADD xq * j {_counter}", "XREAD BLOCK 20 STREAMS xq $"),
+        10 => $"LRANGE {Queue()} 0 3",
+        _ => $"LPOP {Queue()} 5",
+    });
+
+    private string Timeout() => _random.Next(6) == 0 ? "0" : $"0.{_random.Next(1, Pick(20, 20, 400)):000}";
+
+    private Request[] Scripts() => _random.Next(6) switch
+    {
+        0 => [new("EVAL", "return redis.call('get', KEYS[1])", "1", Key())],
+        1 => [new("EVAL_RO", Pick("return redis.call('get', KEYS[1])", "return redis.call('gte')", "retur 1"), "1", Key())],
+        2 => [new("EVAL", "return redis.call('rpush', ARGV[1], ARGV[2])", "0", Queue(), $"j{++_counter}")],
+        3 => [new("EVAL", "redis.call('incr', KEYS[1]) return redis.call('lpop', KEYS[1])", "1", "n2", $"{++_counter}")],
+        4 => [new("EVAL", "return redis.call('set', ARGV[1], math.random(1000))", "0", Key(), $"{++_counter}")],
+        _ => [new("EVAL", "return redis.call('incrby', KEYS[1], ARGV[1])", "1", "n1", $"{++_counter}")],
+    };
+
+    private Request[] Functions() => _random.Next(5) == 0 ? [Library()] : Lines($"FCALL f 1 n1 {++_counter}");
+
+    /// <summary>The same function, which now writes and now declares that it does not.</summary>
+    private Request Library() => new("FUNCTION", "LOAD", "REPLACE", _random.Next(2) == 0
+        ? $"#!lua name=l\nredis.register_function('f', function(k) return {{{++_counter}, redis.call('incr', k[1])}} end)"
+        : $"#!lua name=l\nredis.register_function{{function_name='f', flags={{'no-writes'}}, "
+            + $"callback=function(k) return {{{++_counter}, redis.call('get', k[1])}} end}}");
+
+    private Request[] Session() => Lines(_random.Next(10) switch
+    {
+        < 5 => $"SELECT {Database()}",
+        5 => Pick("RESET", "UNWATCH"),
+        6 => Pick("HELLO 2", "HELLO 3"),
+        _ => Local(),
+    });
+
+    private string Local() => Pick("PING", $"ECHO e{++_counter}", "CLIENT GETNAME", $"CLIENT SETNAME c{_counter}");
+
+    private Request[] Mistakes() => _random.Next(3) == 0
+        ? Multi(Lines(Pick("NOSUCH", "GET", "MULTI", "WATCH w1"), $"INCRBY n1 {++_counter}"))
+        : Lines(Pick("EXEC", "DISCARD", "GET", "NOSUCH a", $"LPUSH n1 {++_counter}", $"RAFT INCRBY n2 {_counter}"));
+
+    private Request[] Transaction() => Multi([.. Enumerable.Range(0, _random.Next(1, 5)).SelectMany(_ => _random.Next(9) switch
+    {
+        0 => Lines("CLIENT GETNAME", Local()),
+        1 => Lines($"SELECT {Database()}"),
+        2 => [FromFamily()],
+        3 => Pick(Scripts, Queues, Cardinality)(),
+        4 or 5 => Expiring(),
+        _ => Counters(),
+    })]);
+
+    private Request[] Optimistic()
+    {
+        string key = Pick("w1", "w2", "x1", "n2", $"p{_random.Next(10)}", $"p{_random.Next(10)}");
+        return [.. Lines($"WATCH {key}", $"TYPE {key}"), .. Multi(Lines(Pick($"SET {key} v{++_counter}", $"TYPE {key}", $"INCRBY n1 {_counter}")))];
+    }
+
+    private Request[] Multi(Request[] queued) =>
+        [.. Lines("MULTI", $"EXISTS {EntryKeys.MarkerPrefix}{++_counter}"), .. queued, new(_random.Next(20) == 0 ? "DISCARD" : "EXEC")];
+
+    /// <summary>A request with a new token, or the retry of a recent one, perhaps by another client.</summary>
+    private Request[] Tokens()
+    {
+        if (_withTokens.Count > 0 && _random.Next(2) == 0)
+            return _withTokens[^_random.Next(1, Math.Min(_withTokens.Count, 8) + 1)];
+
+        string token = $"k{++_counter}";
+        _withTokens.Add(_random.Next(7) switch
+        {
+            0 => Lines($"RAFT.ONCE {token} {Pick("", "RAFT ")}INCRBY n1 {_counter}"),
+            1 => Lines($"RAFT.ONCE {token} BLPOP {Queue()} {Timeout()}"),
+            2 => [new("RAFT.ONCE", token, "EVAL", Unique + "return u", "1", "unique")],
+            3 => [new("RAFT.ONCE", token, "EVAL",
+                "redis.call('publish', 'side', 'm') return redis.error_reply('TRYAGAIN own ' .. redis.call('time')[2])", "0")],
+            4 => Multi(Lines($"RAFT.ONCE {token}", $"SELECT {Pick("-1", "99", Database())}", "INCR n2")),
+            _ => Multi(Lines($"RAFT.ONCE {token}", "INCR n1", $"RPUSH {Queue()} j{_counter}")),
+        });
+        return _withTokens[^1];
+    }
+}
