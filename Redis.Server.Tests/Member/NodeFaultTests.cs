@@ -60,6 +60,29 @@ internal sealed class NodeFaultTests
         Assert.That(node.Run("EXISTS", "behind").AsString, Is.EqualTo("1"));
     }
 
+    [Test]
+    public void A_defect_in_decoding_an_entry_is_an_error_of_that_entry()
+    {
+        CommandContext context = new() { Databases = new Databases(), Table = new CommandTable(ReplicatedCommands.Rows) };
+        CommandRunner runner = new(context, new CommandMeter(new ServerOptions()), NullLogger.Instance);
+        byte[] payload = OnBehalfPayload.Build("user guest nonsense"u8, TestClient.Encode(new Request("SET", "k", "v")));
+        runner.Prepare(payload);
+        runner.Apply(new LogEntry(new EntryId(1, 1), EntryType.Application, 1, payload), client: null);
+        Assert.That(context.Reply.Written.StartsWith("-ERR internal error"u8));
+        Assert.That(context.Databases.Count, Is.Zero);
+    }
+
+    [Test]
+    public void A_defect_in_a_command_that_has_waited_is_an_error_of_that_command()
+    {
+        CommandContext context = new() { Databases = new Databases(), Table = new CommandTable(ReplicatedCommands.Rows) };
+        new CommandRunner(context, new CommandMeter(new ServerOptions()), NullLogger.Instance)
+            .Prepare(EntryPayload.TickBytes);
+        BlockedClient waiter = new(new EntryId(1, 1), 0, RedisType.List, [], [], 0);
+        context.Once.Serve(waiter, Failing(new KeyNotFoundException()), default);
+        Assert.That(context.Reply.Written.StartsWith("-ERR internal error"u8));
+    }
+
     /// <summary>The leader's answers are asked for in the middle of a script.</summary>
     [Test]
     public void A_failure_while_a_script_waits_for_its_leave_ends_the_node()

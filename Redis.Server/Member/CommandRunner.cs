@@ -54,6 +54,21 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
     /// <summary>Makes a payload the next to be run. True when running it is quick.</summary>
     public bool Prepare(ReadOnlyMemory<byte> payload)
     {
+        context.Once.ReplyDefect ??= ReplyDefect;
+        int replyAt = context.Reply.Length;
+        try
+        {
+            return Decode(payload);
+        }
+        catch (Exception exception) when (SharedDefect.Is(exception))
+        {
+            ReplyDefect(exception, replyAt); // the entry would otherwise stop every node, and again at each start
+            return Decode(EntryPayload.TickBytes);
+        }
+    }
+
+    private bool Decode(ReadOnlyMemory<byte> payload)
+    {
         context.ScriptLimits = ScriptLimits.Default;
         context.Caller = null;
         context.IsAsking = false;

@@ -148,5 +148,21 @@ internal sealed class OnceTokenTests
         Assert.That(Ask("RAFT.ONCE a SET k v"), Does.StartWith("-OOM ").And.Contain("once-retention"));
     }
 
+    [Test]
+    [Category("Long")]
+    public void AnAnswerWithoutEnd_IsCutOff()
+    {
+        _node.Run("SADD", "set", new string('m', 1_000_000));
+        byte[] entry = OncePayload.Wrap(2, "t"u8.ToArray(), TransactionPayload.Build(
+            [TestClient.Encode(new Request("SRANDMEMBER", "set", "-1000000")), TestClient.Encode(new Request("INCR", "n"))]));
+        for (int time = 0; time < 2; time++)
+        {
+            _node.ApplyPayload(entry);
+            Assert.That(Encoding.ASCII.GetString(_node.Writer.Written), Does.StartWith("-ERR it was done, but"));
+        }
+
+        Assert.That(Ask("GET n"), Is.EqualTo("$1"));
+    }
+
     private string Ask(string line) => ReplyText.Of(_node.Run(Request.Parse(line)));
 }

@@ -187,7 +187,7 @@ internal sealed class CommandContext
     /// Random numbers for as much of a reply as is made: nothing is drawn where nobody will read it, so what is drawn
     /// here must not change what the commands behind it in the same entry find.
     /// </summary>
-    public DeterministicRandom RandomOfReply => RepliesToScript ? Random : Random.Copy();
+    public DeterministicRandom RandomOfReply => RepliesToScript && !Once.MayCutOff(Reply) ? Random : Random.Copy();
 
     /// <summary>Makes a database the one that commands are about.</summary>
     public void Select(int number)

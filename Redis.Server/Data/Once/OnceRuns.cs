@@ -28,11 +28,23 @@ internal sealed class OnceRuns(CommandContext context)
     /// <summary>Whether what is replied now is stored on all nodes.</summary>
     public bool IsRecording => _reply is not null;
 
-    private RespWriter Answer { get; } = new();
+    /// <summary>Replies to a defect (<see cref="SharedDefect"/>), in place of the reply from an offset on.</summary>
+    public Action<Exception, int>? ReplyDefect { get; set; }
+
+    // A short request can ask for gigabytes (SRANDMEMBER), and all nodes would run out of memory at its entry.
+    private RespWriter Answer => field ??= new RespWriter
+    {
+        MayGrowTo = length => !MayCutOff(Answer) || length <= MostAnswerBytes + context.Databases.UsedMemory,
+    };
 
     private static ReadOnlySpan<byte> TooLong => "ERR it was done, but the answer is too long"u8;
 
     private OnceAnswers Answers => context.Databases.Answers;
+
+    /// <summary>
+    /// Whether this is an answer that may be cut off. Nodes do that at different lengths, all too long to be stored.
+    /// </summary>
+    public bool MayCutOff(RespWriter reply) => reply == Answer && context.Version >= GroupVersion.StrictTokens;
 
     /// <summary>Whether the request has run before, or must not: then it has its reply.</summary>
     /// <param name="request">The request.</param>
@@ -120,12 +132,12 @@ internal sealed class OnceRuns(CommandContext context)
     {
         if (client.Once is not { } once)
         {
-            context.Run(command, args);
+            RunWaiter(command, args);
             return;
         }
 
         Begin(once.Version);
-        context.Run(command, args);
+        RunWaiter(command, args);
         End(once.Request);
     }
 
@@ -134,6 +146,20 @@ internal sealed class OnceRuns(CommandContext context)
     {
         if (client.Once is { } once)
             Keep(once.Request, once.Version == 3 ? "_\r\n"u8 : "*-1\r\n"u8);
+    }
+
+    /// <summary>A defect in a command that has waited must not stop the nodes, just as in any other.</summary>
+    private void RunWaiter(Command command, CommandArgs args)
+    {
+        int replyAt = context.Reply.Length;
+        try
+        {
+            context.Run(command, args);
+        }
+        catch (Exception exception) when (ReplyDefect is not null && SharedDefect.Is(exception))
+        {
+            ReplyDefect(exception, replyAt);
+        }
     }
 
     private static void Send(ReadOnlySpan<byte> answer, int version, RespWriter reply)
