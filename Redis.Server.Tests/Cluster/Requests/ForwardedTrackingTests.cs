@@ -7,7 +7,8 @@ namespace Redis.Server.Tests.Cluster;
 /// 0.1.0 and, as here, when it lacks the password that the others demand.
 /// </summary>
 [Category("Long")]
-internal sealed class ForwardedTrackingTests() : SharedCluster(2, "--raft.follower-proxy", "yes")
+internal sealed class ForwardedTrackingTests()
+    : SharedCluster(2, "--raft.follower-proxy", "yes", "--raft.cluster-password", "secret")
 {
     [Test]
     public async Task NoClientCachesWhatNobodyTracks()
