@@ -1119,7 +1119,60 @@ local function start_part(code, name, keys, arguments)
   return registered[name](keys, arguments)
 end
 
+local os_library = readonly({ clock = checked(raw.clock) })
+
+-- Group version 4 computes and formats floats without the C library. Until a group gets there, everything above has
+-- to run as in the release before, instruction for instruction, so the replacements are swapped in by version.
+-- Returns the function that swaps them, and what makes a chunk with the portable '^'.
+local function prepare_portable(portable)
+  local pow = portable.pow
+
+  local function power_of(v)
+    local meta = type(v) == "table" and native_getmetatable(v)
+    return meta and rawget(meta, "__pow")
+  end
+
+  local function power(a, b, left, right)
+    if math_type(a) and math_type(b) then return pow(a, b) end
+    local x, y = to_number(a), to_number(b)
+    if x and y then return pow(x, y) end
+    local operate = power_of(a) or power_of(b)
+    if operate then return (operate(a, b)) end
+    local culprit, name = a, left
+    if x then culprit, name = b, right end
+    local kind = type(culprit)
+    fail("attempt to perform arithmetic on " .. (name == "" and "a " .. kind .. " value" or name .. " (a " .. kind .. " value)"))
+  end
+
+  local before = { maths = copy(maths, {}), number_text = number_text, format_one = format_one, make = make }
+  local after = { maths = {}, number_text = portable.number_text }
+  for _, name in next, { "acos", "asin", "atan", "cos", "cosh", "exp", "log", "log10", "sin", "sinh", "tan", "tanh" } do
+    after.maths[name] = pass_number(name, portable[name])
+  end
+  for _, name in next, { "atan2", "ldexp", "pow" } do
+    local f = portable[name]
+    after.maths[name] = function(...) return f(two_numbers(name, ...)) end
+  end
+
+  function after.format_one(spec, kind, index, v)
+    if not native_find("eEfgG", kind, 1, true) then return before.format_one(spec, kind, index, v) end
+    return portable.format_float(spec, number_argument(index, "format", v, index))
+  end
+
+  function after.make(chunk)
+    return before.make(function(c, n, a, r, m) return chunk(c, n, a, r, m, power) end)
+  end
+
+  local function use(is_portable)
+    local chosen = is_portable and after or before
+    copy(chosen.maths, maths)
+    number_text, format_one, make = chosen.number_text, chosen.format_one, chosen.make
+  end
+
+  return use, after.make
+end
+
 return script_env, function_env, start_script, start_library, start_function, start_part, make,
-  readonly({ clock = checked(raw.clock) }), script_globals, function_globals,
+  os_library, script_globals, function_globals,
   real[script_globals.redis], real[function_globals.redis], load_redis,
-  load_globals, script_globals.redis, function_globals.redis, load_globals.redis
+  load_globals, script_globals.redis, function_globals.redis, load_globals.redis, prepare_portable

@@ -32,12 +32,17 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int _startFunction;
     private readonly int _startPart;
     private readonly int _make;
+    private readonly int _makePortable;
+    private readonly int _usePortable;
     private readonly int[] _versionTables;
     private readonly int[] _globals;
     private readonly int[] _servers;
     private readonly int _os;
     private string _version = "";
     private readonly List<RegisteredFunction> _registered = [];
+
+    // Code with '^' is compiled twice, because it may run before and after the group version rises.
+    private readonly Dictionary<int, int> _portableVariants = [];
 
     public ScriptEngine(CommandContext context, ScriptWatch watch, Action<int, string> log)
     {
@@ -57,6 +62,7 @@ internal sealed class ScriptEngine : IDisposable
         lua.PushPointer(_machine.FailureMark);
         if (_machine.Run(2, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        int preparePortable = lua.Keep();
         _servers = [lua.Keep(), lua.Keep(), lua.Keep()];
         int libraryGlobals = lua.Keep();
         _versionTables = [lua.Keep(), lua.Keep(), lua.Keep()];
@@ -69,6 +75,15 @@ internal sealed class ScriptEngine : IDisposable
         _startScript = lua.Keep();
         _functionEnvironment = lua.Keep();
         _scriptEnvironment = lua.Keep();
+
+        // After all other objects, whose addresses must stay those of the release before (see ObjectSpace).
+        lua.PushKept(preparePortable);
+        lua.NewTable();
+        Add(lua, MathLibrary.PortableFunctions);
+        if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        _makePortable = lua.Keep();
+        _usePortable = lua.Keep();
         _machine.Reset();
         _machine.Settle();
     }
@@ -94,7 +109,12 @@ internal sealed class ScriptEngine : IDisposable
     public int? CompileLibrary(ReadOnlySpan<byte> code, out string error) =>
         Compile(code, FunctionChunk, _functionEnvironment, out error);
 
-    public void Release(int reference) => _machine.Main.Release(reference);
+    public void Release(int reference)
+    {
+        _machine.Main.Release(reference);
+        if (_portableVariants.Remove(reference, out int variant))
+            _machine.Main.Release(variant);
+    }
 
     /// <summary>Runs a script and writes its reply.</summary>
     /// <param name="reference">The compiled script.</param>
@@ -105,8 +125,7 @@ internal sealed class ScriptEngine : IDisposable
     public void RunScript(int reference, string name, ScriptRun run, CommandArgs args, int keys)
     {
         LuaThread lua = _machine.Script;
-        lua.PushKept(_startScript);
-        lua.PushKept(reference);
+        PushEntrance(_startScript, reference);
         Execute(lua, 1, name, isFunction: false, run, args, keys);
     }
 
@@ -121,8 +140,7 @@ internal sealed class ScriptEngine : IDisposable
     {
         LuaThread lua = _machine.Script;
         _registered.Clear();
-        lua.PushKept(isPart ? _startPart : _startFunction);
-        lua.PushKept(library);
+        PushEntrance(isPart ? _startPart : _startFunction, library);
         lua.Push(name);
         Execute(lua, 2, name, isFunction: true, run, args, keys);
     }
@@ -135,12 +153,11 @@ internal sealed class ScriptEngine : IDisposable
     {
         LuaThread lua = _machine.Script;
         _registered.Clear();
+        PushEntrance(_startLibrary, library);
         Begin(new ScriptRun(IsReadOnly: true, RefusesOom: false));
         if (!isRequested)
             TellVersion(RedisVersion.Text); // a file may know more than the group, whose version it brings
 
-        lua.PushKept(_startLibrary);
-        lua.PushKept(library);
         if (isRequested)
             _watch.Begin(this, "", isFunction: true);
         LuaOutcome outcome = _machine.Run(1, SetupInstructions, ScriptLimits.DefaultMemory);
@@ -160,6 +177,25 @@ internal sealed class ScriptEngine : IDisposable
     {
         _machine.Dispose();
         _redis.Dispose();
+    }
+
+    /// <summary>Selects the arithmetic of the group version, and pushes a prelude function and compiled code.</summary>
+    private void PushEntrance(int entrance, int code)
+    {
+        LuaThread lua = _machine.Script;
+        bool isPortable = _context.Version >= GroupVersion.PortableMath;
+        if (_math.IsPortable != isPortable)
+        {
+            lua.PushKept(_usePortable);
+            lua.Push(isPortable);
+            if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+                throw new NodeFaultException("The arithmetic of scripts could not be switched.");
+            _machine.Reset();
+            _math.IsPortable = isPortable;
+        }
+
+        lua.PushKept(entrance);
+        lua.PushKept(isPortable ? _portableVariants.GetValueOrDefault(code, code) : code);
     }
 
     private void Begin(ScriptRun run)
@@ -317,9 +353,21 @@ internal sealed class ScriptEngine : IDisposable
 
     private int? Compile(ReadOnlySpan<byte> code, string chunk, int environment, out string error)
     {
+        int? compiled = Compile(code, chunk, environment, isPortable: false, out error);
+        if (compiled is { } plain && code.Contains((byte)'^')
+            && Compile(code, chunk, environment, isPortable: true, out _) is { } portable)
+        {
+            _portableVariants.Add(plain, portable);
+        }
+
+        return compiled;
+    }
+
+    private int? Compile(ReadOnlySpan<byte> code, string chunk, int environment, bool isPortable, out string error)
+    {
         LuaThread lua = _machine.Main;
         int top = lua.Top;
-        if (!TryLoad(lua, Encoding.Latin1.GetString(code), chunk, "@" + chunk, environment, out error))
+        if (!TryLoad(lua, Encoding.Latin1.GetString(code), chunk, "@" + chunk, environment, isPortable, out error))
         {
             lua.Top = top;
             return null;
@@ -327,7 +375,7 @@ internal sealed class ScriptEngine : IDisposable
 
         int loaded = lua.Keep();
         LuaThread script = _machine.Script;
-        script.PushKept(_make);
+        script.PushKept(isPortable ? _makePortable : _make);
         script.PushKept(loaded);
         LuaOutcome outcome = _machine.Run(1, SetupInstructions, long.MaxValue);
         int? made = outcome == LuaOutcome.Returned ? script.Keep() : null;
@@ -339,13 +387,13 @@ internal sealed class ScriptEngine : IDisposable
 
     /// <summary>Translates and loads: pushes the chunk, or nothing.</summary>
     private static bool TryLoad(LuaThread lua, string code, string chunk, string name, int environment,
-        out string error)
+        bool isPortable, out string error)
     {
         error = "";
         string translated;
         try
         {
-            translated = Translator.Translate(code, chunk);
+            translated = Translator.Translate(code, chunk, isPortable);
         }
         catch (LuaSyntaxException exception)
         {
@@ -369,7 +417,7 @@ internal sealed class ScriptEngine : IDisposable
         string code = Encoding.Latin1.GetString(LuaArguments.Text(lua, 1, "loadstring"));
         string name = Encoding.Latin1.GetString(LuaArguments.Text(lua, 2, "loadstring"));
         _machine.Spend(lua, code.Length);
-        if (TryLoad(lua, code, ChunkNames.Shown(name), name, _scriptEnvironment, out string error))
+        if (TryLoad(lua, code, ChunkNames.Shown(name), name, _scriptEnvironment, _math.IsPortable, out string error))
             return 1;
         lua.PushNil();
         lua.Push(error);
@@ -438,9 +486,9 @@ internal sealed class ScriptEngine : IDisposable
         Add(lua, [.. new StringLibrary(_machine).Functions, .. _math.Functions, .. _redis.Functions, ("load", LoadText),
             ("registered", Register), ("fix", FixMessage), ("where", Where), ("spend", Spend), ("clock", Clock),
             ("box", Box)]);
-        AddTable(lua, "struct"u8, new StructLibrary(_machine).Functions);
+        AddTable(lua, "struct"u8, new StructLibrary(_machine, _math).Functions);
         lua.Pop();
-        AddTable(lua, "cmsgpack"u8, new MessagePackLibrary(_machine).Functions);
+        AddTable(lua, "cmsgpack"u8, new MessagePackLibrary(_machine, _math).Functions);
         SetText(lua, "_NAME"u8, "cmsgpack"u8);
         SetText(lua, "_VERSION"u8, "lua-cmsgpack 0.4.0"u8);
         SetText(lua, "_COPYRIGHT"u8, "Copyright (C) 2012, Salvatore Sanfilippo"u8);

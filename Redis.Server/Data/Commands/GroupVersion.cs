@@ -114,6 +114,12 @@ internal static class GroupVersion
     /// <summary>Nodes tell each other what the page about the cluster shows (RAFT.NODE REPORT).</summary>
     public const int Reports = 3;
 
+    /// <summary>
+    /// GEO and scripts compute and format floats without the C library (<see cref="PortableExponentials"/>), and every
+    /// NaN has the same bits.
+    /// </summary>
+    public const int PortableMath = 4;
+
     /// <summary>A cluster knows when it was backed up, and takes a backup back.</summary>
     public const int Backups = 3;
 

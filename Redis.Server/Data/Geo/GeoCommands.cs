@@ -74,7 +74,7 @@ internal static class GeoCommands
         }
 
         if (set != null && set.TryGetScore(args[2], out double a) && set.TryGetScore(args[3], out double b))
-            GeoArguments.ReplyDistance(context.Reply, GeoShape.Distance(GeoHash.PointOf(a), GeoHash.PointOf(b)) / unit);
+            GeoArguments.ReplyDistance(context.Reply, Distance(context, a, b) / unit);
         else
             context.Reply.Null();
     }
@@ -153,4 +153,7 @@ internal static class GeoCommands
             return options;
         }
     }
+
+    private static double Distance(CommandContext context, double score, double other) =>
+        GeoShape.Distance(GeoHash.PointOf(score), GeoHash.PointOf(other), new GeoTrigonometry(context.Version));
 }

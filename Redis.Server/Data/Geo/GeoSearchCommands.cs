@@ -70,7 +70,7 @@ internal static class GeoSearchCommands
             return;
         }
 
-        List<GeoMatch> matches = source == null ? [] : Search(source, query);
+        List<GeoMatch> matches = source == null ? [] : Search(source, query, context.Version);
         int count = (int)Math.Min(matches.Count, query.Count == 0 ? int.MaxValue : query.Count);
         if (query.Order != 0)
             Sort(matches, query.Order, count, context.Version);
@@ -81,9 +81,9 @@ internal static class GeoSearchCommands
             Store(context, args[query.StoreAt], query, wanted, kind);
     }
 
-    private static List<GeoMatch> Search(SortedSetValue source, GeoQuery query)
+    private static List<GeoMatch> Search(SortedSetValue source, GeoQuery query, int groupVersion)
     {
-        GeoShape shape = query.Shape;
+        GeoShape shape = query.Shape with { Trigonometry = new GeoTrigonometry(groupVersion) };
         List<GeoMatch> matches = [];
         GeoHash last = default;
         foreach (GeoHash cell in shape.Cells())

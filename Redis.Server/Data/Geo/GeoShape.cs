@@ -24,6 +24,9 @@ internal readonly record struct GeoShape
 
     public GeoPoint Centre { get; }
 
+    /// <summary>That of the newest group version, unless another is given.</summary>
+    public GeoTrigonometry Trigonometry { get; init; }
+
     /// <summary>How far the shape reaches from its centre.</summary>
     private double Reach => _isCircle ? _width : Math.Sqrt((_width / 2 * (_width / 2)) + (_height / 2 * (_height / 2)));
 
@@ -33,12 +36,12 @@ internal readonly record struct GeoShape
         new(centre, isCircle: false, width, height);
 
     /// <summary>Metres between two points along the great circle (haversine).</summary>
-    public static double Distance(GeoPoint a, GeoPoint b)
+    public static double Distance(GeoPoint a, GeoPoint b, GeoTrigonometry math = default)
     {
-        double u = Math.Sin((Radians(b.Latitude) - Radians(a.Latitude)) / 2);
-        double v = Math.Sin((Radians(b.Longitude) - Radians(a.Longitude)) / 2);
+        double u = math.Sin((Radians(b.Latitude) - Radians(a.Latitude)) / 2);
+        double v = math.Sin((Radians(b.Longitude) - Radians(a.Longitude)) / 2);
         return 2.0 * EarthRadius *
-            Math.Asin(Math.Sqrt((u * u) + (Math.Cos(Radians(a.Latitude)) * Math.Cos(Radians(b.Latitude)) * v * v)));
+            math.Asin(Math.Sqrt((u * u) + (math.Cos(Radians(a.Latitude)) * math.Cos(Radians(b.Latitude)) * v * v)));
     }
 
     /// <summary>Whether a point lies in the shape, and if so its distance from the centre.</summary>
@@ -48,11 +51,14 @@ internal readonly record struct GeoShape
         if (!_isCircle)
         {
             double northward = EarthRadius * Math.Abs(Radians(Centre.Latitude) - Radians(point.Latitude));
-            if (northward > _height / 2 || Distance(point, new GeoPoint(Centre.Longitude, point.Latitude)) > _width / 2)
+            if (northward > _height / 2
+                || Distance(point, new GeoPoint(Centre.Longitude, point.Latitude), Trigonometry) > _width / 2)
+            {
                 return false;
+            }
         }
 
-        distance = Distance(Centre, point);
+        distance = Distance(Centre, point, Trigonometry);
         return !_isCircle || distance <= _width;
     }
 
@@ -124,7 +130,7 @@ internal readonly record struct GeoShape
         double width = _isCircle ? _width : _width / 2;
         double north = Degrees(height / EarthRadius);
         double nearerPole = Centre.Latitude < 0 ? Centre.Latitude - north : Centre.Latitude + north;
-        double east = Degrees(width / EarthRadius / Math.Cos(Radians(nearerPole)));
+        double east = Degrees(width / EarthRadius / Trigonometry.Cos(Radians(nearerPole)));
         return new GeoBox(Centre.Longitude - east, Centre.Latitude - north, Centre.Longitude + east,
             Centre.Latitude + north);
     }

@@ -2,10 +2,10 @@ namespace Redis.Server.Scripting.Language;
 
 /// <summary>
 /// Translates expressions. What changes: all numbers become floats, as Lua 5.1 has no integers; operands of '..' pass a
-/// function that prints numbers like Lua 5.1; '#' gives a float; '%' becomes a function; names that Lua 5.4 reserves
-/// are renamed.
+/// function that prints numbers like Lua 5.1; '#' gives a float; '%' and '^' become functions; names that Lua 5.4
+/// reserves are renamed.
 /// </summary>
-internal sealed class Expressions(TokenReader tokens, Translator statements)
+internal sealed class Expressions(TokenReader tokens, Translator statements, bool isPortable)
 {
     private const int UnaryPriority = 8;
 
@@ -148,9 +148,9 @@ internal sealed class Expressions(TokenReader tokens, Translator statements)
             && Priorities.TryGetValue(tokens.Current.Text, out (int Left, int Right) priority) && priority.Left > limit)
         {
             bool isConcat = tokens.Current.Is("..");
-            if (tokens.Current.Is("%"))
+            if (tokens.Current.Is("%") || (isPortable && tokens.Current.Is("^")))
             {
-                ParseModulo(left, priority.Right);
+                ParseOperatorAsCall(left, priority.Right);
                 left = new LuaOperand(OperandKind.Other, start);
                 continue;
             }
@@ -355,13 +355,14 @@ internal sealed class Expressions(TokenReader tokens, Translator statements)
     }
 
     /// <summary>
-    /// The operator '%', whose rounding Lua 5.4 has changed, and what is right of it. The operands' names are for
-    /// errors, and keep a call from giving more than one value; in parentheses a call is no tail call, which would have
-    /// no place in the source.
+    /// The operator '%', whose rounding Lua 5.4 has changed, or '^', and what is right of it. The operands' names are
+    /// for errors, and keep a call from giving more than one value; in parentheses a call is no tail call, which would
+    /// have no place in the source.
     /// </summary>
-    private void ParseModulo(in LuaOperand left, int limit)
+    private void ParseOperatorAsCall(in LuaOperand left, int limit)
     {
-        Output.InsertAt(left.Start, $"({Translator.ModuloFunction}(");
+        string function = tokens.Current.Is("%") ? Translator.ModuloFunction : Translator.PowerFunction;
+        Output.InsertAt(left.Start, $"({function}(");
         Output.Write(",", tokens.Current.Line);
         tokens.Advance();
         LuaOperand right = Parse(limit);

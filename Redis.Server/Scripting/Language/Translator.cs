@@ -20,6 +20,9 @@ internal sealed class Translator
     /// <summary>The operator '%' as Lua 5.1 computes it.</summary>
     public const string ModuloFunction = OwnPrefix + "m";
 
+    /// <summary>The operator '^' without the C library.</summary>
+    public const string PowerFunction = OwnPrefix + "p";
+
     /// <summary>Returns its argument: so a call in the argument is no tail call.</summary>
     public const string ReturnFunction = OwnPrefix + "r";
 
@@ -27,8 +30,8 @@ internal sealed class Translator
 
     private readonly Expressions _expressions;
 
-    private Translator(string source, string chunk) =>
-        _expressions = new Expressions(new TokenReader(new Lexer(source, chunk)), this);
+    private Translator(string source, string chunk, bool isPortable) =>
+        _expressions = new Expressions(new TokenReader(new Lexer(source, chunk)), this, isPortable);
 
     private TokenReader Tokens => _expressions.Tokens;
 
@@ -41,12 +44,14 @@ internal sealed class Translator
     /// </summary>
     /// <param name="source">Chars are bytes.</param>
     /// <param name="chunk">Name of the chunk in messages.</param>
+    /// <param name="isPortable">Whether '^' calls <see cref="PowerFunction"/> instead of the C library.</param>
     /// <exception cref="LuaSyntaxException">It is not Lua 5.1.</exception>
-    public static string Translate(string source, string chunk)
+    public static string Translate(string source, string chunk, bool isPortable)
     {
-        Translator translator = new(source, chunk);
+        Translator translator = new(source, chunk, isPortable);
         Emitter output = translator.Output;
-        output.Append($"local {ConcatFunction},{BoundFunction},{OwnPrefix}a,{ReturnFunction},{ModuloFunction}=... return function(...)");
+        output.Append($"local {ConcatFunction},{BoundFunction},{OwnPrefix}a,{ReturnFunction},{ModuloFunction}");
+        output.Append($"{(isPortable ? "," + PowerFunction : "")}=... return function(...)");
         translator.Block(new FunctionScope(null, isVariadic: true));
         if (translator.Tokens.Current.Kind != TokenKind.End)
             throw translator.Tokens.Expected("<eof>");

@@ -38,6 +38,9 @@ internal static class LuaArguments
 /// <summary>Numbers as C's printf and casts treat them.</summary>
 internal static class LuaNumbers
 {
+    private static ReadOnlySpan<double> PowersOfTen =>
+        [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14];
+
     /// <summary>%.14g, %.17g: in JSON, in texts, in arguments of commands.</summary>
     public static string Format(double value, int digits)
     {
@@ -45,7 +48,7 @@ internal static class LuaNumbers
             return "-nan";
         if (double.IsInfinity(value))
             return value > 0 ? "inf" : "-inf";
-        if (value == Math.Floor(value) && Math.Abs(value) < Math.Pow(10, Math.Min(digits, 14))
+        if (value == Math.Floor(value) && Math.Abs(value) < PowersOfTen[Math.Min(digits, 14)]
             && (value != 0 || !double.IsNegative(value)))
         {
             return ((long)value).ToString(System.Globalization.CultureInfo.InvariantCulture);

@@ -15,6 +15,29 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entry)
             ("tanh", Applied("tanh", Math.Tanh)), ("random", Random), ("randomseed", Seed), ("number", ToNumber),
             ("bits", LowBits)];
 
+    /// <summary>Replace the C library's functions from <see cref="GroupVersion.PortableMath"/> on.</summary>
+    public static IEnumerable<(string Name, LuaFunction Function)> PortableFunctions =>
+    [
+        Unary("exp", PortableExponentials.Exp), Unary("log", PortableExponentials.Log),
+        Unary("log10", PortableExponentials.Log10), Unary("sinh", PortableExponentials.Sinh),
+        Unary("cosh", PortableExponentials.Cosh), Unary("tanh", PortableExponentials.Tanh),
+        Unary("sin", PortableTrigonometry.Sin), Unary("cos", PortableTrigonometry.Cos),
+        Unary("tan", PortableTrigonometry.Tan), Unary("asin", PortableTrigonometry.Asin),
+        Unary("acos", PortableTrigonometry.Acos), Unary("atan", PortableTrigonometry.Atan),
+        Binary("atan2", PortableTrigonometry.Atan2), Binary("pow", PortableExponentials.Pow),
+        Binary("ldexp", static (x, e) => Math.ScaleB(x, (int)Math.Clamp(LuaNumbers.Truncate(e), -5000, 5000))),
+        ("number_text", NumberText), ("format_float", FormatFloat),
+    ];
+
+    /// <summary>Whether the group has reached <see cref="GroupVersion.PortableMath"/>.</summary>
+    public bool IsPortable { get; set; }
+
+    /// <summary>
+    /// A number whose bits a script is about to see. Processors differ in the sign and payload of the NaN that an
+    /// operation yields; <see cref="double.NaN"/> is that of x86-64.
+    /// </summary>
+    public double Canonical(double value) => IsPortable && double.IsNaN(value) ? double.NaN : value;
+
     /// <summary>A script begins without a seed of its own.</summary>
     public void Begin() => _random = null;
 
@@ -69,6 +92,31 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entry)
         return !text.IsEmpty;
     }
 
+    // The prelude has checked the arguments of these four.
+    private static (string, LuaFunction) Unary(string name, Func<double, double> function) =>
+        (name, lua => Return(lua, function(lua.Number(1))));
+
+    private static (string, LuaFunction) Binary(string name, Func<double, double, double> function) =>
+        (name, lua => Return(lua, function(lua.Number(1), lua.Number(2))));
+
+    private static int NumberText(LuaThread lua)
+    {
+        lua.Push(FloatFormat.ToText(lua.Number(1)));
+        return 1;
+    }
+
+    private static int FormatFloat(LuaThread lua)
+    {
+        lua.Push(FloatFormat.Format(System.Text.Encoding.ASCII.GetString(lua.Bytes(1)), lua.Number(2)));
+        return 1;
+    }
+
+    private static int Return(LuaThread lua, double value)
+    {
+        lua.Push(value);
+        return 1;
+    }
+
     private static LuaFunction Applied(string name, Func<double, double> function) => lua =>
     {
         lua.Push(function(LuaArguments.Number(lua, 1, name)));
@@ -88,10 +136,10 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entry)
     /// LuaBitOp's way to 32 bits: rounded to a whole number, halves to even; of what is beyond 2^51 whatever the sum's
     /// lowest bits are.
     /// </summary>
-    private static int LowBits(LuaThread lua)
+    private int LowBits(LuaThread lua)
     {
         const double Magic = 6755399441055744.0; // 2^52 + 2^51
-        lua.Push((double)unchecked((uint)BitConverter.DoubleToInt64Bits(lua.Number(1) + Magic)));
+        lua.Push((double)unchecked((uint)BitConverter.DoubleToInt64Bits(Canonical(lua.Number(1)) + Magic)));
         return 1;
     }
 

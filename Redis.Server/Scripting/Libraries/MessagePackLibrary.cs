@@ -4,7 +4,7 @@ using Redis.Server.Scripting.Lua;
 namespace Redis.Server.Scripting.Libraries;
 
 /// <summary>cmsgpack: lua-cmsgpack 0.4.0 as Redis has it.</summary>
-internal sealed class MessagePackLibrary(LuaMachine machine)
+internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 {
     private const int MaxNesting = 16;
 
@@ -92,7 +92,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine)
         if (single == value)
             Head(0xCA, BitConverter.SingleToInt32Bits(single), 4);
         else
-            Head(0xCB, BitConverter.DoubleToInt64Bits(value), 8);
+            Head(0xCB, BitConverter.DoubleToInt64Bits(math.Canonical(value)), 8);
     }
 
     private void AppendInteger(long value)

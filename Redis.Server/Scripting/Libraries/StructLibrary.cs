@@ -3,7 +3,7 @@ using Redis.Server.Scripting.Lua;
 namespace Redis.Server.Scripting.Libraries;
 
 /// <summary>struct: Roberto Ierusalimschy's library for packing, as Redis has it.</summary>
-internal sealed class StructLibrary(LuaMachine machine)
+internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
 {
     private const int MaxIntegerSize = 32;
     private const int MaxAlign = 8;
@@ -121,12 +121,12 @@ internal sealed class StructLibrary(LuaMachine machine)
                     Zero();
                     break;
                 case 'f':
-                    WriteInteger(BitConverter.SingleToUInt32Bits((float)LuaArguments.Number(lua, argument++, "pack")), 4,
-                        format.IsBigEndian);
+                    float single = (float)math.Canonical(LuaArguments.Number(lua, argument++, "pack"));
+                    WriteInteger(BitConverter.SingleToUInt32Bits(single), 4, format.IsBigEndian);
                     break;
                 case 'd':
-                    WriteInteger(BitConverter.DoubleToUInt64Bits(LuaArguments.Number(lua, argument++, "pack")), 8,
-                        format.IsBigEndian);
+                    double value = math.Canonical(LuaArguments.Number(lua, argument++, "pack"));
+                    WriteInteger(BitConverter.DoubleToUInt64Bits(value), 8, format.IsBigEndian);
                     break;
                 case 'c' or 's':
                     ReadOnlySpan<byte> text = LuaArguments.Text(lua, argument++, "pack");

@@ -1,0 +1,122 @@
+using System.Buffers.Binary;
+using System.Text.RegularExpressions;
+using NUnit.Framework;
+using Redis.Server.Data;
+
+namespace Redis.Server.Tests.Data;
+
+/// <summary>The functions that entries use are accurate, and their bits depend on nothing but the arguments.</summary>
+[TestFixture]
+internal sealed partial class PortableMathTests
+{
+    private const int Samples = 20_000;
+
+    private static readonly double[] Edges =
+    [
+        .. ((double[])[0, double.Epsilon, 1e-310, 1e-300, 1e-20, 0.5, 1 - 1.2e-16, 1, 1 + 2.3e-16, 2, 3, 10, 22, 709.78,
+            710.4, 745.1, 746, 1023, 1074, 1075, Math.PI / 2, Math.PI, 1e15 + 1, 1e22, 1e300, double.MaxValue,
+            double.PositiveInfinity, double.NaN]).SelectMany(value => (double[])[value, -value]),
+    ];
+
+    private static readonly Dictionary<string, Function> Functions = new()
+    {
+        ["exp"] = new((x, _) => PortableExponentials.Exp(x), (x, _) => Math.Exp(x), -10, 10),
+        ["log"] = new((x, _) => PortableExponentials.Log(Math.Abs(x)), (x, _) => Math.Log(Math.Abs(x)), -9, 30),
+        ["log10"] = new((x, _) => PortableExponentials.Log10(x), (x, _) => Math.Log10(x), -30, 60),
+        ["pow"] = new(PortableExponentials.Pow, Math.Pow, -6, 8),
+        ["sinh"] = new((x, _) => PortableExponentials.Sinh(x), (x, _) => Math.Sinh(x), -10, 10),
+        ["cosh"] = new((x, _) => PortableExponentials.Cosh(x), (x, _) => Math.Cosh(x), -10, 10),
+        ["tanh"] = new((x, _) => PortableExponentials.Tanh(x), (x, _) => Math.Tanh(x), -10, 6),
+        ["sin"] = new((x, _) => PortableTrigonometry.Sin(x), (x, _) => Math.Sin(x), -12, 30),
+        ["cos"] = new((x, _) => PortableTrigonometry.Cos(x), (x, _) => Math.Cos(x), -12, 30),
+        ["tan"] = new((x, _) => PortableTrigonometry.Tan(x), (x, _) => Math.Tan(x), -12, 30),
+        ["asin"] = new((x, _) => PortableTrigonometry.Asin(x), (x, _) => Math.Asin(x), -8, 1),
+        ["acos"] = new((x, _) => PortableTrigonometry.Acos(x), (x, _) => Math.Acos(x), -8, 1),
+        ["atan"] = new((x, _) => PortableTrigonometry.Atan(x), (x, _) => Math.Atan(x), -10, 10),
+        ["atan2"] = new(PortableTrigonometry.Atan2, Math.Atan2, -5, 5),
+    };
+
+    private static IEnumerable<string> Names => Functions.Keys;
+
+    /// <summary>C libraries themselves are up to two units off in some of these.</summary>
+    [TestCaseSource(nameof(Names))]
+    public void A_function_agrees_with_the_C_library_but_for_the_last_digit(string name)
+    {
+        Function function = Functions[name];
+        int different = 0;
+        foreach ((double x, double y) in function.Arguments())
+        {
+            (double ours, double theirs) = (function.Portable(x, y), function.Platform(x, y));
+            long units = Math.Abs(Bits(ours) - Bits(theirs));
+            if (units > 3 || double.IsNaN(ours) != double.IsNaN(theirs))
+                Assert.Fail($"{name}({x:R}, {y:R}) is {ours:R}, not {theirs:R}");
+
+            different += units > 0 ? 1 : 0;
+        }
+
+        TestContext.Out.WriteLine($"{name}: {different} of {Samples} differ");
+        Assert.That(different, Is.LessThan(name is "sinh" or "cosh" or "tanh" or "log10" ? Samples / 2 : Samples / 20));
+    }
+
+    /// <summary>If this fails, replicas of this build diverge from those of others.</summary>
+    [Test]
+    public void The_bits_are_those_of_group_version_4()
+    {
+        ulong sum = 0;
+        byte[] bytes = new byte[sizeof(long)];
+        foreach (Function function in Functions.Values)
+        {
+            foreach ((double x, double y) in function.Arguments())
+            {
+                BinaryPrimitives.WriteInt64LittleEndian(bytes, Bits(function.Portable(x, y)));
+                sum = Crc64.Update(sum, bytes);
+            }
+        }
+
+        Assert.That(sum, Is.EqualTo(1UL));
+    }
+
+    [Test]
+    public void Results_that_a_double_can_hold_are_exact()
+    {
+        for (int number = 2; number < 100; number++)
+        {
+            for (long power = number, n = 1; power < 1L << 53; power *= number, n++)
+                Assert.That(PortableExponentials.Pow(number, n), Is.EqualTo((double)power), $"{number}^{n}");
+
+            Assert.That(PortableExponentials.Pow(number * number, 0.5), Is.EqualTo((double)number));
+        }
+
+        for (int n = 0; n <= 22; n++)
+            Assert.That(PortableExponentials.Log10(PortableExponentials.Pow(10, n)), Is.EqualTo((double)n));
+    }
+
+    [Test]
+    public void Entries_call_the_C_library_only_for_earlier_group_versions()
+    {
+        IEnumerable<string> callers = ((string[])["Data", "Protocol", "Scripting", "Replication", "Shards", "Entries"])
+            .SelectMany(folder => Directory.EnumerateFiles(
+                SourceTree.PathOf("Redis.Server", folder), "*.cs", SearchOption.AllDirectories))
+            .Where(file => InexactCall().IsMatch(File.ReadAllText(file))).Select(file => Path.GetFileName(file));
+        Assert.That(callers, Is.EquivalentTo((string[])["GeoTrigonometry.cs", "MathLibrary.cs"]));
+    }
+
+    private static long Bits(double value) => BitConverter.DoubleToInt64Bits(double.IsNaN(value) ? double.NaN : value);
+
+    [GeneratedRegex(@"\b(MathF?|double|float)\.(Exp|Log|Pow|A?[Ss]in|A?[Cc]os|A?[Tt]an|Cbrt|Hypot|\w+Estimate|\w+Native)")]
+    private static partial Regex InexactCall();
+
+    /// <summary>A function, and the binary exponents of the arguments that it is sampled with.</summary>
+    private sealed record Function(Func<double, double, double> Portable, Func<double, double, double> Platform,
+        int Lowest, int Highest)
+    {
+        public IEnumerable<(double X, double Y)> Arguments()
+        {
+            Random random = new(49);
+            return Edges.SelectMany(x => Edges.Select(y => (x, y)))
+                .Concat(Enumerable.Range(0, Samples).Select(_ => (Next(), Next())));
+
+            double Next() => Math.ScaleB((2 * random.NextDouble()) - 1, random.Next(Lowest, Highest + 1));
+        }
+    }
+}
