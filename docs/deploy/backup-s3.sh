@@ -7,6 +7,12 @@ place=${BACKUP_PLACE:-s3://redis-backups/production}
 case $1 in
     put) exec aws s3 cp --only-show-errors - "$place/$2" ;;
     get) exec aws s3 cp --only-show-errors "$place/$2" - ;;
-    list) aws s3 ls "$place/" | awk '{ print $4 }' ;;
+    list)
+        # "ls" of an empty place prints nothing and ends with 1. Everything else that fails is an error.
+        listing=$(aws s3 ls "$place/" 2>&1) || {
+            status=$?
+            [ "$status" = 1 ] && [ -z "$listing" ] || { printf '%s\n' "$listing" >&2; exit "$status"; }
+        }
+        printf '%s\n' "$listing" | awk '{ print $4 }' ;;
     delete) exec aws s3 rm --only-show-errors "$place/$2" ;;
 esac

@@ -1,3 +1,4 @@
+using System.Formats.Tar;
 using NUnit.Framework;
 using Redis.Server.Data;
 using Redis.Server.Operations;
@@ -49,6 +50,36 @@ internal sealed class BackupArchiveTests
         archive[place] ^= 1;
         Assert.That(() => BackupArchive.Read(new MemoryStream(archive)),
             Throws.InstanceOf<InvalidDataException>().With.Message.Contains("is damaged"));
+    }
+
+    [Test]
+    public void Every_byte_is_covered_by_a_checksum()
+    {
+        byte[] archive = Write([FileOf(20), FileOf(30)]);
+        for (int place = 0; place < archive.Length; place++)
+        {
+            byte bit = (byte)(1 << (place % 8));
+            archive[place] ^= bit;
+            Assert.That(() => BackupArchive.Read(new MemoryStream(archive)), Throws.InstanceOf<InvalidDataException>(),
+                $"byte {place}");
+            archive[place] ^= bit;
+        }
+
+        Assert.That(() => BackupArchive.Read(new MemoryStream(archive[..^1])), Throws.InstanceOf<InvalidDataException>());
+        Assert.That(() => BackupArchive.Read(new MemoryStream([.. archive, 1])), Throws.InstanceOf<InvalidDataException>());
+        Assert.That(BackupArchive.Read(new MemoryStream([.. archive, .. new byte[5000]])).HasHash, Is.True);
+    }
+
+    [Test]
+    public void It_stays_a_tar_archive()
+    {
+        using TarReader reader = new(new MemoryStream(Write([FileOf(20), FileOf(30)])));
+        List<string> names = [];
+        while (reader.GetNextEntry() is { } entry)
+            names.Add(entry.Name);
+
+        Assert.That(names, Is.EqualTo((string[])
+            ["backup.json", new string('a', 32) + ".rdb", new string('b', 32) + ".rdb", "archive.sha256"]));
     }
 
     /// <summary>As long as an RDB file of so many bytes, with a checksum at its end.</summary>

@@ -78,6 +78,31 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
         Assert.That(Kept, Is.Empty);
     }
 
+    [TestCase("exit 1", "there is no backup in")]
+    [TestCase("echo ExpiredToken >&2; exit 254", "exit code 254: ExpiredToken")]
+    [TestCase("echo 'no such bucket' >&2; exit 1", "exit code 1: no such bucket")]
+    [TestCase("[ $2 = ls ] && echo d t 1 redis-raft-20260101T000000Z.tar && exit; echo denied >&2; exit 1", "exit code 1: denied")]
+    public async Task A_failure_of_aws_is_not_taken_for_a_missing_or_damaged_backup(string aws, string reason)
+    {
+        Write("aws", aws);
+        string program = Write("program",
+            $"PATH={_directory}:$PATH exec {SourceTree.PathOf("docs", "deploy", "backup-s3.sh")} \"$@\"");
+        Assert.That(await Tool.RunAsync(ExitCode.CommandFailed, "restore", "--from", program, "--dry-run"),
+            Does.Contain(reason));
+    }
+
+    /// <summary>Whenever the process is killed, the marker is there for as long as a part may be.</summary>
+    [Test]
+    public async Task A_backup_is_marked_until_it_has_been_checked()
+    {
+        string calls = Path.Combine(_directory, "calls");
+        string program = Write("program", $"echo $1 ${{2##*.}} >> {calls}\nfile={_directory}/$2\n"
+            + "case $1 in\nput) cat > $file ;;\nget) cat $file ;;\ndelete) rm $file ;;\nesac");
+        await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", program);
+        Assert.That(File.ReadAllLines(calls),
+            Is.EqualTo((string[])["list", "put unfinished", "put tar", "get tar", "delete unfinished"]));
+    }
+
     private string Write(string name, string script)
     {
         string path = Path.Combine(_directory, name);

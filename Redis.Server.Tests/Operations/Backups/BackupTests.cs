@@ -1,3 +1,4 @@
+using System.IO.Compression;
 using NUnit.Framework;
 using Redis.Server.Operations;
 using Redis.Server.Tests.Cluster;
@@ -86,6 +87,32 @@ internal sealed class BackupTests() : SharedCluster(1)
         Assert.That(await One.AskAsync("STRLEN", "key"), Is.EqualTo(":5000"));
     }
 
+    [Category("Long")]
+    [Test]
+    public async Task A_backup_of_release_0_2_0_is_listed_restored_and_never_deleted_by_another_cluster()
+    {
+        const string name = "redis-raft-20260101T000000Z.tar";
+        using (GZipStream sample = new(File.OpenRead(Path.Combine(AppContext.BaseDirectory, "Releases",
+            "238df452-backup.tar.gz")), CompressionMode.Decompress))
+        using (FileStream file = File.Create(Path.Combine(_directory, name)))
+            sample.CopyTo(file);
+
+        using TestCluster fresh = await TestCluster.FormAsync(1);
+        string address = fresh.Nodes[0].Address;
+        await Tool.RunAsync(ExitCode.Success, "backup", address, "--to", _directory, "--keep", "1");
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "backup", "list", "--from", _directory),
+            Does.Contain(name).And.Contain("no keys").And.Not.Contain("unreadable"));
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", address, "--from", _directory),
+            Does.Contain($"restoring {name}").And.Contain(": 27 keys"));
+
+        // The restored cluster is the successor, so its backups are chosen from now on.
+        string written = (await Tool.RunAsync(ExitCode.Success, "backup", address, "--to", _directory, "--keep", "1"))
+            .TrimEnd().Split(' ')[^1];
+        Assert.That(Directory.GetFiles(_directory).Select(Path.GetFileName), Is.EquivalentTo((string[])[name, written]));
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", "--from", _directory, "--dry-run"),
+            Does.Contain($"{written} is whole"));
+    }
+
     [Test]
     public async Task A_full_disk_leaves_no_half_backup()
     {
@@ -113,8 +140,19 @@ internal sealed class BackupTests() : SharedCluster(1)
         await One.ReadyAsync();
         await Cluster.LeaderAsync();
         Assert.That(await One.AskAsync("SET", "key", "lost"), Does.StartWith("-READONLY "));
+        Assert.That(Status(), Does.Contain("a restore is unfinished").And.Contain("RAFT.RESTORE ABORT"));
+        await One.PrintedAsync("A restore from a backup has begun");
         Assert.That(await One.AskAsync("RAFT.RESTORE", "ABORT"), Is.EqualTo("+OK"));
+        Assert.That(Status(), Does.Not.Contain("restore"));
+        await One.PrintedAsync("The restore has ended: it was aborted");
         Assert.That(await One.AskAsync("SET", "key", "kept"), Is.EqualTo("+OK"));
         Assert.That(await One.AskAsync("RAFT.RESTORE", "END", "5"), Does.StartWith("-ERR this restore is not under way"));
+    }
+
+    private string Status()
+    {
+        using StringWriter output = new();
+        ClusterStatus.Run([One.Address], output);
+        return $"{output}";
     }
 }

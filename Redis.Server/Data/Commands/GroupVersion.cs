@@ -123,6 +123,9 @@ internal static class GroupVersion
     /// <summary>A cluster knows when it was backed up, and takes a backup back.</summary>
     public const int Backups = 3;
 
+    /// <summary>Snapshots say whose backups a cluster was restored from.</summary>
+    public const int BackupOrigins = 4;
+
     /// <summary>
     /// Every node answers its own clients: entries say who asked (<see cref="Entries.NamedPayload"/>), and waits outlive a
     /// leader.

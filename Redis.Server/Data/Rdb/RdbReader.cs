@@ -80,12 +80,15 @@ internal sealed class RdbReader
     }
 
     /// <summary>Reads the same and the function libraries, which stand behind it in files of this server.</summary>
-    public void ReadStart()
+    /// <returns>Whether anything follows them: in a file of this server, whether it has keys.</returns>
+    public bool ReadStart()
     {
         ReadMagic();
         byte opcode = _input.ReadByte();
         for (; (RdbOpcode)opcode is RdbOpcode.Aux or RdbOpcode.Function2; opcode = _input.ReadByte())
             ReadOpcode((RdbOpcode)opcode);
+
+        return (RdbOpcode)opcode != RdbOpcode.Eof;
     }
 
     /// <summary>Loads the file to its end and checks its checksum.</summary>

@@ -15,5 +15,6 @@ internal static class SnapshotContents
         new DataOptionsPart(context), new GroupVersionPart(context), new OnceAnswersPart(context.Databases),
         context.Following, context.ReplicaFeed, context.Shards, context.Shards.Common, context.Shards.Announcements,
         context.BackupTimes, new AppliedProposalsPart(context.Proposals), context.ReplicatedWatches,
+        new BackupOrigins(context),
     ];
 }

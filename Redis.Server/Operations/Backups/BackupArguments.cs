@@ -8,10 +8,11 @@ namespace Redis.Server.Operations;
 /// <param name="Command">Which of the two.</param>
 internal sealed record BackupArguments(string Command)
 {
-    private const string BackupUsage = "use: backup host:port --to DIRECTORY|PROGRAM [--keep 7] " + CommonUsage;
+    private const string BackupUsage = "use: backup host:port --to DIRECTORY|PROGRAM [--keep 7] " + CommonUsage
+        + ", or backup list --from DIRECTORY|PROGRAM";
 
     private const string RestoreUsage = "use: restore host:port[,host:port ...] [host:port ... of the next group ...] "
-        + "--from DIRECTORY|PROGRAM|FILE [--name NAME] [--replace] [--dry-run] " + CommonUsage;
+        + "--from DIRECTORY|PROGRAM|FILE [--cluster ID] [--name NAME] [--replace] [--dry-run] " + CommonUsage;
 
     private const string CommonUsage = "[--patience SECONDS] " + AccessArguments.Usage;
 
@@ -32,6 +33,12 @@ internal sealed record BackupArguments(string Command)
     /// <summary>The one to restore; empty: the newest.</summary>
     public string Name { get; private init; } = "";
 
+    /// <summary>The cluster whose newest backup is to be restored; empty: the only one that can be meant.</summary>
+    public string Cluster { get; private init; } = "";
+
+    /// <summary>Whether the backups are only listed.</summary>
+    public bool Lists { get; private init; }
+
     /// <summary>Whether the data that the cluster has may be lost.</summary>
     public bool Replaces { get; private init; }
 
@@ -46,16 +53,18 @@ internal sealed record BackupArguments(string Command)
     {
         bool isBackup = command == "backup";
         AccessArguments access = new();
-        BackupArguments wanted = new(command);
-        for (int i = 0; i < arguments.Count; i++)
+        BackupArguments wanted = new(command) { Lists = isBackup && arguments is ["list", ..] };
+        for (int i = wanted.Lists ? 1 : 0; i < arguments.Count; i++)
         {
             string? value = i + 1 < arguments.Count ? arguments[i + 1] : null;
             BackupArguments? next = arguments[i] switch
             {
                 "--to" when isBackup && value is not null => wanted with { Place = value },
-                "--from" when !isBackup && value is not null => wanted with { Place = value },
+                "--from" when (!isBackup || wanted.Lists) && value is not null => wanted with { Place = value },
                 "--name" when !isBackup && value is not null => wanted with { Name = value },
-                "--keep" when isBackup && TryNumber(value, out int keep) => wanted with { Keep = keep },
+                "--cluster" when !isBackup && value is not null => wanted with { Cluster = value },
+                "--keep" when isBackup && !wanted.Lists && TryNumber(value, out int keep) =>
+                    wanted with { Keep = keep },
                 "--patience" when TryNumber(value, out int seconds) =>
                     wanted with { Patience = TimeSpan.FromSeconds(seconds) },
                 _ => null,
@@ -83,7 +92,7 @@ internal sealed record BackupArguments(string Command)
             }
         }
 
-        if (wanted.Place.Length == 0 || (wanted.Groups.Count == 0 && !wanted.IsDryRun))
+        if (wanted.Place.Length == 0 || (wanted.Groups.Count == 0 && !wanted.IsDryRun && !wanted.Lists))
             throw wanted.Wrong(arguments);
 
         try

@@ -14,6 +14,9 @@ internal sealed record BackedUpGroup(string Id, IReadOnlyList<string> Slots, lon
     /// <summary>Slots of other groups that were on their way to this one, which has some of their keys.</summary>
     public IReadOnlyList<string> Arriving { get; init; } = [];
 
+    /// <summary>The beginning of its id, as messages and the names of backups have it.</summary>
+    public string ShortId => Id[..BackupName.ClusterLength];
+
     /// <summary>Both kinds of slots.</summary>
     /// <exception cref="FormatException">They are none.</exception>
     public IReadOnlyList<SlotRange> Ranges() =>
@@ -36,6 +39,14 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
 
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
+    /// <summary>Whether the archive ends with a hash of all its bytes. Those of release 0.2.0 do not.</summary>
+    public bool HasHash { get; private init; } = true;
+
+    /// <summary>Bytes of all RDB files.</summary>
+    public long Size => Groups.Sum(group => group.Size);
+
+    public string TimeText => Time.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss 'UTC'", CultureInfo.InvariantCulture);
+
     public byte[] ToJson()
     {
         JsonArray groups = new([.. Groups.Select(group => (JsonNode)new JsonObject
@@ -50,6 +61,7 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
         {
             ["format"] = Groups.Any(group => group.Arriving.Count > 0) ? FormatWithMoves : Format,
             ["time"] = Time.ToString("O", CultureInfo.InvariantCulture),
+            ["checksum"] = "sha256",
             ["groups"] = groups,
         };
         return System.Text.Encoding.UTF8.GetBytes(all.ToJsonString(Indented));
@@ -72,12 +84,18 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
                     {
                         Arriving = group["arriving"] is { } arriving ? Words(arriving) : [],
                     }),
-                ]);
+                ])
+            {
+                HasHash = all["checksum"] is not null,
+            };
+            if (contents.Groups is [] || contents.Groups.Any(group => group.Id.Length != ShardGroup.IdLength))
+                throw new FormatException("it does not name its groups");
+
             _ = contents.Plan();
             return contents;
         }
         catch (Exception exception) when (exception is JsonException or NullReferenceException or FormatException
-            or InvalidOperationException)
+            or InvalidOperationException or ArgumentException or OverflowException)
         {
             throw new InvalidDataException($"its {FileName} cannot be read: {exception.Message}", exception);
         }

@@ -5,41 +5,48 @@ namespace Redis.Server.Operations;
 /// <summary>Backups as files in a directory. Whatever interrupts the writing, none is there under its name then.</summary>
 internal sealed class BackupDirectory(string directory) : IBackupStore
 {
-    private const string Unfinished = ".unfinished";
-
     // Nobody writes a file that has not grown for so long.
     private static readonly TimeSpan LeftBehind = TimeSpan.FromHours(1);
+
+    public bool IsAtomic => true;
 
     public IReadOnlyList<string> List() => Attempt(() => new PosixDisk().List(directory));
 
     public void Put(string name, Action<Stream> write, Action<Stream> check)
     {
         string path = Path.Combine(directory, name);
-        string unfinished = path + Unfinished;
+        string unfinished = path + BackupName.Unfinished;
         RemoveLeftBehind();
-        try
+        Attempt(() =>
         {
-            Attempt(() =>
+            // Outside of the try block: a file that is there already is another process's.
+            FileStream file = Create(unfinished);
+            string written = unfinished;
+            try
             {
-                using (FileStream file = Create(unfinished))
+                using (file)
                 {
                     write(file);
                     FileSync.Sync(file);
                 }
 
-                using (FileStream file = File.OpenRead(unfinished))
-                    check(file);
+                using (FileStream again = File.OpenRead(unfinished))
+                    check(again);
 
-                File.Move(unfinished, path, overwrite: true);
+                File.Move(unfinished, path);
+                written = path;
                 new PosixDisk().SyncDirectory(directory);
                 return true;
-            });
-        }
-        finally
-        {
-            File.Delete(unfinished);
-        }
+            }
+            catch
+            {
+                File.Delete(written);
+                throw;
+            }
+        });
     }
+
+    public void ReadStart(string name, Action<Stream> read) => Read(name, read);
 
     public void Read(string name, Action<Stream> read) => Attempt(() =>
     {
@@ -57,7 +64,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
     /// <summary>It has all data, and what passwords are checked by.</summary>
     private static FileStream Create(string path)
     {
-        FileStreamOptions options = new() { Mode = FileMode.Create, Access = FileAccess.Write, Share = FileShare.Read };
+        FileStreamOptions options = new() { Mode = FileMode.CreateNew, Access = FileAccess.Write };
         if (!OperatingSystem.IsWindows())
             options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
@@ -78,7 +85,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
 
     private void RemoveLeftBehind()
     {
-        foreach (string name in List().Where(name => name.EndsWith(Unfinished, StringComparison.Ordinal)))
+        foreach (string name in List().Where(BackupName.IsUnfinished))
         {
             FileInfo file = new(Path.Combine(directory, name));
             if (DateTime.UtcNow - file.LastWriteTimeUtc > LeftBehind)

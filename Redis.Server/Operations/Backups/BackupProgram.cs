@@ -14,61 +14,118 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
     private const int PieceSize = 64 * 1024;
     private static readonly TimeSpan TimeToDie = TimeSpan.FromSeconds(2);
 
+    public bool IsAtomic => false;
+
     public IReadOnlyList<string> List()
     {
         List<string> names = [];
-        Run("list", "", (process, _) =>
+        Run("list", "", (process, goesOn) =>
         {
             process.StandardInput.Close();
             while (process.StandardOutput.ReadLine() is { } name)
+            {
                 names.Add(name.Trim());
+                goesOn();
+            }
         });
         return names;
     }
 
     public void Put(string name, Action<Stream> write, Action<Stream> check)
     {
+        // If this process is killed, the program sees the end of its input and keeps a part. The marker shows that.
+        string marker = name + BackupName.Unfinished;
+        Send(marker, _ => { });
         try
         {
-            // If the writing fails, the program is ended before it could take the end of its input for that of the data.
-            Run("put", name, (process, goesOn) =>
-            {
-                _ = process.StandardOutput.BaseStream.CopyToAsync(Stream.Null);
-                using (WatchedStream input = new(process.StandardInput.BaseStream, goesOn))
-                    write(input);
-
-                process.StandardInput.Close();
-            });
+            Send(name, write);
             Read(name, check);
         }
         catch
         {
-            try
-            {
-                Delete(name);
-            }
-            catch (IOException)
-            {
-                // There may be nothing to delete. What is left cannot be taken for a whole backup.
-            }
+            if (TryDelete(name) || IsAbsent(name))
+                TryDelete(marker);
 
             throw;
         }
+
+        TryDelete(marker); // if it stays, the backup is only checked again before it counts
     }
 
-    public void Read(string name, Action<Stream> read) => Run("get", name, (process, goesOn) =>
+    public void Read(string name, Action<Stream> read) => Get(name, stream =>
+    {
+        read(stream);
+        stream.CopyTo(Stream.Null, PieceSize); // the program is to end by itself
+    });
+
+    public void ReadStart(string name, Action<Stream> read)
+    {
+        try
+        {
+            Get(name, stream =>
+            {
+                read(stream);
+                throw new RestNotWantedException();
+            });
+        }
+        catch (RestNotWantedException)
+        {
+            // The program has been ended.
+        }
+    }
+
+    public void Delete(string name) => Run("delete", name, (process, _) => process.StandardInput.Close());
+
+    /// <summary>If the writing fails, the program is ended before it could take that for the end of the data.</summary>
+    private void Send(string name, Action<Stream> write) => Run("put", name, (process, goesOn) =>
+    {
+        _ = process.StandardOutput.BaseStream.CopyToAsync(Stream.Null);
+        using (WatchedStream input = new(process.StandardInput.BaseStream, goesOn))
+            write(input);
+
+        process.StandardInput.Close();
+    });
+
+    private void Get(string name, Action<Stream> read) => Run("get", name, (process, goesOn) =>
     {
         process.StandardInput.Close();
         using WatchedStream output = new(process.StandardOutput.BaseStream, goesOn);
-        read(output);
-        byte[] rest = new byte[PieceSize];
-        while (output.Read(rest) > 0)
+        try
         {
-            // Behind the archive there are only zeros, and the program is to end by itself.
+            read(output);
+        }
+        catch (InvalidDataException exception) when (output.HasEnded && process.WaitForExit(patience)
+            && process.ExitCode != 0)
+        {
+            // The program has failed, which says nothing about the backup.
+            throw new BrokenPipeException(exception);
         }
     });
 
-    public void Delete(string name) => Run("delete", name, (process, _) => process.StandardInput.Close());
+    private bool TryDelete(string name)
+    {
+        try
+        {
+            Delete(name);
+            return true;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    private bool IsAbsent(string name)
+    {
+        try
+        {
+            return !List().Contains(name);
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
 
     private void Run(string verb, string name, Action<Process, Action> talk)
     {
@@ -154,11 +211,17 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
     }
 
     /// <summary>The program has closed its end: why, it says when it ends.</summary>
-    private sealed class BrokenPipeException(IOException inner) : IOException(inner.Message, inner);
+    private sealed class BrokenPipeException(Exception inner) : IOException(inner.Message, inner);
+
+    /// <summary>Ends a program whose remaining output nobody reads.</summary>
+    private sealed class RestNotWantedException : Exception;
 
     /// <summary>A pipe to or from the program, which tells of every step.</summary>
     private sealed class WatchedStream(Stream pipe, Action goesOn) : Stream
     {
+        /// <summary>Whether the program has closed its output.</summary>
+        public bool HasEnded { get; private set; }
+
         public override bool CanRead => pipe.CanRead;
 
         public override bool CanSeek => false;
@@ -178,6 +241,7 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
         public override int Read(Span<byte> buffer)
         {
             int count = pipe.Read(buffer);
+            HasEnded |= count == 0 && !buffer.IsEmpty;
             goesOn();
             return count;
         }

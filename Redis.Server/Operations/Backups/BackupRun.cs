@@ -38,8 +38,10 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             try
             {
                 (string name, BackupContents contents) = Write();
-                Keep(keep);
                 Tell(contents);
+                if (keep > 0)
+                    Prune(name, contents, keep);
+
                 return (name, contents);
             }
             catch (BrokenReplyException) when (stop.IsCancellationRequested)
@@ -63,8 +65,8 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         int attempts = 0;
         while (true)
         {
-            DateTimeOffset time = DateTimeOffset.UtcNow;
             IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(access, addresses);
+            DateTimeOffset time = WaitForFreeName(groups[0].Id);
             using SlotHold hold = new(access, groups);
             IReadOnlyList<BackedUpGroup>? shares = hold.TryBegin();
             if (shares is not null)
@@ -75,7 +77,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
                 {
                     BackupContents contents =
                         new(time, [.. shares.Zip(copies.Files, (share, file) => share with { Size = file.Length })]);
-                    string name = BackupStores.NameOf(time);
+                    string name = BackupName.Of(time, groups[0].Id);
                     store.Put(name, stream => BackupArchive.Write(stream, contents, copies.Files),
                         stream => BackupArchive.Read(stream, take: (_, _) => stop.ThrowIfCancellationRequested()));
                     return (name, contents);
@@ -118,21 +120,40 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         throw new IOException($"no node of group {group.Id} makes a file: {string.Join("; ", reasons)}");
     }
 
-    private void Keep(int most)
+    /// <summary>A time whose name is not in use: a backup that fails must not take a good one with it.</summary>
+    private DateTimeOffset WaitForFreeName(string groupId)
     {
-        if (most == 0)
-            return;
-
-        foreach (string old in BackupStores.NewestFirst(store).Skip(most))
+        IReadOnlyList<string> used;
+        try
         {
-            try
-            {
-                store.Delete(old);
-            }
-            catch (IOException exception)
-            {
-                output($"{old} could not be deleted: {exception.Message}");
-            }
+            used = store.List();
+        }
+        catch (IOException)
+        {
+            used = []; // a store need not allow listing, unless old backups are to be deleted
+        }
+
+        while (true)
+        {
+            DateTimeOffset time = DateTimeOffset.UtcNow;
+            string name = BackupName.Of(time, groupId);
+            if (!used.Contains(name) && !used.Contains(name + BackupName.Unfinished))
+                return time;
+
+            stop.WaitHandle.WaitOne(Pause);
+            stop.ThrowIfCancellationRequested();
+        }
+    }
+
+    private void Prune(string written, BackupContents contents, int keep)
+    {
+        try
+        {
+            new BackupCatalog(store).Prune(written, contents, keep, output);
+        }
+        catch (IOException exception)
+        {
+            throw new IOException($"{written} is written, but old backups are not deleted: {exception.Message}", exception);
         }
     }
 

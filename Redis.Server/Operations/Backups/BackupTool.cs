@@ -19,7 +19,9 @@ internal static class BackupTool
         using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, OnSignal);
         try
         {
-            if (command == "backup")
+            if (wanted.Lists)
+                List(wanted, Say, stop.Token);
+            else if (command == "backup")
                 Backup(wanted, Say, stop.Token);
             else
                 Restore(wanted, Say, stop.Token);
@@ -59,33 +61,36 @@ internal static class BackupTool
         output($"written and checked in {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s: {name}");
     }
 
+    private static void List(BackupArguments wanted, Action<string> output, CancellationToken stop)
+    {
+        BackupCatalog catalog = new(BackupStores.Open(wanted.Place, wanted.Patience, stop));
+        foreach (string line in catalog.IsEmpty ? [$"there is no backup in {wanted.Place}"] : catalog.Lines())
+            output(line);
+    }
+
     private static void Restore(BackupArguments wanted, Action<string> output, CancellationToken stop)
     {
-        (IBackupStore store, string? given) = BackupStores.Find(wanted.Place, wanted.Patience, stop);
-        string name = given ?? (wanted.Name.Length > 0 ? wanted.Name
-            : BackupStores.NewestFirst(store) is [var newest, ..] ? newest
-            : throw new IOException($"there is no backup in {wanted.Place}"));
-        if (wanted.IsDryRun)
-        {
-            store.Read(name, stream => BackupArchive.Read(stream,
-                contents => RestoreRun.Describe(contents, output),
-                (_, _) => stop.ThrowIfCancellationRequested()));
-            output($"{name} is whole; nothing was restored");
-            return;
-        }
-
         long start = Stopwatch.GetTimestamp();
-        using RestoreRun restore = new(wanted, output, stop);
+        (IBackupStore store, string? given) = BackupStores.Find(wanted.Place, wanted.Patience, stop);
+        RestorePreflight preflight = new(wanted, output);
+        string name = given ?? (wanted.Name.Length > 0 ? wanted.Name : null)
+            ?? new BackupCatalog(store).Choose(wanted.Cluster, () => wanted.IsDryRun ? [] : preflight.GroupIds, output)
+            ?? throw new IOException(
+                $"there is no backup {(wanted.Cluster.Length > 0 ? $"of cluster {wanted.Cluster} " : "")}in {wanted.Place}");
+        using RestoreRun restore = new(wanted, preflight, output, stop);
         try
         {
-            restore.Run(store, name);
+            if (wanted.IsDryRun)
+                restore.Verify(store, name);
+            else
+                restore.Run(store, name);
         }
-        catch (InvalidDataException exception) when (BackupStores.NewestFirst(store)
-            .FirstOrDefault(other => string.CompareOrdinal(other, name) < 0) is { } before)
+        catch (InvalidDataException exception) when (new BackupCatalog(store).Before(name) is { } before)
         {
             throw new IOException($"{exception.Message}. The backup before it is {before}: see --name", exception);
         }
 
-        output($"restored in {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s");
+        output(wanted.IsDryRun ? $"{name} is whole; nothing was restored"
+            : $"restored in {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s");
     }
 }

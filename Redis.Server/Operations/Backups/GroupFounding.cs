@@ -14,12 +14,17 @@ internal sealed class GroupFounding(NodeAccess access, Action<string> output)
     private static readonly TimeSpan JoinLimit = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
-    /// <param name="nodes">Their addresses; those that belong to no cluster join the others.</param>
+    /// <summary>Asks each node what it is, and changes nothing. Waits for those that raft.bootstrap is joining.</summary>
     /// <exception cref="IOException">One does not answer, or refuses.</exception>
-    public void Ensure(IReadOnlyList<string> nodes)
+    public RaftInfo[] Survey(IReadOnlyList<string> nodes) =>
+        WaitFor(nodes, infos => infos.All(info => info.State is "up" or "uninitialized"));
+
+    /// <param name="nodes">Their addresses; those that belong to no cluster join the others.</param>
+    /// <returns>The group's id.</returns>
+    /// <exception cref="IOException">One does not answer, or refuses.</exception>
+    public string Ensure(IReadOnlyList<string> nodes)
     {
-        // Those with raft.bootstrap find each other.
-        RaftInfo[] infos = WaitFor(nodes, infos => infos.All(info => info.State is "up" or "uninitialized"));
+        RaftInfo[] infos = Survey(nodes);
         string? member = nodes.Where((_, i) => !infos[i].IsUninitialized).FirstOrDefault();
         if (member is null)
         {
@@ -37,6 +42,8 @@ internal sealed class GroupFounding(NodeAccess access, Action<string> output)
 
         if (joining.Length > 0)
             WaitFor(nodes, infos => infos.All(info => info.IsSettled && (info.IsVoting || info.IsLearner)));
+
+        return Survey([member])[0].Field("raft_dbid");
     }
 
     private RaftInfo[] WaitFor(IReadOnlyList<string> nodes, Func<IReadOnlyList<RaftInfo>, bool> isSo)

@@ -1,4 +1,4 @@
-using System.Globalization;
+using Redis.Server.Data;
 using Redis.Server.Server;
 
 namespace Redis.Server.Operations;
@@ -8,31 +8,47 @@ namespace Redis.Server.Operations;
 /// it had before, or all of the backup.
 /// </summary>
 /// <param name="wanted">What was asked for.</param>
+/// <param name="preflight">Checks the nodes.</param>
 /// <param name="output">For a person.</param>
 /// <param name="stop">Ends it; the groups keep what they had.</param>
-internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, CancellationToken stop) : IDisposable
+internal sealed class RestoreRun(BackupArguments wanted, RestorePreflight preflight, Action<string> output,
+    CancellationToken stop) : IDisposable
 {
-    private const string AllSlots = "0-16383";
+    public const string AllSlots = "0-16383";
 
     private readonly List<RestoreTarget> _targets = [];
-    private IReadOnlyList<RestoreTarget> _inOrder = [];
+    private readonly Dictionary<string, long> _memory = [];
     private SlotPlan? _plan;
     private bool _isDone;
 
+    /// <summary>Reads the whole backup, checks it, and describes it.</summary>
+    /// <exception cref="InvalidDataException">It is damaged.</exception>
+    public BackupContents Verify(IBackupStore store, string name)
+    {
+        BackupContents contents = Read(store, name, "checked", (group, piece) =>
+        {
+            if (!_memory.ContainsKey(group.Id))
+                _memory[group.Id] = Math.Max(group.Size, UsedMemoryOf(piece));
+        });
+        Describe(contents, output);
+        return contents;
+    }
+
+    /// <summary>Nothing is changed until the backup and all nodes have been checked.</summary>
     /// <exception cref="IOException">Nothing was restored; the message says why.</exception>
     public void Run(IBackupStore store, string name)
     {
         output($"restoring {name}");
-        Dictionary<string, RestoreTarget> places = [];
-        store.Read(name, stream => BackupArchive.Read(stream, contents =>
-        {
-            Describe(contents);
-            Prepare(contents, places);
-        }, (group, piece) =>
-        {
-            stop.ThrowIfCancellationRequested();
-            places[group.Id].Send(piece);
-        }));
+        BackupContents contents = Verify(store, name);
+        IReadOnlyList<RestorePlace> places = preflight.Check(contents, _memory);
+        stop.ThrowIfCancellationRequested();
+        Prepare(contents, places);
+
+        Dictionary<string, RestoreTarget> targets = contents.Groups.Select(group => group.Id).Zip(_targets).ToDictionary();
+        BackupContents sent = Read(store, name, "sent", (group, piece) => targets.GetValueOrDefault(group.Id)?.Send(piece));
+        if (!sent.ToJson().SequenceEqual(contents.ToJson()))
+            throw new IOException($"{name} was replaced while it was restored");
+
         _targets.ForEach(target => target.Check());
         stop.ThrowIfCancellationRequested();
 
@@ -54,11 +70,11 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
     /// <summary>What a backup has.</summary>
     public static void Describe(BackupContents contents, Action<string> output)
     {
-        output($"from {contents.Time.ToString("yyyy-MM-dd HH:mm:ss 'UTC'", CultureInfo.InvariantCulture)}");
+        output($"from {contents.TimeText}");
         foreach (BackedUpGroup group in contents.Groups)
         {
             string arriving = group.Arriving.Count > 0 ? $", taking over {string.Join(' ', group.Arriving)}" : "";
-            output($"  {group.Id[..8]}: slots {string.Join(' ', group.Slots)}{arriving}, {InfoText.Human(group.Size)}");
+            output($"  {group.ShortId}: slots {string.Join(' ', group.Slots)}{arriving}, {InfoText.Human(group.Size)}");
         }
     }
 
@@ -73,43 +89,52 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
         }
     }
 
-    private void Describe(BackupContents contents) => Describe(contents, output);
-
-    /// <summary>Finds a place for each group of the backup.</summary>
-    private void Prepare(BackupContents contents, Dictionary<string, RestoreTarget> places)
+    /// <summary>What the first piece of an RDB file says that its writer used; 0 if it does not say.</summary>
+    private static long UsedMemoryOf(ReadOnlyMemory<byte> piece)
     {
-        if (wanted.Groups.Count > contents.Groups.Count)
+        using MemoryStream start = new(piece.ToArray());
+        RdbReader reader = new(start, new DataOptions());
+        try
         {
-            throw new IOException($"the backup has {contents.Groups.Count} groups, and {wanted.Groups.Count} are named: "
-                + "nodes of one group stand together, with commas between them");
+            reader.ReadFields();
+        }
+        catch (Exception exception) when (exception is RdbFormatException or EndOfStreamException)
+        {
+            // Later fields may reach beyond the piece. Damage shows in the checksum.
         }
 
+        return reader.UsedMemory;
+    }
+
+    private BackupContents Read(IBackupStore store, string name, string verb,
+        Action<BackedUpGroup, ReadOnlyMemory<byte>> take)
+    {
+        BackupContents? contents = null;
+        TransferProgress? progress = null;
+        store.Read(name, stream => contents = BackupArchive.Read(stream,
+            announced => progress = new TransferProgress(verb, announced.Size, output), (group, piece) =>
+            {
+                stop.ThrowIfCancellationRequested();
+                take(group, piece);
+                progress!.Add(piece.Length);
+            }));
+        return contents!;
+    }
+
+    /// <summary>Forms the groups that do not exist yet, and begins the restore in all, in the backup's order.</summary>
+    private void Prepare(BackupContents contents, IReadOnlyList<RestorePlace> places)
+    {
         GroupFounding founding = new(wanted.Access, output);
-        foreach (IReadOnlyList<string> nodes in wanted.Groups)
-            founding.Ensure(nodes);
+        string[] ids = [.. places.Select(place => place.Named.Count > 0 ? founding.Ensure(place.Named) : place.Group!.Id)];
+        IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(wanted.Access, wanted.Groups);
+        if (!groups.Select(group => group.Id).Order(StringComparer.Ordinal).SequenceEqual(ids.Order(StringComparer.Ordinal)))
+            throw new IOException("the groups of the cluster have changed meanwhile: try again");
 
-        List<MappedGroup> groups = [.. ClusterMap.Ask(wanted.Access, wanted.Groups)];
-        if (groups.Count != contents.Groups.Count)
-        {
-            throw new IOException($"the backup has {contents.Groups.Count} groups, and there are {groups.Count} at these addresses: "
-                + "name the nodes of as many groups, and rebalance afterwards");
-        }
-
-        // A group that is still there gets its own data back.
-        foreach (BackedUpGroup saved in contents.Groups.OrderBy(saved => !groups.Exists(group => group.Id == saved.Id)))
-        {
-            MappedGroup place = groups.Find(group => group.Id == saved.Id) ?? groups[0];
-            groups.Remove(place);
-            RestoreTarget target = new(wanted.Access, place);
-            _targets.Add(target);
-            places.Add(saved.Id, target);
-        }
-
+        _targets.AddRange(ids.Select(id => new RestoreTarget(wanted.Access, groups.First(group => group.Id == id))));
         bool isAlone = contents.Groups is [var only] && only.Slots is [AllSlots] && _targets[0].Group.Slots is [AllSlots];
         if (!isAlone)
         {
             _targets.ForEach(target => target.EnsureSharding());
-            _inOrder = [.. contents.Groups.Select(saved => places[saved.Id])];
             _plan = contents.Plan();
         }
 
@@ -131,8 +156,8 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
     private void Assign(SlotPlan plan)
     {
         IReadOnlyList<string> words = plan.Words(
-            [.. _inOrder.Select(target => target.Group.With([]))], DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
-        foreach (RestoreTarget target in _inOrder)
+            [.. _targets.Select(target => target.Group.With([]))], DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+        foreach (RestoreTarget target in _targets)
             target.Assign(words);
     }
 
@@ -141,7 +166,7 @@ internal sealed class RestoreRun(BackupArguments wanted, Action<string> output, 
     {
         using StringWriter said = new();
         ReshardArguments finish =
-            ReshardArguments.ToFinish(wanted.Access, _inOrder[moves[0].To].Group, moves[0].Slots[0]);
+            ReshardArguments.ToFinish(wanted.Access, _targets[moves[0].To].Group, moves[0].Slots[0]);
         int count = moves.Sum(move => move.Slots.Count);
         output(Reshard.Run(finish, said, stop) == ExitCode.Success
             ? $"{count} slots that were on their way have arrived"

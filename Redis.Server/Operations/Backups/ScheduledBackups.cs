@@ -111,8 +111,7 @@ internal sealed partial class ScheduledBackups(
             using Timer renewing = new(_ => Renew(leader), null, RenewInterval, RenewInterval);
             (string name, BackupContents contents) = new BackupRun(access, groups[0].Addresses, store,
                 line => logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(options.Backups.Keep);
-            logger.LogInformation("The cluster is backed up: {Name}, {Bytes} bytes", name,
-                contents.Groups.Sum(group => group.Size));
+            logger.LogInformation("The cluster is backed up: {Name}, {Bytes} bytes", name, contents.Size);
             return "";
         }
         catch (Exception exception) when (exception is IOException or FormatException or OperationCanceledException)

@@ -2,9 +2,17 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Replication;
 
+/// <summary>How far a restore has come.</summary>
+/// <param name="Received">Bytes of the backup so far.</param>
+/// <param name="ActiveAt">Cluster time of its last entry.</param>
+internal sealed record RestoreProgress(long Received, long ActiveAt)
+{
+    public double IdleSeconds(long now) => Math.Max(0, now - ActiveAt) / 1000.0;
+}
+
 /// <summary>
 /// A backup whose data take the place of the cluster's: its RDB file comes in pieces by entries of the log, and the
-/// cluster's own data stay until it is whole. Application's turn only, but for <see cref="IsOn"/>.
+/// cluster's own data stay until it is whole. Application's turn only, unless a member says otherwise.
 /// </summary>
 internal sealed class Restoring(CommandContext context)
 {
@@ -12,11 +20,20 @@ internal sealed class Restoring(CommandContext context)
 
     private IncomingCopy? _copy;
     private long _number;
-    private long _received;
+    private volatile RestoreProgress _progress = new(0, 0);
     private long _ended;
 
     /// <summary>Whether one is under way, so that clients may not write. Any thread.</summary>
     public bool IsOn => Volatile.Read(ref _copy) is { } copy && copy == context.Following.Copy;
+
+    /// <summary>Null when none is under way. Any thread.</summary>
+    public RestoreProgress? Progress => IsOn ? _progress : null;
+
+    /// <summary>Raised when one has begun.</summary>
+    public event Action? Begun;
+
+    /// <summary>Raised when one has ended, with whether the backup has replaced the data.</summary>
+    public event Action<bool>? Ended;
 
     /// <summary>Begins one in the place of an unfinished one. Answers its number, or 0 with an error.</summary>
     /// <param name="replaces">Whether the cluster may have keys, which are lost.</param>
@@ -30,8 +47,9 @@ internal sealed class Restoring(CommandContext context)
             return 0;
 
         context.Waiting.UnblockAll();
+        (_number, _progress) = (context.Entry.Index, new RestoreProgress(0, context.Now));
         Volatile.Write(ref _copy, context.Following.BeginCopy());
-        (_number, _received) = (context.Entry.Index, 0);
+        Begun?.Invoke();
         return _number;
     }
 
@@ -41,13 +59,13 @@ internal sealed class Restoring(CommandContext context)
         if (Find(number) is not { } copy)
             return NotOn;
 
-        if (offset > _received)
-            return $"ERR the next piece begins at {_received}";
+        if (offset > _progress.Received)
+            return $"ERR the next piece begins at {_progress.Received}";
 
-        if (offset == _received)
+        if (offset == _progress.Received)
         {
             copy.Add(piece);
-            _received += piece.Length;
+            _progress = new RestoreProgress(offset + piece.Length, context.Now);
         }
 
         return copy.Refusal is { } refusal ? $"ERR {refusal}" : null;
@@ -80,15 +98,20 @@ internal sealed class Restoring(CommandContext context)
             _ended = number;
         }
 
-        GiveUp();
+        Close(isRestored: refusal is null);
         return refusal is null ? null : $"ERR {refusal}";
     }
 
     /// <summary>The cluster keeps its own data.</summary>
-    public void GiveUp()
+    public void GiveUp() => Close(isRestored: false);
+
+    private void Close(bool isRestored)
     {
         if (IsOn)
+        {
             context.Following.DropCopy();
+            Ended?.Invoke(isRestored);
+        }
 
         Volatile.Write(ref _copy, null);
     }

@@ -10,8 +10,9 @@ namespace Redis.Server.Replication;
 internal sealed class IncomingCopy : IDisposable
 {
     // More than that waits where it comes from. Some more is on its way then; a node that is behind the leader lets it
-    // wait in the log.
-    private const long MostWaiting = 32 * 1024 * 1024;
+    // wait in the log. A small heap has no room for that much beside two sets of data.
+    private static readonly long MostWaiting =
+        Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 64, 1024 * 1024, 32 * 1024 * 1024);
 
     private readonly PieceStream _pieces = new();
     private readonly CancellationTokenSource _stop = new();

@@ -1,0 +1,225 @@
+using System.Formats.Tar;
+using System.Text;
+using NUnit.Framework;
+using Redis.Server.Data;
+using Redis.Server.Operations;
+
+namespace Redis.Server.Tests.Operations.Backups;
+
+/// <summary>Which backup is restored and which are deleted, where several clusters and accidents have left theirs.</summary>
+[TestFixture(true)]
+[TestFixture(false)]
+internal sealed class BackupCatalogTests(bool isAtomic)
+{
+    private MemoryStore _store = null!;
+    private int _day;
+
+    [SetUp]
+    public void Clear() => (_store, _day) = (new MemoryStore(isAtomic), 0);
+
+    [Test]
+    public void Empty_backups_of_a_new_cluster_do_not_hide_the_lost_one([Values] bool isOld)
+    {
+        Add("a", isOld: isOld);
+        string real = Add("a", isOld: isOld);
+        Add("b", hasKeys: false, isOld: isOld);
+        Assert.That(Choose(into: "b"), Is.EqualTo(real));
+        Assert.That(Choose(into: ""), Is.EqualTo(real));
+    }
+
+    [Test]
+    public void If_the_new_cluster_has_keys_too_the_operator_chooses()
+    {
+        string lost = Add("a");
+        string own = Add("b");
+        Assert.That(() => Choose(into: "b"), Throws.InstanceOf<IOException>().With.Message.Contains(lost)
+            .And.Message.Contains(own).And.Message.Contains("--cluster"));
+        Assert.That(Choose(into: "b", cluster: Id('a')), Is.EqualTo(lost));
+        Assert.That(Choose(into: "b", cluster: "bb"), Is.EqualTo(own));
+        Assert.That(Choose(into: "b", cluster: "c"), Is.Null);
+    }
+
+    [Test]
+    public void A_cluster_gets_its_own_backup_rather_than_a_neighbours()
+    {
+        string own = Add("a");
+        Add("b");
+        Assert.That(Choose(into: "a"), Is.EqualTo(own));
+        Assert.That(() => Choose(into: "c"), Throws.InstanceOf<IOException>());
+    }
+
+    [Test]
+    public void A_restored_cluster_succeeds_its_origin_unless_that_goes_on()
+    {
+        Add("a");
+        Add("b", hasKeys: false);
+        string successor = Add("b", origin: 'a');
+        Assert.That(Choose(into: "b"), Is.EqualTo(successor));
+        Assert.That(Choose(into: "c"), Is.EqualTo(successor));
+
+        Add("a");
+        Add("b", origin: 'a');
+        Assert.That(() => Choose(into: "c"), Throws.InstanceOf<IOException>());
+    }
+
+    [Test]
+    public void A_backup_after_FLUSHALL_is_not_restored_unasked()
+    {
+        string empty = Add("a", hasKeys: false);
+        Assert.That(Choose(into: "a"), Is.EqualTo(empty), "there is nothing better");
+        string full = Add("a");
+        Add("a", hasKeys: false);
+        Assert.That(() => Choose(into: "a"), Throws.InstanceOf<IOException>().With.Message.Contains(full));
+    }
+
+    [Test]
+    public void Only_the_clusters_own_backups_are_deleted_also_after_its_groups_have_changed([Values] bool isOld)
+    {
+        string[] foreign = [Add("f", isOld: isOld), Add("f", isOld: isOld)];
+        Add("b", isOld: isOld);
+        Add("ab", isOld: isOld);
+        string[] kept = [Add("ac", isOld: isOld), Add("c")];
+        Prune(kept[1], 2);
+        Assert.That(_store.Files.Keys, Is.EquivalentTo((string[])[.. foreign, .. kept]));
+    }
+
+    [Test]
+    public void A_part_of_a_backup_never_counts([Values] bool isOld)
+    {
+        string first = Add("a");
+        string part = Add("a", isOld: isOld);
+        _store.Files[part] = _store.Files[part][..^1600];
+        if (!isAtomic && !isOld)
+        {
+            _store.Files[part + BackupName.Unfinished] = [];
+            Assert.That(Choose(into: "a"), Is.EqualTo(first));
+        }
+
+        string second = Add("a");
+        Prune(second, 2);
+        Assert.That(_store.Files.Keys, Is.SupersetOf((string[])[first, second]));
+
+        string third = Add("a");
+        Prune(third, 2);
+        Assert.That(_store.Files.Keys, Is.EquivalentTo((string[])[second, third]));
+    }
+
+    [Test]
+    public void The_backup_just_written_stays_beside_those_of_a_clock_that_was_ahead()
+    {
+        string written = Add("a");
+        Add("a");
+        Prune(written, 1);
+        Assert.That(_store.Files.Keys, Is.EquivalentTo((string[])[written]));
+    }
+
+    [Test]
+    public void A_backup_whose_cluster_cannot_be_asked_for_stays()
+    {
+        string locked = _store.Unreadable = Add("f", isOld: true);
+        string written = Add("a");
+        Prune(written, 1);
+        Assert.That(_store.Files.Keys, Is.EquivalentTo((string[])[locked, written]));
+    }
+
+    [Test]
+    public void The_list_has_cluster_time_and_state()
+    {
+        Add("ab", isOld: true);
+        Add("c", hasKeys: false);
+        _store.Files[Add("c")] = [];
+        Assert.That(new BackupCatalog(_store).Lines().Skip(1).Select(line => string.Join(' ',
+            line.Split(' ', StringSplitOptions.RemoveEmptyEntries).Where(word => !word.EndsWith('B')))), Is.EqualTo((string[])
+        [
+            "redis-raft-20260104T000000Z-cccccccc.tar cccccccc unreadable: this is no backup, or an empty one",
+            "redis-raft-20260103T000000Z-cccccccc.tar cccccccc 2026-01-03 00:00:00 UTC 1 no keys",
+            "redis-raft-20260102T000000Z.tar aaaaaaaa 2026-01-02 00:00:00 UTC 2",
+        ]));
+    }
+
+    private static string Id(char group) => new(group, 32);
+
+    private string? Choose(string into, string cluster = "") =>
+        new BackupCatalog(_store).Choose(cluster, () => into.Select(Id), _ => { });
+
+    private void Prune(string written, int keep) => new BackupCatalog(_store).Prune(
+        written, BackupArchive.Read(new MemoryStream(_store.Files[written])), keep, line => Assert.Fail(line));
+
+    /// <summary>Adds a backup, a day after the last one. Only its last group has a key.</summary>
+    /// <param name="groups">A letter for each.</param>
+    /// <param name="hasKeys">Whether it has that key.</param>
+    /// <param name="origin">The group that the cluster was restored from.</param>
+    /// <param name="isOld">Whether it has name and format of release 0.2.0.</param>
+    private string Add(string groups, bool hasKeys = true, char? origin = null, bool isOld = false)
+    {
+        DateTimeOffset time = new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero).AddDays(++_day);
+        MemoryStream[] files = [.. groups.Select(group => new MemoryStream(RdbFileOf(hasKeys && group == groups[^1], origin)))];
+        BackupContents contents =
+            new(time, [.. groups.Select((group, i) => new BackedUpGroup(Id(group), [$"{i}"], files[i].Length))]);
+        using MemoryStream archive = new();
+        if (isOld)
+            WriteOld(archive, contents, files);
+        else
+            BackupArchive.Write(archive, contents, files);
+
+        string name = BackupName.Of(time, Id(groups[0]));
+        name = isOld ? name[..name.LastIndexOf('-')] + BackupName.Extension : name;
+        _store.Files[name] = archive.ToArray();
+        return name;
+    }
+
+    private static void WriteOld(Stream archive, BackupContents contents, MemoryStream[] files)
+    {
+        using TarWriter writer = new(archive, leaveOpen: true);
+        string json = Encoding.UTF8.GetString(contents.ToJson()).Replace("\"checksum\": \"sha256\",", "", StringComparison.Ordinal);
+        Write(BackupContents.FileName, new MemoryStream(Encoding.UTF8.GetBytes(json)));
+        foreach ((BackedUpGroup group, MemoryStream file) in contents.Groups.Zip(files))
+            Write(group.FileName, file);
+
+        void Write(string name, Stream data) =>
+            writer.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, name) { DataStream = data });
+    }
+
+    private static byte[] RdbFileOf(bool hasKey, char? origin)
+    {
+        using RdbOutput output = new(compress: false);
+        RdbExtras extras = [];
+        if (origin is { } group)
+            extras.Add("raft-backup-origins", Encoding.ASCII.GetBytes(Id(group)));
+
+        RdbFile.WriteHeader(output, extras);
+        if (hasKey)
+        {
+            RdbFile.WriteDatabase(output, 0);
+            output.Raw("\0\u0001k\u0001v"u8);
+        }
+
+        output.Byte((byte)RdbOpcode.Eof);
+        output.Checksum();
+        return output.Written.ToArray();
+    }
+
+    private sealed class MemoryStore(bool isAtomic) : IBackupStore
+    {
+        public Dictionary<string, byte[]> Files { get; } = [];
+
+        public string Unreadable { get; set; } = "";
+
+        public bool IsAtomic => isAtomic;
+
+        public IReadOnlyList<string> List() => [.. Files.Keys];
+
+        public void Put(string name, Action<Stream> write, Action<Stream> check) => throw new NotSupportedException();
+
+        public void Read(string name, Action<Stream> read)
+        {
+            using MemoryStream file = name == Unreadable ? throw new IOException("access denied") : new(Files[name]);
+            using HashingStream pipe = new(file); // cannot seek
+            read(isAtomic ? file : pipe);
+        }
+
+        public void ReadStart(string name, Action<Stream> read) => Read(name, read);
+
+        public void Delete(string name) => Files.Remove(name);
+    }
+}
