@@ -35,7 +35,7 @@ public sealed class MetadataFile : IDisposable
     {
         _directory = directory;
         _file = file;
-        (Current, _isWhole) = Load();
+        (Current, _isWhole) = Load(file, out _generation);
     }
 
     /// <summary>What is on disk.</summary>
@@ -60,6 +60,15 @@ public sealed class MetadataFile : IDisposable
         {
             throw new StorageException($"The metadata file '{path}' cannot be opened: {e.Message}", e);
         }
+    }
+
+    /// <summary>Reads the file, and repairs nothing.</summary>
+    /// <returns>The metadata, and whether both copies have it.</returns>
+    /// <exception cref="StorageException">Both copies are damaged, or of a newer format.</exception>
+    internal static (Metadata Current, bool IsWhole) Inspect(IDisk disk, string path)
+    {
+        using IDiskFile file = disk.Open(path, DiskOpen.Read);
+        return Load(file, out _);
     }
 
     /// <summary>Makes new metadata durable before it returns.</summary>
@@ -143,13 +152,13 @@ public sealed class MetadataFile : IDisposable
         BinaryPrimitives.WriteUInt32LittleEndian(copy[CrcOffset..], Crc32C.Of(copy[..CrcOffset]));
     }
 
-    private (Metadata Newest, bool IsWhole) Load()
+    private static (Metadata Newest, bool IsWhole) Load(IDiskFile file, out ulong generation)
     {
-        bool hasFirst = TryLoad(0, out ulong firstGeneration, out Metadata? first);
-        bool hasSecond = TryLoad(CopyOffset, out ulong secondGeneration, out Metadata? second);
-        _generation = Math.Max(firstGeneration, secondGeneration);
+        bool hasFirst = TryLoad(file, 0, out ulong firstGeneration, out Metadata? first);
+        bool hasSecond = TryLoad(file, CopyOffset, out ulong secondGeneration, out Metadata? second);
+        generation = Math.Max(firstGeneration, secondGeneration);
         Metadata newest = (firstGeneration >= secondGeneration ? first ?? second : second ?? first)
-            ?? throw new LogDamagedException(_file.Path, 0, "neither copy of term and vote can be read.");
+            ?? throw new LogDamagedException(file.Path, 0, "neither copy of term and vote can be read.");
         return (newest, hasFirst && hasSecond && firstGeneration == secondGeneration);
     }
 
@@ -160,9 +169,10 @@ public sealed class MetadataFile : IDisposable
             Save(Current);
     }
 
-    private bool TryLoad(int offset, out ulong generation, out Metadata? metadata)
+    private static bool TryLoad(IDiskFile file, int offset, out ulong generation, out Metadata? metadata)
     {
-        ReadOnlySpan<byte> copy = _buffer.AsSpan(0, _file.Read(_buffer, offset));
+        Span<byte> buffer = stackalloc byte[Size];
+        ReadOnlySpan<byte> copy = buffer[..file.Read(buffer, offset)];
         generation = 0;
         metadata = null;
         if (copy.Length < Size
@@ -174,7 +184,7 @@ public sealed class MetadataFile : IDisposable
 
         ushort version = BinaryPrimitives.ReadUInt16LittleEndian(copy[8..]);
         if (version is not (Version or VersionWithProtocol))
-            throw new StorageException($"'{_file.Path}' has format {version}; this program reads formats up to {VersionWithProtocol}. Start the newer version that wrote it.");
+            throw new StorageException($"'{file.Path}' has format {version}; this program reads formats up to {VersionWithProtocol}. Start the newer version that wrote it.");
 
         generation = BinaryPrimitives.ReadUInt64LittleEndian(copy[12..]);
         metadata = new Metadata(

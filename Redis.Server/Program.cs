@@ -71,13 +71,8 @@ internal static class Program
                 return await Recovery.RunAsync(rest,
                     options => Node.CreateIsolated(options, NullLoggerFactory.Instance), Console.In,
                     Console.Out).ConfigureAwait(false);
-            case ["log", "show", .. [_, ..] and string[] files]:
-                return files.All(file => LogTool.Show(file, Console.Out)) ? ExitCode.Success : ExitCode.DataDamaged;
-            case ["log", "verify", string directory]:
-                return LogTool.Verify(directory, Console.Out) ? ExitCode.Success : ExitCode.DataDamaged;
-            case ["log", ..]:
-                throw new ConfigurationException("the command line", 0, string.Join(' ', args),
-                    "use: log show FILE..., or log verify DIRECTORY");
+            case ["log", .. string[] rest]:
+                return LogCommand.Run(rest, Console.Out);
             default:
                 using (EarlyStop stop = new())
                     return await RunNodeAsync(args, stop).ConfigureAwait(false);
