@@ -37,6 +37,7 @@ internal sealed class Node : INode
     private readonly Replicas _replicas;
     private readonly Listener _listener;
     private readonly ScheduledBackups _backups;
+    private readonly RestoreLog _restoreLog;
     private readonly ClientUpkeep _upkeep;
     private bool _led;
     private bool _knewLeader;
@@ -82,6 +83,7 @@ internal sealed class Node : INode
             loggers.CreateLogger<SourceFollower>());
         _backups = new ScheduledBackups(_host.Consensus, _host.Admission, _host.Self, () => _host.Time,
             context.BackupTimes, options, loggers.CreateLogger<ScheduledBackups>());
+        _restoreLog = new RestoreLog(context.Restoring, () => _host.Time, loggers.CreateLogger<RestoreLog>()).Attach();
         _replicas = new Replicas(_host.Consensus, _host.Self, _host.NodeClient, _host.SnapshotOrders, context.ReplicaFeed,
             options, loggers.CreateLogger<Replicas>());
         CommandTable commands = RenamedCommands.Of(state.Table, options.Security.RenamedCommands);
@@ -100,6 +102,7 @@ internal sealed class Node : INode
             Scripts = context.Scripts,
             Following = context.Following,
             BackupTimes = context.BackupTimes,
+            Restoring = context.Restoring,
             SourceFollower = _sourceFollower,
             Replicas = _replicas,
             Invalidations = context.Invalidations,
@@ -246,6 +249,7 @@ internal sealed class Node : INode
         _bootstrapping.Dispose();
         _health.Dispose();
         _backups.Dispose();
+        _restoreLog.Dispose();
         _endpoint.Dispose();
         _figures.Dispose();
         _metrics.Dispose();

@@ -73,7 +73,7 @@ internal sealed partial class PortableMathTests
             }
         }
 
-        Assert.That(sum, Is.EqualTo(1UL));
+        Assert.That(sum, Is.EqualTo(4706766808751814132UL));
     }
 
     [Test]

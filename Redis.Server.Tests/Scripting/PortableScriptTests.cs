@@ -97,8 +97,10 @@ internal sealed class PortableScriptTests
             """;
         using OracleConnection redis = OracleServer.Connect(2, OracleRelease.Redis70);
         using LocalExecutor node = new();
-        Assert.That(node.Run("EVAL", script, "0").Elements.Select(text => text.AsString), Has.Exactly(25 * 56).Items
-            .And.EqualTo(redis.Run([new Request("EVAL", script, "0")]).Single().Elements.Select(text => text.AsString)));
+        Reply[] theirs = redis.Run([new Request("EVAL", script, "0")]).Single().Elements;
+        Assert.That(theirs, Has.Length.EqualTo(25 * 56));
+        Assert.That(node.Run("EVAL", script, "0").Elements.Select(text => text.AsString),
+            Is.EqualTo(theirs.Select(text => text.AsString)));
     }
 
     /// <summary>Limits and pauses go by instructions, so members of both releases have to count the same.</summary>

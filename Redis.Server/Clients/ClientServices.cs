@@ -62,6 +62,8 @@ internal sealed class ClientServices
     /// <summary>When the cluster was last backed up.</summary>
     public required BackupTimes BackupTimes { get; init; }
 
+    public required Restoring Restoring { get; init; }
+
     public SourceOrders SourceOrders =>
         field ??= new SourceOrders(Host.Consensus, Host.Self, Host.NodeClient, Options, Logger);
 

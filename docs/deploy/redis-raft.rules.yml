@@ -94,6 +94,15 @@ groups:
           summary: "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
           action: "The nodes' logs say why the last one failed. Check the directory or program of backup-to."
 
+      - alert: RedisRaftRestoreUnfinished
+        expr: max by (job) (raft_restore_unfinished) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} refuses writes: a restore is unfinished"
+          action: "status shows whether data still arrives. If not, run restore again, or keep the present data with RAFT.RESTORE ABORT."
+
       - alert: RedisRaftSnapshotOld
         expr: raft_snapshot_age_seconds > 7 * 86400
         for: 1m

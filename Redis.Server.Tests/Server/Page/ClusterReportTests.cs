@@ -94,6 +94,8 @@ internal sealed class ClusterReportTests
         "node1:6379 has found nodes of another cluster: clients may reach either cluster")]
     [TestCase("RedisRaftAccessDiffers", "raft_access_differs", 0, 1,
         "node1:6379 has other users or passwords for clients than another node")]
+    [TestCase("RedisRaftRestoreUnfinished", "raft_restore_unfinished", 0, 1,
+        "The cluster refuses writes: a restore is unfinished")]
     [TestCase("RedisRaftClockOff", "process_clock_seconds", 2, 2.5, "The clock of node1:6379 is 2 s off")]
     public void AWarning_IsTheAlert(string alert, string metric, double good, double bad, string summary)
     {
@@ -180,6 +182,7 @@ internal sealed class ClusterReportTests
             "RedisRaftMemoryFull" => Healthy with { Memory = (long)value, MemoryLimit = 1000 },
             "RedisRaftForeignClusters" => Healthy with { ForeignClusters = (int)value },
             "RedisRaftAccessDiffers" => Healthy with { AccessDiffers = value > 0 },
+            "RedisRaftRestoreUnfinished" => Healthy with { IsRestoring = value > 0 },
             _ => Healthy,
         };
         FollowerReport[] followers = alert == "RedisRaftMemberSilent" ? [new(1, 0, 0, value)] : [];

@@ -25,6 +25,13 @@ internal sealed class BackupCatalog
                 .Select(name => new StoredBackup(store, name, _markers.Contains(name + BackupName.Unfinished))),
         ];
         _all.ForEach(Assign);
+
+        // Only the newest backup of each name was read. The oldest may have a group that was removed since.
+        foreach (StoredBackup oldest in _clusters.Count > 1 ? _clusters.ConvertAll(cluster => cluster.Backups[^1]) : [])
+        {
+            if (oldest.Summary is { } summary)
+                Merge(summary.Contents.Groups.Select(group => group.ShortId));
+        }
     }
 
     public bool IsEmpty => _all.Count == 0;

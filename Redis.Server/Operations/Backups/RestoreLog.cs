@@ -44,9 +44,6 @@ internal sealed class RestoreLog(Restoring restoring, Func<long> now, ILogger lo
         }
 
         _warnedAt = time;
-        logger.LogWarning(
-            "A restore is unfinished and writes are refused: nothing has arrived for {Seconds:0} s, after {Bytes} bytes. "
-            + "If it was interrupted, run restore again, or keep the present data with RAFT.RESTORE ABORT",
-            progress.IdleSeconds(time), progress.Received);
+        logger.LogWarning("No progress: {Warning}", progress.Warning(time));
     }
 }

@@ -32,7 +32,8 @@ internal sealed class EntryText(string command, byte[] text)
         {
             line = DescribeRequest(new Envelope(NamedPayload.Names.Proper(payload)));
         }
-        catch (Exception exception) when (exception is InvalidDataException or ArgumentException or IndexOutOfRangeException)
+        catch (Exception exception) when (exception is InvalidDataException or FormatException or ArgumentException
+            or IndexOutOfRangeException)
         {
             line = IsSearch ? null : "(unknown)"; // of a later release, or of another program's RaftNode
         }

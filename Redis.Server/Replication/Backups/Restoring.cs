@@ -8,6 +8,11 @@ namespace Redis.Server.Replication;
 internal sealed record RestoreProgress(long Received, long ActiveAt)
 {
     public double IdleSeconds(long now) => Math.Max(0, now - ActiveAt) / 1000.0;
+
+    /// <summary>What an operator has to know while it is unfinished.</summary>
+    public string Warning(long now) => FormattableString.Invariant(
+        $"a restore is unfinished, and writes are refused. {Received} bytes have arrived, the last {IdleSeconds(now):0} s ago")
+        + ". If it was interrupted, run restore again, or keep the present data with RAFT.RESTORE ABORT";
 }
 
 /// <summary>

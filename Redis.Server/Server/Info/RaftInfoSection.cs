@@ -6,12 +6,13 @@ using Redis.Server.Configuration;
 using Redis.Server.Data;
 using Redis.Server.Links;
 using Redis.Server.Member;
+using Redis.Server.Replication;
 
 namespace Redis.Server.Server;
 
 /// <summary>INFO raft, with RedisRaft's fields.</summary>
 internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, KeyMigration migration,
-    Func<Databases> databases, Func<string> accessWarning, ForeignClusters foreignClusters)
+    Func<Databases> databases, Func<string> accessWarning, ForeignClusters foreignClusters, Restoring restoring)
 {
     public void Write(StringBuilder text)
     {
@@ -32,6 +33,9 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, KeyM
 
         if (foreignClusters.Warning is { Length: > 0 } foreign)
             Field(text, "cluster_warning", foreign);
+
+        if (restoring.Progress is { } restore)
+            Field(text, "restore_warning", restore.Warning(host.Time));
 
         Section(text, "stats");
         Field(text, "appendreq_received", host.Consensus.Counters.AppendsReceived);

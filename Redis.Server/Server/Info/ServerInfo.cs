@@ -24,7 +24,7 @@ internal sealed class ServerInfo
     {
         _services = services;
         RaftInfoSection raft = new(services.Host, services.Options, services.Migration, () => services.Databases,
-            () => services.Access.Warning, services.ForeignClusters);
+            () => services.Access.Warning, services.ForeignClusters, services.Restoring);
         CommandStatistics statistics = services.Meter.Statistics;
         _sections =
         [

@@ -121,6 +121,8 @@ internal sealed class NodeMetrics : IDisposable
         _meter.CreateObservableGauge("raft.backup.age.seconds", Age, "s",
             "Seconds since the cluster was last backed up, or since the start where it never was");
         _meter.CreateObservableGauge("raft.backup.interval.seconds", Interval, "s", "backup-every of this node");
+        Gauge("raft.restore.unfinished", "1 while a restore is under way, and writes are refused",
+            () => services.Restoring.IsOn ? 1 : 0);
 
         IEnumerable<Measurement<double>> Age()
         {

@@ -34,6 +34,9 @@ internal static class Attention
         foreach (MemberReport member in fresh)
             found.AddRange(Of(member, member.Latest!, member.ClockAhead - clocks[(clocks.Length - 1) / 2]));
 
+        if (fresh.Any(member => member.Latest!.IsRestoring))
+            found.Add(AlertWords.Of("RedisRaftRestoreUnfinished"));
+
         double every = fresh.Select(member => member.Latest!.BackupEvery).DefaultIfEmpty().Max();
         double age = fresh.Select(member => member.Latest!.BackupAge).DefaultIfEmpty().Max();
         if (every > 0 && age > 2 * every)

@@ -94,6 +94,9 @@ internal sealed record NodeReport
     /// <summary>Whether another node has other users or passwords for clients.</summary>
     public bool AccessDiffers { get; init; }
 
+    /// <summary>Whether a restore is under way, or was interrupted.</summary>
+    public bool IsRestoring { get; init; }
+
     public required IReadOnlyList<CertificateReport> Certificates { get; init; }
 
     /// <summary>Where its own page is; 0: it has none.</summary>
@@ -146,6 +149,7 @@ internal sealed record NodeReport
             LastBackupAge = services.BackupTimes.LastAt > 0 ? Math.Max(0, NodeMetrics.BackupAge(services)) : null,
             ForeignClusters = services.ForeignClusters.Count,
             AccessDiffers = services.Access.Warning.Length > 0,
+            IsRestoring = services.Restoring.IsOn,
             Certificates = [.. services.Tls.Terms.Select(term =>
                 new CertificateReport(term.Option, (term.End - DateTime.UtcNow).TotalSeconds))],
             PagePort = services.Options.Diagnostics.MetricsPort,
