@@ -127,7 +127,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     {
         Add("ab", isOld: true);
         Add("c", hasKeys: false);
-        _store.Files[Add("c")] = [];
+        _store.Files[Add("c")] = [1, 2, 3];
         Assert.That(new BackupCatalog(_store).Lines().Skip(1).Select(line => string.Join(' ',
             line.Split(' ', StringSplitOptions.RemoveEmptyEntries).Where(word => !word.EndsWith('B')))), Is.EqualTo((string[])
         [
