@@ -11,10 +11,10 @@ internal static class OptionHelp
                redis-raft-server status host:port [--watch] [--json] [--password PASSWORD]
                redis-raft-server reshard host:port [host:port of a new group ...] [--slots 0-99 --to GROUP | --back]
                redis-raft-server rebalance host:port [host:port of a new group ...] [--weight GROUP=1.5 ...] [--dry-run]
-               redis-raft-server backup host:port --to DIRECTORY|PROGRAM [--keep 7]
+               redis-raft-server backup host:port --to DIRECTORY|PROGRAM [--keep 7] | backup list --from DIRECTORY|PROGRAM
                redis-raft-server restore host:port[,host:port ...] [...] --from DIRECTORY|PROGRAM|FILE [--replace] [--dry-run]
                redis-raft-server recover --dir DIRECTORY [--yes] [options of the node]
-               redis-raft-server log show FILE... | log verify DIRECTORY
+               redis-raft-server log show FILE|DIRECTORY... [--command NAME] [--grep TEXT] | log verify DIRECTORY
                redis-raft-server --check-config [/path/to/redis.conf] [options]
                redis-raft-server --version | --help | SUBCOMMAND --help
 
