@@ -52,6 +52,7 @@ internal sealed class BackupArchiveTests
             Throws.InstanceOf<InvalidDataException>().With.Message.Contains("is damaged"));
     }
 
+    [Category("Long")]
     [Test]
     public void Every_byte_is_covered_by_a_checksum()
     {
