@@ -62,11 +62,11 @@ internal static class SubcommandHelp
             {Access}
             """,
         ["backup"] = $"""
-            backup host:port --to DIRECTORY|PROGRAM [options]
+            backup host:port --to DIRECTORY|PROGRAM [options] | backup list --from DIRECTORY|PROGRAM
 
             Writes a backup of all groups of a cluster, and checks it.
               --to DIRECTORY|PROGRAM  where backups are kept
-              --keep N                delete all but the newest N backups (default: keep all)
+              --keep N                delete this cluster's backups but for the newest N (default: keep all)
             {Timeout}
             {Access}
             """,
@@ -76,6 +76,7 @@ internal static class SubcommandHelp
             Forms a cluster of these nodes, if they have none, and loads a backup into it.
               --from PLACE            where backups are kept, or the file of one
               --name NAME             the backup to restore (default: the newest)
+              --cluster ID            whose backups to use, if there are those of several clusters
               --replace               delete the data that the cluster has
               --dry-run               only check the backup and show what it contains
             {Timeout}
@@ -90,11 +91,14 @@ internal static class SubcommandHelp
               --yes                   do not ask for confirmation
             """,
         ["log"] = """
-            log show FILE... | log verify DIRECTORY
+            log show FILE|DIRECTORY... [options] | log verify DIRECTORY [options]
 
-            Reads the Raft log and changes nothing. The exit code is 3 if it is damaged.
-              show FILE...            print the entries of log files
-              verify DIRECTORY        check the log in a data directory
+            Reads a node's files and changes nothing. The exit code is 3 if they are damaged.
+              show FILE|DIRECTORY...  print the entries of the log, with their times and commands
+              --command NAME          only entries with this command
+              --grep TEXT             only commands that contain this text, in any case
+              verify DIRECTORY        check the metadata, log and snapshot of a data directory
+              --dbfilename NAME       the name of the snapshot, if that is not obvious
             """,
     };
 
