@@ -15,7 +15,7 @@ internal sealed class LeaderTime(TimeProvider time)
     public long? Now => Volatile.Read(ref _offset) is not Unknown and long offset
         ? (offset + ElapsedTicks) / TimeSpan.TicksPerMillisecond : null;
 
-    private long ElapsedTicks => time.GetElapsedTime(0).Ticks;
+    private long ElapsedTicks => time.Elapsed().Ticks;
 
     /// <summary>Takes the time in a frame of the leader; 0 stands for a release that sends none.</summary>
     public void OnReceived(long leaderTime) => Volatile.Write(

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using NUnit.Framework;
 using Redis.Server.Data;
 using Redis.Server.Tests.Cluster;
@@ -6,15 +5,13 @@ using Redis.Server.Tests.Cluster;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>
-/// A cluster of an earlier release becomes one of this build, a node at a time and under load; and back, until all have
+/// A cluster of release 0.1.0 becomes one of this build, a node at a time and under load; and back, until all have
 /// been upgraded.
 /// </summary>
 [Category("Long")]
 [TestFixture]
-internal sealed class UpgradeTests
+internal sealed class UpgradeTests() : RollingUpgrade("5397305")
 {
-    private const string Release = "5397305";
-
     private static readonly string[] OtherReplies =
     [
         "ZSCORE scores a", "ZSCAN scores 0", "ZINCRBY scores 0.2 a", "ZRANK scores a WITHSCORE",
@@ -25,34 +22,12 @@ internal sealed class UpgradeTests
         "HGETDEL hash FIELDS 1 a",
     ];
 
-    // An election takes a few tenths of a second; the rest is a busy machine.
-    private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(5);
-
-    private TestCluster _cluster = null!;
-    private string _earlier = null!;
-
-    [SetUp]
-    public async Task FormAsync()
-    {
-        _earlier = await ReleaseBuild.ServerAsync(Release);
-        _cluster = new TestCluster("--enable-debug-command", "yes") { Program = _earlier };
-        await _cluster.AddAsync(3);
-        await _cluster.FormAsync();
-    }
-
-    [TearDown]
-    public void Stop()
-    {
-        _cluster?.ReportIfFailed();
-        _cluster?.Dispose();
-    }
-
     [Test]
     public async Task NodesAreUpgradedOneByOne_AndBack_UnderLoad()
     {
-        await using WriteLoad load = new(_cluster, writers: 4);
+        await using WriteLoad load = new(Cluster, writers: 4);
         await load.ProgressAsync(500);
-        TestNode[] nodes = [.. _cluster.Nodes];
+        TestNode[] nodes = [.. Cluster.Nodes];
 
         // There and back: as long as one member is of the earlier release nothing is written that it could not read.
         await ReplaceAsync(load, nodes[1], program: null);
@@ -64,8 +39,8 @@ internal sealed class UpgradeTests
         Assert.That(await nodes[0].AskAsync("SELECT", "1"),
             Does.StartWith("-ERR databases other than 0 can be used once all nodes"));
         Assert.That(await WriteInAsync("1"), Has.All.StartsWith("-ERR"), "of whatever release the leader is");
-        await (await _cluster.LeaderAsync()).AskAsync("RAFT.DEBUG", "COMPACT");
-        await ReplaceAsync(load, nodes[0], _earlier);
+        await (await Cluster.LeaderAsync()).AskAsync("RAFT.DEBUG", "COMPACT");
+        await ReplaceAsync(load, nodes[0], Earlier);
         await AssertEqualAsync(load);
 
         await ReplaceAsync(load, nodes[2], program: null);
@@ -78,7 +53,7 @@ internal sealed class UpgradeTests
 
         // From then on the earlier release is told so, and does no harm.
         await nodes[0].TerminateAsync();
-        nodes[0].Program = _earlier;
+        nodes[0].Program = Earlier;
         nodes[0].Start();
         await load.ProgressAsync(100);
         await Eventually.TrueAsync("the earlier release to be refused", () => Task.FromResult(
@@ -95,7 +70,7 @@ internal sealed class UpgradeTests
     private async Task StoreRepliesAsync()
     {
         const string Script = "return redis.call('SET', KEYS[1], cjson.encode({redis.pcall(unpack(ARGV))}))";
-        using TestClient leader = await (await _cluster.LeaderAsync()).ConnectAsync();
+        using TestClient leader = await (await Cluster.LeaderAsync()).ConnectAsync();
         await leader.AskAsync("ZADD", "scores", "0.1", "a", "1e17", "b");
         await leader.AskAsync("GEOADD", "places", "13.361389", "38.115556", "Palermo");
         await leader.AskAsync("RPUSH", "list", "a", "b");
@@ -113,51 +88,18 @@ internal sealed class UpgradeTests
             Is.EqualTo("+OK"));
     }
 
-    private async Task ReplaceAsync(WriteLoad load, TestNode node, string? program)
-    {
-        Stopwatch gap = Stopwatch.StartNew();
-        await node.TerminateAsync();
-        node.Program = program;
-        await load.ProgressAsync(20);
-        Assert.That(gap.Elapsed, Is.LessThan(LongestGap), "until the others take writes");
-        node.Start();
-        await node.ReadyAsync();
-        await _cluster.SettledAsync();
-    }
-
     private async Task<string> AddToStreamAsync() =>
-        await (await _cluster.LeaderAsync()).AskAsync("XADD", "stream", "*", "field", "value");
+        await (await Cluster.LeaderAsync()).AskAsync("XADD", "stream", "*", "field", "value");
 
     /// <summary>Selects a database at the leader, and lets a transaction write there.</summary>
     private async Task<string[]> WriteInAsync(string database)
     {
-        using TestClient client = await (await _cluster.LeaderAsync()).ConnectAsync();
+        using TestClient client = await (await Cluster.LeaderAsync()).ConnectAsync();
         string selected = await client.AskAsync("SELECT", database);
         if (selected != "+OK")
             return [selected];
         await client.AskAsync("MULTI");
         await client.AskAsync("SET", "key", "value");
         return [selected, await client.AskAsync("EXEC")];
-    }
-
-    private static async Task<long> VersionAsync(TestNode node) =>
-        (await node.InfoAsync()).Number("raft_group_version");
-
-    /// <summary>All nodes hold each acknowledged write, and are equal once the load pauses.</summary>
-    private async Task AssertEqualAsync(WriteLoad load)
-    {
-        WriteLoad.Acknowledgements acknowledged = load.Snapshot();
-        await _cluster.SettledAsync();
-        foreach (TestNode node in _cluster.Nodes)
-            await acknowledged.AssertHeldByAsync(node);
-        await Eventually.TrueAsync("equal digests", async () =>
-        {
-            using TestClient leader = await (await _cluster.LeaderAsync()).ConnectAsync();
-            await leader.AskAsync("CLIENT", "PAUSE", "2000", "WRITE");
-            await _cluster.SettledAsync();
-            string[] digests = await Task.WhenAll(_cluster.Nodes.Select(node => node.DigestAsync()));
-            await leader.AskAsync("CLIENT", "UNPAUSE");
-            return digests.Distinct().Count() == 1;
-        });
     }
 }

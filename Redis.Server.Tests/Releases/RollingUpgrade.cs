@@ -1,0 +1,66 @@
+using System.Diagnostics;
+using NUnit.Framework;
+
+namespace Redis.Server.Tests.Releases;
+
+/// <summary>Three nodes of an earlier release, whose programs a test replaces one at a time.</summary>
+/// <param name="release">The commit of that release.</param>
+internal abstract class RollingUpgrade(string release)
+{
+    // An election takes a few tenths of a second; the rest is a busy machine.
+    private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(5);
+
+    protected TestCluster Cluster { get; private set; } = null!;
+
+    /// <summary>The program of the earlier release.</summary>
+    protected string Earlier { get; private set; } = null!;
+
+    [SetUp]
+    public async Task FormAsync()
+    {
+        Earlier = await ReleaseBuild.ServerAsync(release);
+        Cluster = new TestCluster("--enable-debug-command", "yes") { Program = Earlier };
+        await Cluster.AddAsync(3);
+        await Cluster.FormAsync();
+    }
+
+    [TearDown]
+    public void Stop()
+    {
+        Cluster?.ReportIfFailed();
+        Cluster?.Dispose();
+    }
+
+    protected async Task ReplaceAsync(WriteLoad load, TestNode node, string? program)
+    {
+        Stopwatch gap = Stopwatch.StartNew();
+        await node.TerminateAsync();
+        node.Program = program;
+        await load.ProgressAsync(20);
+        Assert.That(gap.Elapsed, Is.LessThan(LongestGap), "until the others take writes");
+        node.Start();
+        await node.ReadyAsync();
+        await Cluster.SettledAsync();
+    }
+
+    protected static async Task<long> VersionAsync(TestNode node) =>
+        (await node.InfoAsync()).Number("raft_group_version");
+
+    /// <summary>All nodes hold each acknowledged write, and are equal once the load pauses.</summary>
+    protected async Task AssertEqualAsync(WriteLoad load)
+    {
+        WriteLoad.Acknowledgements acknowledged = load.Snapshot();
+        await Cluster.SettledAsync();
+        foreach (TestNode node in Cluster.Nodes)
+            await acknowledged.AssertHeldByAsync(node);
+        await Eventually.TrueAsync("equal digests", async () =>
+        {
+            using TestClient leader = await (await Cluster.LeaderAsync()).ConnectAsync();
+            await leader.AskAsync("CLIENT", "PAUSE", "2000", "WRITE");
+            await Cluster.SettledAsync();
+            string[] digests = await Task.WhenAll(Cluster.Nodes.Select(node => node.DigestAsync()));
+            await leader.AskAsync("CLIENT", "UNPAUSE");
+            return digests.Distinct().Count() == 1;
+        });
+    }
+}
