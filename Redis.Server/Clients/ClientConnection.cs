@@ -570,7 +570,8 @@ internal sealed class ClientConnection : IGroupClient
     {
         while (!ended.IsCompleted)
         {
-            if (!await _input.ReceiveBesideAsync(ended, _parser.Needed).ConfigureAwait(false))
+            bool isBlocked = Requests.LastUnderWay.MayWait;
+            if (!await _input.ReceiveBesideAsync(ended, _parser.Needed, isBlocked).ConfigureAwait(false))
                 End();
         }
     }

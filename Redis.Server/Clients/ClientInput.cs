@@ -8,6 +8,9 @@ internal sealed class ClientInput(Transport transport, ClientSession session)
 {
     private const int MaxReadAhead = 1024 * 1024;
 
+    // The end of a blocked client's connection comes after all that it has pipelined, and must be noticed.
+    private const int MaxReadAheadWhileBlocked = 64 * 1024 * 1024;
+
     private readonly RequestBuffer _buffer = new();
     private long _bytes;
     private long _reads;
@@ -73,9 +76,9 @@ internal sealed class ClientInput(Transport transport, ClientSession session)
     }
 
     /// <summary>Receives until a task has ended or bytes have come; false if the client sends no more.</summary>
-    public async ValueTask<bool> ReceiveBesideAsync(Task ended, int needed)
+    public async ValueTask<bool> ReceiveBesideAsync(Task ended, int needed, bool isBlocked)
     {
-        if (!_hasEnded && _receiving is null && Length < MaxReadAhead)
+        if (!_hasEnded && _receiving is null && Length < (isBlocked ? MaxReadAheadWhileBlocked : MaxReadAhead))
         {
             _buffer.MakeRoom(needed);
             _receiving = transport.ReceiveAsync(_buffer.Room).AsTask();
