@@ -12,7 +12,7 @@ namespace Redis.Server.Member;
 /// </summary>
 internal sealed class ClientRequests(RaftDriver<Proposer> driver, ReadRequests reads, RequestPacker packer,
     Application application, FollowerProxy proxy, Admission admission, SlotRedirection redirection,
-    WatchCheck watchCheck, FullDisk fullDisk, IntakeBound intake, IConsensusHost host, RaftTracing tracing)
+    WatchCheck watchCheck, WriteAdmission writeAdmission, IntakeBound intake, IConsensusHost host, RaftTracing tracing)
 {
     private readonly RaftSteps _steps = driver.Steps;
     private readonly ProposalForwarding<Proposer> _forwarding = driver.Forwarding;
@@ -146,7 +146,7 @@ internal sealed class ClientRequests(RaftDriver<Proposer> driver, ReadRequests r
                 taken.Kind = RequestKind.Reply;
                 taken.Bytes = WatchCheck.Aborted(stream);
                 break;
-            case RequestKind.Write when refusal is null && fullDisk.RefusalOf(request) is { } full:
+            case RequestKind.Write when refusal is null && writeAdmission.RefusalOf(request) is { } full:
                 taken.Kind = RequestKind.Reply;
                 taken.Bytes = full;
                 break;

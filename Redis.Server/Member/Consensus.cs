@@ -26,16 +26,16 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     private readonly ClientRequests _requests;
     private readonly ReadRequests _reads;
     private readonly DiskRoom _room;
-    private readonly FullDisk _fullDisk;
+    private readonly WriteAdmission _writeAdmission;
     private int _ticking;
 
     public Consensus(
         Application application, PeerMesh mesh, FollowerProxy proxy, IConsensusHost host, Admission admission,
-        SlotRedirection redirection, WatchCheck watchCheck, DiskRoom room, FullDisk fullDisk, Func<long> clock,
+        SlotRedirection redirection, WatchCheck watchCheck, DiskRoom room, WriteAdmission writeAdmission, Func<long> clock,
         RaftSection options, DriverParts parts)
     {
         _room = room;
-        _fullDisk = fullDisk;
+        _writeAdmission = writeAdmission;
         _host = host;
         _proxy = proxy;
         _tracing = parts.Tracing;
@@ -45,11 +45,11 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
         _mesh = mesh;
         _clock = clock;
         _options = options;
-        _driver = new RaftDriver<Proposer>(this, new ForwardingRules(watchCheck, fullDisk), parts);
+        _driver = new RaftDriver<Proposer>(this, new ForwardingRules(watchCheck, writeAdmission), parts);
         _steps = _driver.Steps;
         _reads = new ReadRequests(_driver, application, admission, host, options);
         _requests = new ClientRequests(_driver, _reads, new RequestPacker(_packer), application, proxy, admission,
-            redirection, watchCheck, fullDisk, Intake, host, _tracing);
+            redirection, watchCheck, writeAdmission, Intake, host, _tracing);
     }
 
     /// <summary>Whether this node is a member of a cluster (or about to become one).</summary>
@@ -359,7 +359,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
             {
                 ProposalRefusal.Aborted => WatchCheck.Aborted(stream),
                 ProposalRefusal.TooLarge => Admission.Refusal(ProposeResult.TooLarge),
-                ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory => _fullDisk.ReplyTo(waiter.Command, reason),
+                ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory => _writeAdmission.ReplyTo(waiter.Command, reason),
                 ProposalRefusal.Withdrawn => LateReplies.NullReply(stream),
                 _ => Admission.NoLeader,
             }));

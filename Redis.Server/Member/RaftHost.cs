@@ -75,7 +75,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             new SlotRedirection(context.Shards, context.Table),
             new WatchCheck(Application, context.Table),
             _room,
-            new FullDisk(_room, context.Table, this),
+            new WriteAdmission(_room, context.Table, this),
             () => _time.Now,
             options.Raft,
             new DriverParts(Mesh, new MemberSigns(Clocks, _room, turns: null), new PayloadPacker(isPooled: true),

@@ -7,7 +7,7 @@ namespace Redis.Server.Member;
 /// Whether writes enter the log that clients of another node than the leader have asked for: what they watch must be as
 /// it was, and there has to be room.
 /// </summary>
-internal sealed class ForwardingRules(WatchCheck watchCheck, FullDisk fullDisk)
+internal sealed class ForwardingRules(WatchCheck watchCheck, WriteAdmission writeAdmission)
     : IProposalRules<Proposer>
 {
     public bool TryDescribe(in Proposer waiter, bool wasSent, out IFrameField? condition)
@@ -21,7 +21,7 @@ internal sealed class ForwardingRules(WatchCheck watchCheck, FullDisk fullDisk)
 
     public ProposalRefusal Judge(RaftServer server, RaftLog log, IFrameField? condition, ReadOnlySpan<byte> payload) =>
         condition is WatchCondition watched && !watchCheck.IsClean(watched, server, log) ? ProposalRefusal.Aborted
-            : fullDisk.Check(payload);
+            : writeAdmission.Check(payload);
 
     public ProposalRefusal Judge(RaftServer server, RaftLog log, in Proposer waiter) =>
         waiter.Watches is { } watches && !watchCheck.IsClean(watches, server, log)

@@ -9,7 +9,7 @@ namespace Redis.Server.Member;
 /// The leader's check of disk space and memory, right before a write enters the log. It is the same for the leader's own
 /// clients and for forwarded, queued and re-proposed writes; Raft itself checks the size. Under the consensus lock.
 /// </summary>
-internal sealed class FullDisk(DiskRoom room, CommandTable table, IConsensusHost host)
+internal sealed class WriteAdmission(DiskRoom room, CommandTable table, IConsensusHost host)
 {
     /// <summary>Redis answers so when it cannot save.</summary>
     private static readonly byte[] DiskIsFull =
