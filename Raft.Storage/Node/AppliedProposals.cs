@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 namespace Raft.Storage;
 
 /// <summary>
-/// The latest applied proposal of each recent run of each node. Nodes number what they propose and it is applied in that
+/// The latest applied proposal of each recent run of each node. Nodes number their proposals, which are applied in that
 /// order, so a node that gets a snapshot instead of entries knows which of its own took effect, and proposes the rest
 /// again.
 /// </summary>

@@ -75,7 +75,7 @@ internal sealed class ConfirmedReads<TWaiter>(IDriverHost<TWaiter> host, TimePro
             GiveUp();
     }
 
-    /// <summary>Gives up the reads whose deadline has passed (<see cref="StallTimer"/>); true if there were any.</summary>
+    /// <summary>Gives up the reads whose deadline has passed; true if there were any.</summary>
     public bool Expire(TimeSpan timeout, bool isPaused)
     {
         long completed = IsEmpty ? _readId : _waiting.Peek().ReadId - 1;

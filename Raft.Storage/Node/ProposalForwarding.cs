@@ -147,7 +147,7 @@ internal sealed class ProposalForwarding<TWaiter>(
             (_queue, _heardAt, _silenceLimit) = (null, now, 2 * _silenceLimit);
     }
 
-    /// <summary>Gives up the proposals whose deadline has passed (<see cref="StallTimer"/>); true if there were any.</summary>
+    /// <summary>Gives up the proposals whose deadline has passed; true if there were any.</summary>
     public bool Expire(TimeSpan timeout, bool isPaused, long uncommittedBytes)
     {
         long completed = _proposals.Completed;

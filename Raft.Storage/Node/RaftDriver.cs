@@ -492,7 +492,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     }
 
     /// <summary>
-    /// Gives up requests that make no progress although a leader is known: it may not hear this node, keep deferring its
+    /// Gives up requests that make no progress although a leader is known: it may not hear this node, defer its
     /// proposals, or be unable to commit. Time spent waiting for this node's own state machine does not count.
     /// </summary>
     private void EnforceDeadlines(RaftServer server)

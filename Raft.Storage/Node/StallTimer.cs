@@ -21,9 +21,10 @@ internal sealed class StallTimer(TimeProvider time)
     private double _elapsed;
 
     /// <summary>Milliseconds that an item of this size may wait.</summary>
-    public static double Limit(TimeSpan timeout, long bytes) => timeout.TotalMilliseconds + (bytes / BytesPerMillisecond);
+    public static double Limit(TimeSpan timeout, long bytes) =>
+        timeout.TotalMilliseconds + (bytes / BytesPerMillisecond);
 
-    /// <summary>Samples the queue, whose items are numbered from 1. The caller removes those that have expired.</summary>
+    /// <summary>Samples the queue, whose items are numbered from 1. The caller removes expired ones.</summary>
     /// <param name="completed">The last item that has left the queue.</param>
     /// <param name="newest">The last item that has entered it.</param>
     /// <param name="timeout">How long a small item may wait.</param>
@@ -53,5 +54,6 @@ internal sealed class StallTimer(TimeProvider time)
     /// <summary>Samples a single wait, and returns whether it has expired; it then begins anew.</summary>
     /// <param name="wait">Identifies what is waited for; 0 if nothing is.</param>
     /// <param name="timeout">How long it may take.</param>
-    public bool HasExpired(long wait, TimeSpan timeout) => Sample(Math.Max(wait - 1, 0), wait, timeout) == wait && wait > 0;
+    public bool HasExpired(long wait, TimeSpan timeout) =>
+        Sample(Math.Max(wait - 1, 0), wait, timeout) == wait && wait > 0;
 }

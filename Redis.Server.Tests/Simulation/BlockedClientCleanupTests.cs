@@ -3,7 +3,7 @@ using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Simulation;
 
-/// <summary>A blocked command that no client waits for takes nothing, and one that a client waits for is served.</summary>
+/// <summary>A blocked command that no client waits for takes nothing; the others are served.</summary>
 internal sealed class BlockedClientCleanupTests
 {
     private const string ShortTimeout = "--raft.proxy-response-timeout 2000";
@@ -286,7 +286,7 @@ internal sealed class BlockedClientCleanupTests
         Assert.That(Waiters(at), Is.Zero);
     }
 
-    /// <summary>A blocking command, the write that would serve it, and a count of the jobs that nobody has taken.</summary>
+    /// <summary>A blocking command, the write that would serve it, and a count of the jobs not taken.</summary>
     internal sealed record Job(string Wait, string Push, string Count)
     {
         public override string ToString() => Wait.Split(' ')[0];

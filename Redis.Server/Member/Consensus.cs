@@ -31,8 +31,8 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
 
     public Consensus(
         Application application, PeerMesh mesh, FollowerProxy proxy, IConsensusHost host, Admission admission,
-        SlotRedirection redirection, WatchCheck watchCheck, DiskRoom room, WriteAdmission writeAdmission, Func<long> clock,
-        RaftSection options, DriverParts parts)
+        SlotRedirection redirection, WatchCheck watchCheck, DiskRoom room, WriteAdmission writeAdmission,
+        Func<long> clock, RaftSection options, DriverParts parts)
     {
         _room = room;
         _writeAdmission = writeAdmission;
@@ -231,7 +231,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
         || (_host.KnowsNames && _driver.Forward(payload, new Proposer(null, 0, done), needsLeader: true));
 
     /// <summary>
-    /// As <see cref="ProposeAnywhere"/>, but without a leader the entry waits for one, ahead of later writes of clients.
+    /// As <see cref="ProposeAnywhere"/>, but without a leader the entry waits for one, ahead of later writes.
     /// </summary>
     public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => _host.KnowsNames
         ? _driver.Forward(payload, new Proposer(null, 0, done), needsLeader: false) : ProposePayload(payload, done);
@@ -359,7 +359,8 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
             {
                 ProposalRefusal.Aborted => WatchCheck.Aborted(stream),
                 ProposalRefusal.TooLarge => Admission.Refusal(ProposeResult.TooLarge),
-                ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory => _writeAdmission.ReplyTo(waiter.Command, reason),
+                ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory =>
+                    _writeAdmission.ReplyTo(waiter.Command, reason),
                 ProposalRefusal.Withdrawn => LateReplies.NullReply(stream),
                 _ => Admission.NoLeader,
             }));

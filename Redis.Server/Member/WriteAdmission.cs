@@ -6,8 +6,8 @@ using Redis.Server.Scripting;
 namespace Redis.Server.Member;
 
 /// <summary>
-/// The leader's check of disk space and memory, right before a write enters the log. It is the same for the leader's own
-/// clients and for forwarded, queued and re-proposed writes; Raft itself checks the size. Under the consensus lock.
+/// The leader's check of disk space and memory, right before a write enters the log. It is the same for the leader's
+/// own clients and for forwarded, queued and re-proposed writes; Raft checks the size. Under the consensus lock.
 /// </summary>
 internal sealed class WriteAdmission(DiskRoom room, CommandTable table, IConsensusHost host)
 {
@@ -38,7 +38,7 @@ internal sealed class WriteAdmission(DiskRoom room, CommandTable table, IConsens
     private bool FitsOnDisk(ReadOnlySpan<byte> payload) =>
         room.HasRoomForData(payload.Length) || (room.HasRoomForChanges(payload.Length) && !MayAddData(payload));
 
-    /// <summary>Scripts, and requests with a token, carry the state of memory in their entry and decide when they run.</summary>
+    /// <summary>Scripts and requests with a token carry the state of memory in their entry.</summary>
     private bool NeedsMemory(ReadOnlySpan<byte> payload) =>
         _commands.Any(payload, static command => command.Has(CommandFlags.DenyOom) && command is not ScriptCommand)
             && !_commands.HasToken(payload);

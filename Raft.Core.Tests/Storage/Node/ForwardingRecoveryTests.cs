@@ -129,7 +129,8 @@ internal sealed class ForwardingRecoveryTests
         _node.Propose("last");
         List<string> sent = [];
         int rounds = 0;
-        for (; _node.TakeSent().SelectMany(frame => frame.TrimStart('>', ' ').Split(' ')).ToArray() is [_, ..] round; rounds++)
+        string[] NextRound() => [.. _node.TakeSent().SelectMany(frame => frame.TrimStart('>', ' ').Split(' '))];
+        for (; NextRound() is [_, ..] round; rounds++)
         {
             _node.Follow(2, [.. round.Select((_, i) => _node.Named(sent.Count + i + 1, "x"))]);
             sent.AddRange(round);

@@ -132,7 +132,7 @@ internal static class GroupVersion
     /// </summary>
     public const int Names = 3;
 
-    /// <summary>After an election a blocked command is served only once its node has confirmed that it still waits.</summary>
+    /// <summary>After an election a blocked command is served only once its node has confirmed it.</summary>
     public const int SuspendedWaits = 4;
 
     /// <summary>The entry of a transaction carries its watched keys (<see cref="Data.ReplicatedWatches"/>).</summary>

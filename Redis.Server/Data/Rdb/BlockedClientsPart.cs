@@ -53,7 +53,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         SaveTokens(extras);
         SaveRuns(extras);
         if (clients.InOrderOfArrival.Any(static client => client.IsSuspended))
-            extras.Add(SuspendedField, [.. clients.InOrderOfArrival.Select(static one => (byte)(one.IsSuspended ? 1 : 0))]);
+            extras.Add(SuspendedField, [.. clients.InOrderOfArrival.Select(static c => (byte)(c.IsSuspended ? 1 : 0))]);
         if (!clients.InOrderOfArrival.Any(static client => client.Database > 0))
             return;
         byte[] databases = new byte[clients.Count * sizeof(int)];
