@@ -24,7 +24,7 @@ internal static partial class ClusterFigures
             {Begin}
             Medians of {report.RootElement.GetProperty("rounds").GetInt32()} interleaved rounds, {circumstances.GetProperty("cores").GetInt32()} cores, {circumstances.GetProperty("os").GetString()}, {circumstances.GetProperty("runtime").GetString()}, {circumstances.GetProperty("time").GetString()![..10]}:
 
-            | load | one redis-server, requests/s | three nodes, requests/s | ratio | share of the limit | three of etcd, requests/s |
+            | load | one redis-server, requests/s | three nodes, requests/s | ratio | ratio to a minimal replication loop | three etcd nodes, requests/s |
             |---|---|---|---|---|---|
 
             """);

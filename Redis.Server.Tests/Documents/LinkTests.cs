@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Documents;
 internal sealed partial class LinkTests
 {
     private static IEnumerable<string> Documents =>
-        [SourceTree.PathOf("README.md"),
+        [SourceTree.PathOf("README.md"), SourceTree.PathOf("benchmarks", "README.md"),
             .. Directory.GetFiles(SourceTree.PathOf("docs"), "*.md").Order(StringComparer.Ordinal),
             .. Directory.GetFiles(SourceTree.PathOf(".github"), "*.md").Order(StringComparer.Ordinal)];
 

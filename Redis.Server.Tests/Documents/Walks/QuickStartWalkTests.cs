@@ -33,7 +33,7 @@ internal sealed partial class QuickStartWalkTests
         await Eventually.TrueAsync("the other two to go on",
             async () => read.IsAnsweredBy(await machine.TypeAsync(1, read.Command)));
         Assert.That(page.NotFollowed(Failing), Is.Empty);
-        Assert.That(page.NotFollowed(Starting), Has.All.StartsWith("dotnet").Or.EndsWith("redis-on-raft"),
+        Assert.That(page.NotFollowed(Starting), Has.All.StartsWith("dotnet"),
             "what needs the sources or a package is tried by other tests");
     }
 
