@@ -542,7 +542,18 @@ Task("Wine")
     .IsDependentOn("Build")
     .Does(() =>
 {
-    PublishServers(["win-x64"]);
+    // As a folder, because Wine 8 cannot map assemblies out of a single file. Lua is embedded as in the single file.
+    var output = MakeAbsolute(artifacts + Directory("wine"));
+    DotNetPublish("Redis.Server/Redis.Server.csproj", new DotNetPublishSettings
+    {
+        Configuration = configuration,
+        Runtime = "win-x64",
+        SelfContained = true,
+        OutputDirectory = output.Combine("server"),
+        ArgumentCustomization = arguments => arguments
+            .Append("--artifacts-path").AppendQuoted(output.Combine("build").FullPath)
+            .Append("-p:IsOneFile=true -p:NuGetLockFilePath=obj/publish.lock.json"),
+    });
     DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
     {
         Configuration = configuration,
@@ -550,7 +561,7 @@ Task("Wine")
         Filter = "FullyQualifiedName~WineTests",
         EnvironmentVariables = new Dictionary<string, string>
         {
-            ["REDIS_RAFT_WINDOWS_SERVER"] = MakeAbsolute(artifacts + File("publish/win-x64/redis-raft-server.exe")).FullPath,
+            ["REDIS_RAFT_WINDOWS_SERVER"] = output.CombineWithFilePath("server/Redis.Server.exe").FullPath,
         },
     });
 });

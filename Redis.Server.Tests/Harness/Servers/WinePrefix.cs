@@ -8,14 +8,16 @@ namespace Redis.Server.Tests.Harness;
 [SupportedOSPlatform("linux")]
 internal sealed class WinePrefix : IAsyncDisposable
 {
-    /// <summary>The environment variable with the path of redis-raft-server.exe.</summary>
+    /// <summary>The environment variable with the path of the server's .exe file.</summary>
     private const string ServerVariable = "REDIS_RAFT_WINDOWS_SERVER";
 
     private static readonly TimeSpan BootLimit = TimeSpan.FromMinutes(5);
 
     private readonly string _directory = Directory.CreateTempSubdirectory("wine-").FullName;
 
-    private WinePrefix(string server) => Server = Script("server", $"exec wine '{server}' \"$@\"");
+    // With write-xor-execute memory the runtime ends with an internal error under Wine 8.
+    private WinePrefix(string server) =>
+        Server = Script("server", $"export DOTNET_EnableWriteXorExecute=0\nexec wine '{server}' \"$@\"");
 
     /// <summary>A script that starts the server, for <see cref="TestCluster.Program"/>.</summary>
     public string Server { get; }
