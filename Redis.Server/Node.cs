@@ -280,8 +280,7 @@ internal sealed class Node : INode
 
         void Apply()
         {
-            const KeyspaceEventClasses destinations = KeyspaceEventClasses.Keyspace | KeyspaceEventClasses.Keyevent;
-            bool wanted = (options.Data.NotifyKeyspaceEvents & destinations) != 0;
+            bool wanted = (options.Data.NotifyKeyspaceEvents & KeyspaceEventClasses.Channels) != 0;
             if (wanted && context.Channels.Notifications is null)
                 context.Databases.Observe(notifications);
             else if (!wanted && context.Channels.Notifications is not null)

@@ -55,7 +55,7 @@ internal static class ConfigurationReference
             foreach (Option option in options.Where(o => o.Section == section))
                 page.Append(Row(option)).Append('\n');
         }
-        page.Append("\n## Accepted without effect\n\nThese options of Redis have no effect here. They are checked and shown as in Redis, so existing files and tools work:\n\n");
+        page.Append("\n## Accepted without effect\n\nThese options of Redis 8.8 and Valkey 9.1 have no effect here. They are checked and shown as in Redis, so existing files and tools work:\n\n");
         page.Append(string.Join(", ",
             options.Where(o => o.Section == OptionSection.Accepted).Select(o => $"`{o.Name}`"))).Append(".\n");
         page.Append("\n`loadmodule PATH` has no effect either, nor have `list-max-ziplist-entries`, `list-max-ziplist-value` and\n");
@@ -85,7 +85,7 @@ internal static class ConfigurationReference
 
     private static string Row(Option option)
     {
-        string name = $"`{option.Name}`" + (option.Alias is null ? "" : $"<br>also `{option.Alias}`");
+        string name = $"`{option.Name}`" + ((option.Alias ?? option.ValkeyName) is { } other ? $"<br>also `{other}`" : "");
         string initial = option.Name == "dir" ? "current directory" : option.DefaultText.Length > 0
             ? $"`{option.DefaultText}`" : "empty";
         return $"| {name} | {Escape(option.Accepts)} | {Escape(initial)} | {When(option)} | {Escape(option.Summary)} |";

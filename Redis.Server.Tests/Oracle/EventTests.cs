@@ -51,7 +51,7 @@ internal sealed class EventTests(int runs)
 
     /// <summary>
     /// The events of our keyspace as text. Expiry is left out: Redis notices it when it looks, ours when an entry is
-    /// applied.
+    /// applied. So are the classes that Redis 7.0 lacks.
     /// </summary>
     private sealed class EventRecorder : IKeyspaceObserver
     {
@@ -66,8 +66,11 @@ internal sealed class EventTests(int runs)
 
         public void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
         {
-            if (kind != EventClass.Expired && !name.SequenceEqual(NewConsumer))
+            if (kind is not (EventClass.Expired or EventClass.Overwritten or EventClass.TypeChanged)
+                && !name.SequenceEqual(NewConsumer))
+            {
                 _events.Add($"{database} {Encoding.Latin1.GetString(name)} {Request.Quote(key.ToArray())}");
+            }
         }
 
         public void Modified(ReadOnlySpan<byte> key)

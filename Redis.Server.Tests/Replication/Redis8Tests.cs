@@ -27,6 +27,7 @@ internal sealed class Redis8Tests() : FreshCluster(0, "--enable-debug-command", 
         "INCREX number BYFLOAT 0.5", "SET a 2 IFEQ 1 EX 1000", "SET a 3 IFNE 1 KEEPTTL", "MSETEX 2 x 1 y 2 EX 1000",
         "HSETEX hash FNX EX 1000 FIELDS 1 h 3", "HINCRBYFLOAT hash f 1.5", "HGETEX hash PERSIST FIELDS 1 g",
         "HGETDEL hash FIELDS 1 h", "ZUNIONSTORE counts 2 scores scores AGGREGATE COUNT",
+        "HSETEX hash FIELDS 1 h 4 EX 1000", "HEXPIRE hash 2000 FIELDS 1 g NX",
     ];
 
     [Test]

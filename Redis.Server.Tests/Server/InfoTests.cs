@@ -19,7 +19,7 @@ internal sealed class InfoTests : SingleNode
         using TestClient client = await ConnectAsync();
         Dictionary<string, List<string>> theirs = Sections(oracle.Run([new Request("INFO", "everything")])[0].AsString);
         Dictionary<string, List<string>> ours = Sections((await client.CallAsync("INFO", "everything")).AsString);
-        Assert.That(ours.Keys, Is.EqualTo(theirs.Keys.Append("Raft")));
+        Assert.That(ours.Keys.Except(["Threads", "Hotkeys"]), Is.EqualTo(theirs.Keys.Append("Raft")));
         foreach ((string section, List<string> fields) in theirs)
         {
             if (section is not ("Commandstats" or "Errorstats" or "Latencystats" or "Keyspace"))
@@ -28,14 +28,15 @@ internal sealed class InfoTests : SingleNode
     }
 
     [TestCase("default",
-        "Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Keyspace Raft")]
-    [TestCase("", "Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Keyspace Raft")]
+        "Server Clients Memory Persistence Threads Stats Replication CPU Hotkeys Modules Errorstats Cluster Keyspace Raft")]
+    [TestCase("",
+        "Server Clients Memory Persistence Threads Stats Replication CPU Hotkeys Modules Errorstats Cluster Keyspace Raft")]
     [TestCase("all",
-        "Server Clients Memory Persistence Stats Replication CPU Modules Commandstats Errorstats Latencystats Cluster Keyspace Raft")]
+        "Server Clients Memory Persistence Threads Stats Replication CPU Hotkeys Modules Commandstats Errorstats Latencystats Cluster Keyspace Raft")]
     [TestCase("cpu server", "Server CPU")]
     [TestCase("RAFT", "Raft")]
     [TestCase("commandstats default",
-        "Server Clients Memory Persistence Stats Replication CPU Modules Commandstats Errorstats Cluster Keyspace Raft")]
+        "Server Clients Memory Persistence Threads Stats Replication CPU Hotkeys Modules Commandstats Errorstats Cluster Keyspace Raft")]
     [TestCase("nothing", "")]
     public async Task Sections_can_be_chosen(string names, string expected)
     {

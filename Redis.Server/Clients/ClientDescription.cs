@@ -27,6 +27,7 @@ internal static class ClientDescription
         TransactionQueue transaction = client.Transaction;
         long now = Platform.TickCount;
         (int used, int free) = client.QueryBuffer;
+        Traffic traffic = client.Traffic;
         long waiting = client.Output.Waiting;
         long beyond = Math.Max(0, waiting - ReplyBuffer);
         (int multi, long multiBytes) = transaction.IsOpen
@@ -37,8 +38,10 @@ internal static class ClientDescription
             $"psub={subscriptions.Count(SubscriptionKind.Pattern)} ssub={subscriptions.Count(SubscriptionKind.ShardChannel)} multi={multi} " +
             $"watch={client.Requests.Watches?.Count ?? 0} qbuf={used} qbuf-free={free} argv-mem={client.Local.ArgumentBytes} multi-mem={multiBytes} rbs={ReplyBuffer} rbp={Math.Min(waiting, ReplyBuffer)} " +
             $"obl={Math.Min(waiting, ReplyBuffer)} oll={(beyond + ReplyBuffer - 1) / ReplyBuffer} omem={beyond} " +
-            $"tot-mem={client.MemoryBytes} events={(waiting > 0 ? "rw" : "r")} cmd={command} user={session.User.Name} redir={client.Requests.Tracking?.Redirect ?? -1} " +
-            $"resp={client.Requests.ProtocolVersion} lib-name={session.LibraryName} lib-ver={session.LibraryVersion}");
+            $"omem-shared=0 omem-unshared={beyond} tot-mem={client.MemoryBytes} events={(waiting > 0 ? "rw" : "r")} cmd={command} user={session.User.Name} redir={client.Requests.Tracking?.Redirect ?? -1} " +
+            $"resp={client.Requests.ProtocolVersion} lib-name={session.LibraryName} lib-ver={session.LibraryVersion} " +
+            $"io-thread=0 tot-net-in={traffic.BytesIn} tot-net-out={traffic.BytesOut} tot-cmds={traffic.Requests} " +
+            $"read-events={traffic.Reads} avg-pipeline-len-sum={traffic.Requests} avg-pipeline-len-cnt={traffic.Reads}");
     }
 
     /// <summary>In Redis's order.</summary>

@@ -164,7 +164,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
         if (changesUsers)
         {
             client.Session.HiddenRules = setsUser ? UserEntries.HiddenRules(args) : [];
-            (command, frame) = services.UserEntries.Rewrite(args);
+            (command, frame) = services.UserEntries.Rewrite(args, services.Host.GroupVersion);
             if (_tokenOfUserChange is { } token)
                 frame = OnceRules.WithToken(client, token, frame);
         }

@@ -3,16 +3,18 @@ using System.Text.RegularExpressions;
 namespace Redis.Server.Configuration;
 
 /// <summary>
-/// Directives of Redis that have no meaning in this server. They are checked, kept and answered by CONFIG GET like
+/// Directives of Redis and Valkey that have no meaning in this server. They are checked, kept and answered by CONFIG GET like
 /// in Redis, so that existing configuration files and tools work.
 /// </summary>
 internal sealed class AcceptedOptions
 {
     private static readonly string[] Policies =
-        ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu",
-            "allkeys-random", "noeviction"];
+        ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "volatile-lrm", "allkeys-lru",
+            "allkeys-lfu", "allkeys-random", "allkeys-lrm", "noeviction"];
 
     private const string TitleVariables = "title|listen-addr|server-mode|port|tls-port|unixsocket|config-file";
+
+    private static readonly string[] ShutdownModes = ["default", "save", "nosave", "now", "force", "safe", "failover"];
 
     private readonly OptionTable _table;
 
@@ -29,6 +31,7 @@ internal sealed class AcceptedOptions
         rows.AddCluster();
         rows.AddMemory();
         rows.AddTls();
+        rows.AddValkey();
     }
 
     /// <summary>Those of which a Raft cluster can work with one value only.</summary>
@@ -64,6 +67,24 @@ internal sealed class AcceptedOptions
         {
             MustBe = (false, "the Raft log takes the place of the append-only file"),
         });
+
+        _table.Begin(OptionSection.Tls);
+        _table.Add(new ChoiceOption("tls-auth-clients-user", "off", ["CN", "URI", "off"], OptionFlags.None,
+            "Log in by a field of the client's certificate; only off.")
+        {
+            MustBe = ("off", "a certificate does not log a client in: give its user a password for AUTH"),
+        });
+
+        _table.Begin(OptionSection.Network);
+        _table.Add(new TextOption("unixsocketgroup", "", OptionFlags.Immutable | OptionFlags.Hidden,
+            "Valkey's group of the Unix socket; only empty.")
+        {
+            MustBe = ("", "put the socket into a directory of that group with the setgid bit"),
+        });
+        _table.Add(new IntegerOption("rdma-port", 0, 0, 65535, "", OptionFlags.Hidden, "Valkey's port for RDMA; only 0.")
+        {
+            MustBe = (0, "clients connect over TCP or a Unix socket"),
+        });
     }
 
     private void AddGeneral()
@@ -81,30 +102,36 @@ internal sealed class AcceptedOptions
         YesNo("hide-user-data-from-log", false, Free);
         Number("hz", 10, 0, int.MaxValue, Free, adjust: hz => Math.Clamp(hz, 1, 500));
         Words("ignore-warnings", [], Free);
-        Number("io-threads", 1, 1, 128, Fixed);
+        Number("io-threads", 1, 1, 256, Fixed);
         YesNo("io-threads-do-reads", false, Fixed);
+        YesNo("lazyexpire-nested-arbitrary-keys", true, Hidden);
+        Number("loading-process-events-interval-bytes", 524288, 1024, int.MaxValue, Hidden);
         Text("locale-collate", "", Free, check: CheckLocale);
+        Number("lookahead", 16, 1, int.MaxValue, Free);
+        YesNo("lua-enable-deprecated-api", false, Hidden | Fixed);
         Number("max-new-connections-per-cycle", 10, 1, 1000, Free);
         Number("max-new-tls-connections-per-cycle", 1, 1, 1000, Free);
         Choice("oom-score-adj", "no", ["no", "yes", "relative", "absolute"], Free);
         Words("oom-score-adj-values", ["0", "200", "800"], Free, CheckScores);
+        Number("prefetch-batch-max-size", 16, 0, 128, Hidden);
         Text("proc-title-template", "{title} {listen-addr} {server-mode}", Free, check: CheckTitle);
         Choice("propagation-error-behavior", "ignore", ["ignore", "panic", "panic-on-replicas"], Free);
         Text("server-cpulist", "", Fixed, "server_cpulist");
         YesNo("set-proc-title", true, Fixed);
-        Choice("shutdown-on-sigint", "default", ["default", "save", "nosave", "now", "force"],
-            Free | OptionFlags.MultiWord, CheckShutdown);
-        Choice("shutdown-on-sigterm", "default", ["default", "save", "nosave", "now", "force"],
-            Free | OptionFlags.MultiWord, CheckShutdown);
+        Choice("shutdown-on-sigint", "default", ShutdownModes, Free | OptionFlags.MultiWord, CheckShutdown);
+        Choice("shutdown-on-sigterm", "default", ShutdownModes, Free | OptionFlags.MultiWord, CheckShutdown);
         Number("socket-mark-id", 0, 0, uint.MaxValue, Fixed);
         Choice("supervised", "no", ["upstart", "systemd", "auto", "no"], Fixed);
-        Number("watchdog-period", 0, 0, int.MaxValue, Free | OptionFlags.Hidden,
+        YesNo("use-exit-on-panic", false, Hidden);
+        YesNo("vset-force-single-threaded-execution", false, Free);
+        Number("watchdog-period", 0, 0, int.MaxValue, Hidden,
             adjust: period => period > 0 ? Math.Max(period, 200) : 0);
     }
 
     private void AddPersistence()
     {
         YesNo("aof-disable-auto-gc", false, Free);
+        Number("aof-load-corrupt-tail-max-size", 0, 0, long.MaxValue, Free);
         YesNo("aof-load-truncated", true, Free);
         YesNo("aof-rewrite-incremental-fsync", true, Free);
         YesNo("aof-timestamp-enabled", false, Free);
@@ -129,14 +156,16 @@ internal sealed class AcceptedOptions
         Number("min-replicas-to-write", 0, 0, int.MaxValue, Free, "min-slaves-to-write");
         Number("repl-backlog-ttl", 3600, 0, long.MaxValue, Free);
         YesNo("repl-disable-tcp-nodelay", false, Free);
-        Choice("repl-diskless-load", "disabled", ["disabled", "on-empty-db", "swapdb"], Free);
+        Choice("repl-diskless-load", "disabled", ["disabled", "on-empty-db", "swapdb", "flushdb", "flush-before-load"], Free);
         YesNo("repl-diskless-sync", true, Free);
         Number("repl-diskless-sync-delay", 5, 0, int.MaxValue, Free);
         Number("repl-diskless-sync-max-replicas", 0, 0, int.MaxValue, Free);
         Number("repl-ping-replica-period", 10, 1, int.MaxValue, Free, "repl-ping-slave-period");
+        YesNo("repl-rdb-channel", true, Hidden);
         Text("replica-announce-ip", "", Free, "slave-announce-ip");
         Number("replica-announce-port", 0, 0, 65535, Free, "slave-announce-port");
         YesNo("replica-announced", true, Free);
+        Bytes("replica-full-sync-buffer-limit", 0, Free);
         YesNo("replica-ignore-disk-write-errors", false, Free);
         YesNo("replica-ignore-maxmemory", true, Free, "slave-ignore-maxmemory");
         YesNo("replica-lazy-flush", false, Free, "slave-lazy-flush");
@@ -156,15 +185,22 @@ internal sealed class AcceptedOptions
         Text("cluster-announce-ip", "", Free);
         Number("cluster-announce-port", 0, 0, 65535, Free);
         Number("cluster-announce-tls-port", 0, 0, 65535, Free);
+        Number("cluster-compatibility-sample-ratio", 0, 0, 100, Free);
         Text("cluster-config-file", "nodes.conf", Fixed);
         Bytes("cluster-link-sendbuf-limit", 0, Free);
         Number("cluster-migration-barrier", 1, 0, int.MaxValue, Free);
         Number("cluster-node-timeout", 15000, 0, long.MaxValue, Free);
+        Number("cluster-ping-interval", 0, 0, long.MaxValue, Hidden);
         Number("cluster-port", 0, 0, 65535, Fixed);
         Choice("cluster-preferred-endpoint-type", "ip", ["ip", "hostname", "unknown-endpoint"], Free);
         YesNo("cluster-replica-no-failover", false, Free, "cluster-slave-no-failover");
         Number("cluster-replica-validity-factor", 10, 0, int.MaxValue, Free, "cluster-slave-validity-factor");
         YesNo("cluster-require-full-coverage", true, Free);
+        Bytes("cluster-slot-migration-handoff-max-lag-bytes", 1 << 20, Free);
+        Number("cluster-slot-migration-max-archived-tasks", 32, 1, int.MaxValue, Hidden);
+        Number("cluster-slot-migration-sync-buffer-drain-timeout", 60000, 0, long.MaxValue, Hidden);
+        Number("cluster-slot-migration-write-pause-timeout", 10000, 0, long.MaxValue, Free);
+        Choice("cluster-slot-stats-enabled", "no", ["no", "yes", "cpu", "net", "mem"], Free | OptionFlags.MultiWord);
     }
 
     private void AddMemory()
@@ -178,7 +214,11 @@ internal sealed class AcceptedOptions
         Number("active-expire-effort", 1, 1, 10, Free);
         YesNo("activedefrag", false, Free);
         YesNo("activerehashing", true, Free);
+        Number("array-slice-size", 4096, 256, 65536, Free);
+        Number("array-sparse-kmax", 10, 0, 256, Free);
+        Number("array-sparse-kmin", 5, 0, 256, Free);
         YesNo("jemalloc-bg-thread", true, Free);
+        YesNo("key-memory-histograms", false, Free);
         YesNo("lazyfree-lazy-eviction", false, Free);
         YesNo("lazyfree-lazy-expire", false, Free);
         YesNo("lazyfree-lazy-server-del", false, Free);
@@ -200,7 +240,52 @@ internal sealed class AcceptedOptions
         YesNo("tls-prefer-server-ciphers", false, Free);
     }
 
+    /// <summary>Those that only Valkey has. They are hidden, so that CONFIG GET * lists what Redis lists.</summary>
+    private void AddValkey()
+    {
+        Number("active-defrag-cycle-us", 500, 0, 100000, Hidden);
+        Text("availability-zone", "", Hidden);
+        Text("cluster-announce-client-ipv4", "", Hidden);
+        Text("cluster-announce-client-ipv6", "", Hidden);
+        Number("cluster-announce-client-port", 0, 0, 65535, Hidden);
+        Number("cluster-announce-client-tls-port", 0, 0, 65535, Hidden);
+        Number("cluster-blacklist-ttl", 60, 0, long.MaxValue, Hidden);
+        Choice("cluster-config-save-behavior", "sync", ["sync", "best-effort"], Hidden);
+        Number("cluster-databases", 1, 1, int.MaxValue, Hidden | Fixed);
+        Number("cluster-manual-failover-timeout", 5000, 1, int.MaxValue, Hidden);
+        Number("cluster-message-gossip-perc", 10, 1, 100, Hidden);
+        Number("cluster-slot-migration-log-max-len", 1000, 0, long.MaxValue, Hidden);
+        Number("commandlog-large-reply-max-len", 128, 0, long.MaxValue, Hidden);
+        Number("commandlog-large-request-max-len", 128, 0, long.MaxValue, Hidden);
+        Number("commandlog-reply-larger-than", 1 << 20, -1, long.MaxValue, Hidden);
+        Number("commandlog-request-larger-than", 1 << 20, -1, long.MaxValue, Hidden);
+        Text("debug-context", "", Hidden);
+        YesNo("dual-channel-replication-enabled", false, Hidden);
+        YesNo("enable-debug-assert", false, Hidden | Fixed);
+        Number("events-per-io-thread", 2, 0, int.MaxValue, Hidden);
+        YesNo("extended-redis-compatibility", false, Hidden);
+        Text("hash-seed", "", Hidden | Fixed);
+        YesNo("import-mode", false, Hidden);
+        YesNo("io-threads-always-active", false, Hidden);
+        Choice("log-format", "legacy", ["legacy", "logfmt", "json"], Hidden);
+        Choice("log-timestamp-format", "legacy", ["legacy", "iso8601", "milliseconds"], Hidden);
+        YesNo("lua-enable-insecure-api", false, Hidden | Fixed);
+        Number("min-io-threads-avoid-copy-reply", 7, 0, int.MaxValue, Hidden);
+        Number("min-string-size-avoid-copy-reply", 16384, 0, int.MaxValue, Hidden);
+        Number("min-string-size-avoid-copy-reply-threaded", 65536, 0, int.MaxValue, Hidden);
+        YesNo("mptcp", false, Hidden | Fixed);
+        Choice("rdb-version-check", "strict", ["strict", "relaxed"], Hidden);
+        Words("rdma-bind", [], Hidden);
+        Number("rdma-completion-vector", -1, -1, 1024, Hidden | Fixed);
+        Number("rdma-rx-size", 1 << 20, 64 << 10, 16 << 20, Hidden | Fixed);
+        YesNo("repl-mptcp", false, Hidden | Fixed);
+        Text("slot-migration-max-failover-repl-bytes", "0", Hidden,
+            check: size => size == "-1" || MemorySize.TryParse(size, out _) ? null : "argument must be a memory value");
+        Number("tls-auto-reload-interval", 0, 0, int.MaxValue, Hidden);
+    }
+
     private const OptionFlags Free = OptionFlags.NoEffect;
+    private const OptionFlags Hidden = OptionFlags.NoEffect | OptionFlags.Hidden;
     private const OptionFlags Fixed = OptionFlags.NoEffect | OptionFlags.Immutable;
 
     private void YesNo(string name, bool initial, OptionFlags flags, string? alias = null) =>

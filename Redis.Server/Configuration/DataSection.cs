@@ -116,4 +116,16 @@ internal sealed class DataSection(OptionTable table)
         "Maximum number of entries in a node of a stream."));
 
     public long StreamNodeMaxEntries => _streamNodeMaxEntries.Value;
+
+    private readonly IntegerOption _streamIdmpDuration = table.Add(new IntegerOption(
+        "stream-idmp-duration", StreamProducers.DefaultDuration, 1, StreamProducers.LongestDuration, "s", None,
+        "How long a new stream remembers the ids of XADD IDMP."));
+
+    public long StreamIdmpDuration => _streamIdmpDuration.Value;
+
+    private readonly IntegerOption _streamIdmpMaxSize = table.Add(new IntegerOption(
+        "stream-idmp-maxsize", StreamProducers.DefaultMost, 1, StreamProducers.HighestMost, "ids", None,
+        "How many of them it remembers for each producer."));
+
+    public long StreamIdmpMaxSize => _streamIdmpMaxSize.Value;
 }

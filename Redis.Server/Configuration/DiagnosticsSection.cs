@@ -9,15 +9,27 @@ internal sealed class DiagnosticsSection(OptionTable table)
 
     private readonly IntegerOption _slowLogSlowerThan = table.Begin(OptionSection.Diagnostics).Add(new IntegerOption(
         "slowlog-log-slower-than", 10000, -1, long.MaxValue, "µs", None,
-        "Run time above which a command is kept in the slow log; -1: none, 0: all."));
+        "Run time above which a command is kept in the slow log; -1: none, 0: all.")
+    { ValkeyName = "commandlog-execution-slower-than" });
 
     /// <summary>Negative: the slow log is off.</summary>
     public long SlowLogSlowerThanMicroseconds => _slowLogSlowerThan.Value;
 
     private readonly IntegerOption _slowLogMaxLength = table.Add(new IntegerOption(
-        "slowlog-max-len", 128, 0, long.MaxValue, "entries", None, "Maximum number of entries in the slow log."));
+        "slowlog-max-len", 128, 0, long.MaxValue, "entries", None, "Maximum number of entries in the slow log.")
+    { ValkeyName = "commandlog-slow-execution-max-len" });
 
     public long SlowLogMaxLength => _slowLogMaxLength.Value;
+
+    private readonly IntegerOption _slowLogMaxArguments = table.Add(new IntegerOption(
+        "slowlog-entry-max-argc", 32, 2, int.MaxValue, "", None, "Maximum number of words in an entry of the slow log."));
+
+    public int SlowLogMaxArguments => (int)_slowLogMaxArguments.Value;
+
+    private readonly IntegerOption _slowLogMaxArgumentLength = table.Add(new IntegerOption(
+        "slowlog-entry-max-string-len", 128, 1, long.MaxValue, "bytes", None, "Length at which such a word is cut."));
+
+    public int SlowLogMaxArgumentLength => (int)Math.Min(_slowLogMaxArgumentLength.Value, int.MaxValue);
 
     private readonly IntegerOption _latencyMonitorThreshold = table.Add(new IntegerOption(
         "latency-monitor-threshold", 0, 0, long.MaxValue, "ms", None,

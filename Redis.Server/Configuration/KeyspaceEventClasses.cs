@@ -21,9 +21,22 @@ internal enum KeyspaceEventClasses
     KeyMiss = 1 << 11,   // m
     Module = 1 << 12,    // d
     New = 1 << 13,       // n
+    Overwritten = 1 << 14,      // o
+    TypeChanged = 1 << 15,      // c
+    Array = 1 << 16,            // a: accepted, but there are no arrays
+    Subkeyspace = 1 << 17,      // S
+    Subkeyevent = 1 << 18,      // T
+    SubkeyspaceItem = 1 << 19,  // I
+    SubkeyspaceEvent = 1 << 20, // V
 
-    /// <summary>"A": everything but key misses and new keys.</summary>
-    All = Generic | String | List | Set | Hash | SortedSet | Expired | Evicted | Stream | Module,
+    /// <summary>"A": everything but key misses, and new, overwritten and retyped keys.</summary>
+    All = Generic | String | List | Set | Hash | SortedSet | Expired | Evicted | Stream | Module | Array,
+
+    /// <summary>The channels that name the fields of a hash.</summary>
+    SubkeyChannels = Subkeyspace | Subkeyevent | SubkeyspaceItem | SubkeyspaceEvent,
+
+    /// <summary>Without one of these nothing is published.</summary>
+    Channels = Keyspace | Keyevent | SubkeyChannels,
 }
 
 internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, string summary)
@@ -42,13 +55,22 @@ internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, strin
         ('e', KeyspaceEventClasses.Evicted),
         ('t', KeyspaceEventClasses.Stream),
         ('d', KeyspaceEventClasses.Module),
+        ('a', KeyspaceEventClasses.Array),
         ('n', KeyspaceEventClasses.New),
+        ('o', KeyspaceEventClasses.Overwritten),
+        ('c', KeyspaceEventClasses.TypeChanged),
         ('K', KeyspaceEventClasses.Keyspace),
         ('E', KeyspaceEventClasses.Keyevent),
         ('m', KeyspaceEventClasses.KeyMiss),
+        ('S', KeyspaceEventClasses.Subkeyspace),
+        ('T', KeyspaceEventClasses.Subkeyevent),
+        ('I', KeyspaceEventClasses.SubkeyspaceItem),
+        ('V', KeyspaceEventClasses.SubkeyspaceEvent),
     ];
 
-    public override string Accepts => "letters of Ag$lshzxeKEtmdn";
+    public override string Accepts => "letters of Ag$lshzxeKEtmdnocaSTIV";
+
+    public override IEnumerable<string> FileLines => [$"{Name} {Words.Quote(LettersOf(Value, default))}"];
 
     protected override string? Parse(IReadOnlyList<string> words, out KeyspaceEventClasses value)
     {
@@ -63,22 +85,27 @@ internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, strin
             else if (index >= 0)
                 value |= Letters[index].Class;
             else
-                return "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
+                return "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.";
         }
         return null;
     }
 
-    protected override string Format(KeyspaceEventClasses value)
+    // Beside A, Redis omits n, o and c from CONFIG GET. A file must keep them.
+    protected override string Format(KeyspaceEventClasses value) => LettersOf(value,
+        KeyspaceEventClasses.New | KeyspaceEventClasses.Overwritten | KeyspaceEventClasses.TypeChanged);
+
+    private static string LettersOf(KeyspaceEventClasses value, KeyspaceEventClasses omittedBesideAll)
     {
         StringBuilder text = new();
-        bool all = (value & KeyspaceEventClasses.All) == KeyspaceEventClasses.All;
-        if (all)
+        if ((value & KeyspaceEventClasses.All) == KeyspaceEventClasses.All)
+        {
             text.Append('A');
+            value &= ~(KeyspaceEventClasses.All | omittedBesideAll);
+        }
+
         foreach ((char letter, KeyspaceEventClasses bit) in Letters)
         {
-            // Redis prints "n" only beside single classes, not beside A.
-            bool covered = all && ((bit & KeyspaceEventClasses.All) != 0 || bit == KeyspaceEventClasses.New);
-            if ((value & bit) != 0 && !covered)
+            if ((value & bit) != 0)
                 text.Append(letter);
         }
         return text.ToString();

@@ -10,6 +10,9 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
     /// <summary>Redis's other name of the same directive (hash-max-ziplist-entries), or null.</summary>
     public string? Alias { get; init; }
 
+    /// <summary>Valkey's name of it (primaryauth), or null. Patterns of CONFIG GET do not match it.</summary>
+    public string? ValkeyName { get; init; }
+
     public OptionFlags Flags { get; } = flags;
 
     /// <summary>One sentence for --help and the configuration reference.</summary>

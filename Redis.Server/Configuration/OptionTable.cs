@@ -39,6 +39,8 @@ internal sealed class OptionTable
         _byName.Add(option.Name, option);
         if (option.Alias is not null)
             _byName.Add(option.Alias, option);
+        if (option.ValkeyName is not null)
+            _byName.Add(option.ValkeyName, option);
         return option;
     }
 
@@ -71,6 +73,8 @@ internal sealed class OptionTable
                 found.Add((name, option.Text));
             if (option.Alias is not null && NameIn(option, option.Alias, patterns) is { } alias)
                 found.Add((alias, option.Text));
+            if (option.ValkeyName is { } valkeyName && patterns.Contains(valkeyName, StringComparer.OrdinalIgnoreCase))
+                found.Add((valkeyName, option.Text));
         }
         return found;
     }

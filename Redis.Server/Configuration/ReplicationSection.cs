@@ -7,12 +7,14 @@ internal sealed class ReplicationSection(OptionTable table)
 
     private readonly TextOption _user = table.Begin(OptionSection.Replication).Add(new TextOption(
         "masteruser", "", OptionFlags.Sensitive,
-        "User to log in as at the Redis that the cluster follows; empty: the default user."));
+        "User to log in as at the Redis that the cluster follows; empty: the default user.")
+    { ValkeyName = "primaryuser" });
 
     public string User => _user.Value;
 
     private readonly TextOption _password = table.Add(new TextOption(
-        "masterauth", "", OptionFlags.Sensitive, "Its password; empty: none."));
+        "masterauth", "", OptionFlags.Sensitive, "Its password; empty: none.")
+    { ValkeyName = "primaryauth" });
 
     public string Password => _password.Value;
 

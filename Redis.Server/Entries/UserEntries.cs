@@ -45,8 +45,8 @@ internal sealed class UserEntries(UserDirectory users)
         new(users.Table.FindSubcommand(users.Table.Find("acl"u8)!, subcommand)!, arguments);
 
     /// <summary>The command and the request that replace ACL SETUSER or ACL DELUSER.</summary>
-    public (Command Row, byte[] Frame) Rewrite(CommandArgs args) =>
-        args.Is(1, "setuser"u8) ? (Rows[0], RewriteSet(args)) : (Rows[1], RewriteDelete(args));
+    public (Command Row, byte[] Frame) Rewrite(CommandArgs args, int groupVersion) =>
+        args.Is(1, "setuser"u8) ? (Rows[0], RewriteSet(args, groupVersion)) : (Rows[1], RewriteDelete(args));
 
     /// <summary>
     /// Whether ACL SETUSER has a rule that is wrong for every user. Such a request changes nothing and stays out of the
@@ -104,14 +104,15 @@ internal sealed class UserEntries(UserDirectory users)
     private AclRights Changed(AclRights before, CommandArgs args) =>
         users.Rules.Apply(before, AclText.Of(args, 3), out AclRights after) is null ? after : before;
 
-    private byte[] RewriteSet(CommandArgs args)
+    private byte[] RewriteSet(CommandArgs args, int groupVersion)
     {
         string name = AclText.Of(args[2]);
         AclRights? own = users.FindOwn(name);
         List<byte[]> words =
         [
             SetName, args[2].ToArray(), users.NewUsersSeeAllChannels ? Yes : No, own is null ? No : Yes,
-            AclText.Bytes(own is null ? "" : AclText.Rules(own)),
+            AclText.Bytes(own is null ? ""
+                : groupVersion >= GroupVersion.Redis88Details ? AclText.Rules(own) : AclText.PortableRules(own)),
         ];
         for (int i = 3; i < args.Count; i++)
             words.Add(WithoutPassword(args[i]));
@@ -144,7 +145,7 @@ internal sealed class UserEntries(UserDirectory users)
     private void Set(CommandContext context, CommandArgs args)
     {
         string name = AclText.Of(args[1]);
-        AclRules rules = new(users.Table, args.Is(2, Yes));
+        AclRules rules = new(users.Table, args.Is(2, Yes), context.Version);
         bool isOwn = args.Is(3, Yes);
         if (!users.Shared.TryFind(name, out AclRights? before))
             before = isOwn ? rules.Parse(AclText.Of(args[4])) : null;

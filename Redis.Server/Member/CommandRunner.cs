@@ -367,7 +367,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
             context.Reply.Error(Errors.ReadOnly);
         }
         else if (context.ScriptLimits.IsOutOfMemory && _commands.Any(payload,
-            static command => command.Has(CommandFlags.DenyOom) && command is not ScriptCommand))
+            command => command.DeniesOom(context.Version) && command is not ScriptCommand))
         {
             context.Reply.Error(MemoryRefusal.Of(context.Databases).AsSpan()[1..^2]);
         }

@@ -56,6 +56,8 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
             HllSparseMaxBytes = Clamp(data.HllSparseMaxBytes),
             StreamNodeMaxBytes = data.StreamNodeMaxBytes,
             StreamNodeMaxEntries = data.StreamNodeMaxEntries,
+            StreamIdmp = context.Version >= GroupVersion.Redis88Details
+                ? (data.StreamIdmpDuration, data.StreamIdmpMaxSize) : _debugged.StreamIdmp,
             Databases = data.Databases,
             OnceRetention = data.OnceRetention,
         };

@@ -13,12 +13,21 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
     private static ReadOnlySpan<byte> End => "__:"u8;
 
     private readonly List<(int Database, byte[] Key)> _misses = [];
+    private readonly List<byte[]> _fields = [];
     private byte[] _channel = new byte[128];
     private bool _isReading;
 
     public void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
         KeyspaceEventClasses wanted = classes();
+        if (kind == EventClass.Hash && _fields.Count > 0)
+        {
+            Publish(wanted, database, name, key);
+            PublishFields(wanted, database, name, key);
+            _fields.Clear();
+            return;
+        }
+
         if ((wanted & (KeyspaceEventClasses)kind) == 0 || channels.IsEmpty)
             return;
         if (_isReading && kind == EventClass.KeyMiss)
@@ -29,6 +38,18 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
 
         Publish(wanted, database, name, key);
     }
+
+    public void FieldChanged(ReadOnlySpan<byte> field)
+    {
+        KeyspaceEventClasses wanted = classes();
+        if ((wanted & KeyspaceEventClasses.SubkeyChannels) != 0 && (wanted & KeyspaceEventClasses.Hash) != 0
+            && !channels.IsEmpty)
+        {
+            _fields.Add(field.ToArray());
+        }
+    }
+
+    public void FieldExpires(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field) => FieldChanged(field);
 
     /// <summary>A read begins. Its key misses are published at its end, because it may have to be repeated.</summary>
     public void BeginRead() => _isReading = true;
@@ -62,6 +83,39 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
             channels.Publish(Channel("__keyspace@"u8, database, key), name);
         if ((wanted & KeyspaceEventClasses.Keyevent) != 0)
             channels.Publish(Channel("__keyevent@"u8, database, name), key);
+    }
+
+    /// <summary>Keys and fields may contain any byte, so in messages each follows its length: "3:red,4:blue".</summary>
+    private void PublishFields(
+        KeyspaceEventClasses wanted, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    {
+        const byte Bar = (byte)'|', NewLine = (byte)'\n';
+        List<byte> fields = [];
+        foreach (byte[] field in _fields)
+        {
+            if (fields.Count > 0)
+                fields.Add((byte)',');
+            fields.AddRange(WithLength(field));
+        }
+
+        if ((wanted & KeyspaceEventClasses.Subkeyspace) != 0)
+            channels.Publish(Channel("__subkeyspace@"u8, database, key), [.. name, Bar, .. fields]);
+        if ((wanted & KeyspaceEventClasses.Subkeyevent) != 0)
+            channels.Publish(Channel("__subkeyevent@"u8, database, name), [.. WithLength(key), Bar, .. fields]);
+        if ((wanted & KeyspaceEventClasses.SubkeyspaceItem) != 0 && !key.Contains(NewLine))
+        {
+            foreach (byte[] field in _fields)
+                channels.Publish(Channel("__subkeyspaceitem@"u8, database, [.. key, NewLine, .. field]), name);
+        }
+
+        if ((wanted & KeyspaceEventClasses.SubkeyspaceEvent) != 0)
+            channels.Publish(Channel("__subkeyspaceevent@"u8, database, [.. name, Bar, .. key]), [.. fields]);
+
+        static byte[] WithLength(ReadOnlySpan<byte> text)
+        {
+            Span<byte> digits = stackalloc byte[Numbers.MaxIntegerLength];
+            return [.. digits[..Numbers.FormatInteger(text.Length, digits)], (byte)':', .. text];
+        }
     }
 
     private ReadOnlySpan<byte> Channel(ReadOnlySpan<byte> prefix, int database, ReadOnlySpan<byte> rest)

@@ -60,10 +60,10 @@ internal static class AclFile
     private static void Take(string path, int number, string line, AclRules rules, Dictionary<string, AclRights> users,
         StringBuilder errors)
     {
-        if (line.Length == 0)
+        if (line is [] or ['#', ..])
             return;
 
-        if (!InlineCommand.TrySplit(ByteText.Bytes(line), out List<byte[]> words))
+        if (!TrySplit(line, out List<byte[]> words))
         {
             errors.Append($"{path}:{number}: unbalanced quotes in acl line. ");
         }
@@ -90,6 +90,23 @@ internal static class AclFile
             if (TryApply($"{path}:{number}", merged, rules, rights, errors))
                 users.Add(AclText.Of(words[1]), rights.Complete());
         }
+    }
+
+    /// <summary>
+    /// Redis splits at spaces, and a quote is a character like any other. Here a quote that begins a word or a rule's value
+    /// also groups, as in the files that <see cref="Save"/> writes. False if a word begins with an unbalanced one.
+    /// </summary>
+    private static bool TrySplit(string line, out List<byte[]> words)
+    {
+        string[] plain = line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries);
+        if (plain.Any(BeginsQuotedValue) && InlineCommand.TrySplit(ByteText.Bytes(line), out words))
+            return true;
+
+        words = [.. plain.Select(word => ByteText.Bytes(word))];
+        return !plain.Any(word => word[0] is '"' or '\'');
+
+        static bool BeginsQuotedValue(string word) => word.AsSpan().IndexOfAny('"', '\'') is >= 0 and int quote
+            && (quote <= 1 || word[quote - 1] is '~' or '&' or '|' or '(');
     }
 
     /// <summary>

@@ -11,6 +11,7 @@ internal enum AclRuleError
     NoSuchPassword,
     BadHash,
     FirstArgumentOfSubcommand,
+    Databases,
 }
 
 internal static class AclRuleErrorText
@@ -28,6 +29,7 @@ internal static class AclRuleErrorText
         AclRuleError.BadHash =>
             "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters",
         AclRuleError.FirstArgumentOfSubcommand => "Allowing first-arg of a subcommand is not supported",
+        AclRuleError.Databases => "Permissions for single databases are not supported. Restrict the user by key patterns",
         _ => "",
     };
 }

@@ -10,7 +10,8 @@ namespace Redis.Server.Security;
 /// </summary>
 /// <param name="table">The commands by their own names: rename-command does not reach the ACL.</param>
 /// <param name="newSeeAllChannels">acl-pubsub-default allchannels.</param>
-internal sealed class AclRules(CommandTable table, bool newSeeAllChannels)
+/// <param name="groupVersion">What all members understand, where the rules come from the log.</param>
+internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int groupVersion = GroupVersion.Newest)
 {
     public const string InvalidName = "ERR Usernames can't contain spaces or null characters";
     public const string DefaultStays = "ERR The 'default' user cannot be removed";
@@ -49,7 +50,7 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels)
     public bool AreWrong(IReadOnlyList<string> rules) =>
         !TryMerge(rules, out List<string> merged, out _) || merged.Exists(rule => Apply(NewUser(), rule)
             is AclRuleError.Syntax or AclRuleError.UnknownCommand or AclRuleError.BadHash
-            or AclRuleError.FirstArgumentOfSubcommand);
+            or AclRuleError.FirstArgumentOfSubcommand or AclRuleError.Databases);
 
     /// <summary>
     /// Rights from a text of rules, as <see cref="AclText.Rules(AclRights)"/> wrote it.
@@ -158,7 +159,7 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels)
             case '(' when rule[^1] == ')':
                 return AddSelector(rights, rule);
             default:
-                return new SelectorRules(table).Apply(rights.Selectors[0], rule);
+                return new SelectorRules(table, groupVersion).Apply(rights.Selectors[0], rule);
         }
     }
 
@@ -185,7 +186,7 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels)
         if (!InlineCommand.TrySplit(AclText.Bytes(rule[1..^1]), out List<byte[]> words))
             words = []; // as in Redis, a line with an open quote counts as empty
 
-        SelectorRules rules = new(table);
+        SelectorRules rules = new(table, groupVersion);
         foreach (byte[] word in words)
         {
             AclRuleError error = rules.Apply(selector, AclText.Of(word));

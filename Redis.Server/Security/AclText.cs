@@ -33,6 +33,11 @@ internal static class AclText
     /// </summary>
     public static string Rules(AclRights rights) => Joined(List(rights, isStored: true));
 
+    /// <summary>The same without the rules about absent commands, which release 0.2.0 cannot read.</summary>
+    public static string PortableRules(AclRights rights) =>
+        Joined(List(rights, static commands => commands.Rules.Where(rule => !AbsentCommands.AreNamedBy(rule)),
+            isStored: true));
+
     /// <summary>
     /// Only what the user may do, without on, off and passwords; the same text for users who may do the same.
     /// </summary>
@@ -45,11 +50,7 @@ internal static class AclText
 
     /// <summary>All rules of a user, as ACL LIST shows them. A selector is one of them.</summary>
     public static IEnumerable<string> List(AclRights rights, bool isStored = false) =>
-    [
-        .. Flags(rights),
-        .. rights.Passwords.Select(hash => '#' + hash),
-        .. Permitted(rights, static commands => commands.Rules, isStored),
-    ];
+        List(rights, static commands => commands.Rules, isStored);
 
     public static IEnumerable<string> Flags(AclRights rights)
     {
@@ -65,6 +66,10 @@ internal static class AclText
 
     public static string Channels(AclSelector selector) =>
         selector.AllChannels ? "&*" : string.Join(' ', selector.Channels.Select(pattern => "&" + Of(pattern)));
+
+    private static IEnumerable<string> List(AclRights rights, Func<CommandSet, IEnumerable<string>> describe,
+        bool isStored) =>
+        [.. Flags(rights), .. rights.Passwords.Select(hash => '#' + hash), .. Permitted(rights, describe, isStored)];
 
     private static string Joined(IEnumerable<string> rules) =>
         string.Join(' ', rules.Select(rule => HasSpace(rule) && !IsSelector(rule) ? Quoted(rule) : rule));

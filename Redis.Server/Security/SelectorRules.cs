@@ -4,7 +4,9 @@ using Redis.Server.Data;
 namespace Redis.Server.Security;
 
 /// <summary>Applies the rules of one selector: keys, channels, commands.</summary>
-internal sealed class SelectorRules(CommandTable table)
+/// <param name="table">The commands.</param>
+/// <param name="groupVersion">Older members refuse Valkey's rules and those about absent commands.</param>
+internal sealed class SelectorRules(CommandTable table, int groupVersion)
 {
     /// <summary>Characters that no pattern may contain.</summary>
     public static readonly SearchValues<char> Spaces = SearchValues.Create(" \t\n\v\f\r\0");
@@ -35,6 +37,10 @@ internal sealed class SelectorRules(CommandTable table)
             case "nocommands" or "-@all":
                 selector.Commands.DenyAll();
                 return AclRuleError.None;
+            case "alldbs" when groupVersion >= GroupVersion.Redis88Details:
+                return AclRuleError.None; // Valkey writes it for every user; here it is always so
+            case "resetdbs" or ['d', 'b', '=', ..] when groupVersion >= GroupVersion.Redis88Details:
+                return AclRuleError.Databases;
         }
 
         return rule switch
@@ -55,6 +61,12 @@ internal sealed class SelectorRules(CommandTable table)
             ['+', ..] when rule.Contains('|') => AllowPart(selector, rule[1..]),
             _ => ChangeCommand(selector, rule),
         };
+        if (error == AclRuleError.UnknownCommand && groupVersion >= GroupVersion.Redis88Details
+            && AbsentCommands.AreNamedBy(rule))
+        {
+            error = AclRuleError.None;
+        }
+
         if (error == AclRuleError.None)
             selector.Commands.Keep(rule);
 

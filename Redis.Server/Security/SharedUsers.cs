@@ -51,9 +51,9 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
         }
     }
 
-    /// <summary>A user's rules; null: it is none, or deleted.</summary>
+    /// <summary>A user's rules for other groups, which may run an older release; null: it is none, or deleted.</summary>
     public string? RulesOf(string name) => TryFind(name, out AclRights? rights) && rights is not null
-        ? AclText.Rules(rights) : null;
+        ? AclText.PortableRules(rights) : null;
 
     /// <summary>Makes a user what another group says of it; null: it was deleted there.</summary>
     public void Adopt(string name, string? rules)

@@ -76,6 +76,7 @@ internal static class ConfigCommands
     {
         ClientServices services = client.Services;
         services.Meter.Statistics.Reset();
+        services.Meter.SlowLog.Statistics = default;
         services.Clients.ResetStatistics();
         services.Databases.ResetStatistics();
         services.AclLog.ResetCounts();

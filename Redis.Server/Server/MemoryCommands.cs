@@ -63,17 +63,21 @@ internal static class MemoryCommands
     {
         MemoryFigures memory = new(services);
         Keyspace[] used = [.. services.Databases.Used.ToArray().Where(static keyspace => keyspace.Count > 0)];
-        reply.MapHeader(27 + used.Length + (memory.OnceAnswers > 0 ? 1 : 0));
+        reply.MapHeader(35 + used.Length + (memory.OnceAnswers > 0 ? 1 : 0));
         Number(reply, "peak.allocated", memory.Peak);
         Number(reply, "total.allocated", memory.Used);
         Number(reply, "startup.allocated", 0);
         Number(reply, "replication.backlog", memory.LogCache);
+        Number(reply, "replica.fullsync.buffer", 0);
         Number(reply, "clients.slaves", 0);
         Number(reply, "clients.normal", memory.Clients);
+        Number(reply, "clients.normal.shared", 0);
+        Number(reply, "clients.normal.unshared", memory.Clients);
         Number(reply, "cluster.links", 0);
         Number(reply, "aof.buffer", 0);
         Number(reply, "lua.caches", memory.CachedScripts);
         Number(reply, "functions.caches", memory.Functions);
+        Number(reply, "script.VMs", services.Scripts.EngineBytes);
         if (memory.OnceAnswers > 0)
             Number(reply, "once.answers", memory.OnceAnswers);
 
@@ -86,7 +90,10 @@ internal static class MemoryCommands
             Number(reply, "overhead.hashtable.slot-to-keys", 0);
         }
 
+        Number(reply, "overhead.db.hashtable.lut", services.Databases.TableBytes);
+        Number(reply, "overhead.db.hashtable.rehashing", 0);
         Number(reply, "overhead.total", memory.Overhead);
+        Number(reply, "db.dict.rehashing.count", 0);
         Number(reply, "keys.count", memory.Keys);
         Number(reply, "keys.bytes-per-key", memory.Keys > 0 ? memory.Used / memory.Keys : 0);
         Number(reply, "dataset.bytes", memory.Dataset);
@@ -100,6 +107,7 @@ internal static class MemoryCommands
         Number(reply, "allocator.allocated", memory.Allocated);
         Number(reply, "allocator.active", memory.Committed);
         Number(reply, "allocator.resident", memory.Committed);
+        Number(reply, "allocator.muzzy", 0);
         Share(reply, "allocator-fragmentation.ratio", memory.Committed, memory.Allocated);
         Number(reply, "allocator-fragmentation.bytes", memory.Committed - memory.Allocated);
         Share(reply, "allocator-rss.ratio", 1, 1);

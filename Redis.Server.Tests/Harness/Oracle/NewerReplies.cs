@@ -35,6 +35,11 @@ internal static class NewerReplies
         new("rules about commands are shown as they were given, no longer as others that mean the same",
             @"(?<=[ $][+-]@all)( [+-][^ ,\])]+)+", ""),
         new("a client's line says how many keys it watches", @" watch=\d+", ""),
+        new("and counts its traffic",
+            @" (omem-(un)?shared|io-thread|tot-net-(in|out)|tot-cmds|read-events|avg-pipeline-len-(sum|cnt))=\d+", ""),
+        new("there is a category of arrays", @"(?<=\$string), \$array(?=, \$bitmap)", ""),
+        new("and there are more classes of events", "(?<=KEtmdn)ocaSTIV", ""),
+        new("there are more policies, and Valkey's ways to shut down", @", (\w+-lrm|safe, failover)\b", ""),
         new("HELLO is told with its version", "HELLO (<proto> )?AUTH <user>", "HELLO AUTH <user>"),
         new("a script is refused in the words that a client would get",
             "The user executing the script can't (run this command or subcommand|access at least one of the keys mentioned in the command arguments|publish to the channel mentioned in the command)"
@@ -68,6 +73,7 @@ internal static class NewerReplies
         new("at maxmemory, MULTI refuses only what may add data", "multi",
             (ours, theirs) => (ours == "+QUEUED" && Begins(theirs, "-OOM command not allowed"))
                 || (Begins(ours, "[") && Begins(theirs, "-EXECABORT"))),
+        new("at maxmemory SUBSCRIBE is refused", "subscribe", (ours, _) => Begins(ours, "-OOM command not allowed")),
         new("MAXAGE", "client kill .*maxage", (_, theirs) => theirs == "-ERR syntax error"),
         new("the keys of a command without arguments can be asked for", "command getkeys(andflags)?",
             (_, theirs) => Begins(theirs, "-ERR wrong number of arguments")),

@@ -149,10 +149,12 @@ internal static class AclCommands
 
         if (args.Count == 2)
         {
-            reply.ArrayHeader(CommandInfo.Categories.Count);
-            foreach ((_, string name) in CommandInfo.Categories)
+            reply.ArrayHeader(CommandInfo.Categories.Count + 1);
+            foreach ((AclCategories listed, string name) in CommandInfo.Categories)
             {
                 reply.BulkString(name);
+                if (listed == AclCategories.String)
+                    reply.BulkString(AbsentCommands.ArrayCategory);
             }
 
             return;
@@ -161,7 +163,7 @@ internal static class AclCommands
         string wanted = AclText.Of(args[2]);
         AclCategories category = CommandInfo.Categories.FirstOrDefault(
             one => one.Name.Equals(wanted, StringComparison.OrdinalIgnoreCase)).Category;
-        if (category == AclCategories.None)
+        if (category == AclCategories.None && !AbsentCommands.AreNamedBy($"+@{wanted}"))
         {
             reply.Error("ERR Unknown category '"u8, args[2], "'"u8);
             return;

@@ -171,15 +171,14 @@ internal sealed class ReplicaFeeding(ClientConnection client, Replicas replicas,
         reader.Offset = place.Offset;
         _description.State = ReplicaState.Copying;
         bool hasKeys = _description.Content == CopyContent.Everything;
-        bool hasFieldTimes = hasKeys
-            && await WaitAsync(Task.Run(() => FieldTimes.AreIn(snapshot), gone), transport, gone).ConfigureAwait(false);
-        bool tellsMore = hasFieldTimes && !_description.IsOnlyFile
-            && replicas.GroupVersion >= GroupVersion.FieldTimesOfReplicas;
+        bool tellsMore = hasKeys && !_description.IsOnlyFile && replicas.GroupVersion >= GroupVersion.FieldTimesOfReplicas
+            && await WaitAsync(Task.Run(() => CopySupplement.IsNeeded(snapshot), gone), transport, gone)
+                .ConfigureAwait(false);
         if (history is not null)
         {
             // What is told behind the copy ends where the feed goes on.
             long more = tellsMore
-                ? await WaitAsync(Task.Run(() => FieldTimesFeed.Send(snapshot, static _ => { }, gone), gone), transport,
+                ? await WaitAsync(Task.Run(() => CopySupplement.Send(snapshot, static _ => { }, gone), gone), transport,
                     gone).ConfigureAwait(false)
                 : 0;
             string known = more > 0 ? ReplicaHistory.Of(place.History, place.Offset) : place.History;
@@ -191,7 +190,7 @@ internal sealed class ReplicaFeeding(ClientConnection client, Replicas replicas,
         using Stream file = hasKeys ? snapshot : WithoutKeys(start.Extras);
         await SendFileAsync(transport, file, gone).ConfigureAwait(false);
         if (tellsMore)
-            await Task.Run(() => FieldTimesFeed.Send(snapshot, SendNow(transport), gone), gone).ConfigureAwait(false);
+            await Task.Run(() => CopySupplement.Send(snapshot, SendNow(transport), gone), gone).ConfigureAwait(false);
     }
 
     private static async Task SendFileAsync(Transport transport, Stream file, CancellationToken gone)

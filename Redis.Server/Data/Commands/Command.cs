@@ -98,6 +98,9 @@ internal class Command
     /// </summary>
     public int InScriptsSince { get; init; } = GroupVersion.Oldest;
 
+    /// <summary>The version of the group with which it lost the flag denyoom.</summary>
+    public int DeniesOomBefore { get; init; }
+
     /// <summary>What it does is to be so in all groups that share the slots: its reply waits for them.</summary>
     public bool IsForAllGroups { get; init; }
 
@@ -209,6 +212,9 @@ internal class Command
 
     /// <summary>Whether all of <paramref name="flags"/> are set.</summary>
     public bool Has(CommandFlags flags) => (Flags & flags) == flags;
+
+    /// <summary>Whether members of this version refuse it over maxmemory when they apply an entry.</summary>
+    public bool DeniesOom(int groupVersion) => Has(CommandFlags.DenyOom) || groupVersion < DeniesOomBefore;
 
     /// <summary>Whether all of <paramref name="traits"/> are set.</summary>
     public bool Has(CommandTraits traits) => (Traits & traits) == traits;

@@ -15,6 +15,12 @@ internal static class GroupVersion
     /// <summary>Commands, options and results that Redis has got from 8.2 to 8.8.</summary>
     public const int Redis88 = 3;
 
+    /// <summary>
+    /// Results that were corrected against Redis 8.8 and Valkey 9.1: ACL rules about absent commands, options after
+    /// FIELDS, HRANDFIELD, the lag of groups, IDMP and its replication, cjson's arrays, BYPOLYGON, RDB 15.
+    /// </summary>
+    public const int Redis88Details = 4;
+
     /// <summary>Streams; times of a hash's fields beside the hash in snapshots (<see cref="FieldTimes"/>).</summary>
     public const int Streams = 2;
 

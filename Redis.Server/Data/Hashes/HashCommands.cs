@@ -65,6 +65,7 @@ internal static class HashCommands
             return;
         }
         hash.Set(args[2], args[3], context.Options);
+        context.Keyspace.NoteField(args[2]);
         context.Reply.Integer(1);
         HashAccess.Changed(context, args[1], hash, "hset"u8);
     }
@@ -126,7 +127,7 @@ internal static class HashCommands
             return;
         int removed = 0;
         for (int index = 2; index < args.Count && hash is { Count: > 0 }; index++)
-            removed += hash.Remove(args[index]) ? 1 : 0;
+            removed += context.Keyspace.NoteField(args[index], hash.Remove(args[index])) ? 1 : 0;
         if (removed > 0)
             HashAccess.Removed(context, args[1], hash!, "hdel"u8);
         context.Reply.Integer(removed);
@@ -192,7 +193,10 @@ internal static class HashCommands
         hash.Expect(longest, size, context.Options);
         int added = 0;
         for (int index = first; index < args.Count; index += 2)
+        {
             added += hash.Set(args[index], args[index + 1], context.Options, keepExpiry) ? 1 : 0;
+            context.Keyspace.NoteField(args[index]);
+        }
         return added;
     }
 }

@@ -16,17 +16,14 @@ internal static class HashExpiryCommands
     private const long Done = 1;
     private const long Deleted = 2;
 
-    private const CommandFlags WriteFlags = CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast;
     private const CommandFlags ReadFlags = CommandFlags.ReadOnly | CommandFlags.Fast;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new("hexpire", -6, WriteFlags, AclCategories.Hash, HExpire, Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)),
-        new("hpexpire", -6, WriteFlags, AclCategories.Hash, HPExpire, Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)),
-        new("hexpireat", -6, WriteFlags, AclCategories.Hash, HExpireAt,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)),
-        new("hpexpireat", -6, WriteFlags, AclCategories.Hash, HPExpireAt,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)),
+        ExpireRow("hexpire", HExpire),
+        ExpireRow("hpexpire", HPExpire),
+        ExpireRow("hexpireat", HExpireAt),
+        ExpireRow("hpexpireat", HPExpireAt),
         new("hpersist", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, HPersist,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)),
         new("httl", -5, ReadFlags, AclCategories.Hash, HTtl, Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
@@ -45,6 +42,11 @@ internal static class HashExpiryCommands
         Later,
         Sooner,
     }
+
+    private static Command ExpireRow(string name, CommandHandler handler) =>
+        new(name, -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, FieldBlock.MovedToEnd(handler, 1),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
+        { DeniesOomBefore = GroupVersion.Redis88Details };
 
     private static void HExpire(CommandContext context, CommandArgs args) => Expire(context, args, context.Now, 1000);
 
@@ -78,7 +80,7 @@ internal static class HashExpiryCommands
         {
             bool exists = hash != null && hash.Contains(args[index], context.Horizon);
             bool isCleared = exists && hash!.ClearExpiry(args[index]);
-            isChanged |= isCleared;
+            isChanged |= context.Keyspace.NoteField(args[index], isCleared);
             context.Reply.Integer(!exists ? NoField : isCleared ? Done : NoExpiry);
         }
         if (isChanged)
@@ -102,6 +104,7 @@ internal static class HashExpiryCommands
         for (int index = fields + 2; index < args.Count; index++)
         {
             long outcome = hash == null ? NoField : ExpireField(context, hash, args[index], time, condition);
+            context.Keyspace.NoteField(args[index], outcome is Done or Deleted);
             isSet |= outcome == Done;
             isDeleted |= outcome == Deleted;
             context.Reply.Integer(outcome);

@@ -9,9 +9,10 @@ internal static class HashFieldCommands
     [
         new("hgetdel", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, HGetDel,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete)) { Since = GroupVersion.Streams },
-        new("hgetex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, HGetEx,
+        new("hgetex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, FieldBlock.MovedToEnd(HGetEx, 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)) { Since = GroupVersion.Streams },
-        new("hsetex", -6, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Hash, HSetEx,
+        new("hsetex", -6, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Hash,
+            FieldBlock.MovedToEnd(HSetEx, 2),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
     ];
 
@@ -37,7 +38,7 @@ internal static class HashFieldCommands
         for (int index = 4; index < args.Count; index++)
         {
             HashCommands.ReplyField(context, hash, args[index]);
-            isDeleted |= hash is { Count: > 0 } && hash.Remove(args[index]);
+            isDeleted |= context.Keyspace.NoteField(args[index], hash is { Count: > 0 } && hash.Remove(args[index]));
         }
 
         if (isDeleted)
@@ -63,7 +64,7 @@ internal static class HashFieldCommands
             HashCommands.ReplyField(context, hash, args[index]);
             if (hash is { Count: > 0 } && hash.Contains(args[index], context.Horizon))
             {
-                isChanged |= persists ? hash.ClearExpiry(args[index])
+                isChanged |= persists ? context.Keyspace.NoteField(args[index], hash.ClearExpiry(args[index]))
                     : expires && Expire(context, hash, args[index], time);
             }
         }
@@ -108,7 +109,7 @@ internal static class HashFieldCommands
             hash.SetExpiry(field, time);
         else if (hash.Count > 0)
             hash.Remove(field);
-        return true;
+        return context.Keyspace.NoteField(field);
     }
 
     private static void TellExpiry(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, long time)

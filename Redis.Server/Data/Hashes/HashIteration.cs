@@ -11,10 +11,11 @@ internal static class HashIteration
         {
             if (!HashAccess.TryRead(context, args[1], out HashValue? whole))
                 return;
+            int firstLive = 0;
             if (whole == null)
                 context.Reply.Null();
             else
-                context.Reply.BulkString(RandomField(context, whole, context.Random).Name);
+                context.Reply.BulkString(RandomField(context, whole, context.Random, ref firstLive).Name);
             return;
         }
         if (!TryCount(context, args, "withvalues"u8, out long count, out bool hasValues)
@@ -82,8 +83,8 @@ internal static class HashIteration
     {
         ReplyHeader(context.Reply, count, hasValues);
         DeterministicRandom random = context.RandomOfReply;
-        for (; count > 0 && !context.Reply.IsMuted; count--)
-            ReplyField(context.Reply, RandomField(context, hash, random), hasValues);
+        for (int firstLive = 0; count > 0 && !context.Reply.IsMuted; count--)
+            ReplyField(context.Reply, RandomField(context, hash, random, ref firstLive), hasValues);
     }
 
     private static void ReplyDistinct(CommandContext context, HashValue hash, long count, bool hasValues)
@@ -96,8 +97,15 @@ internal static class HashIteration
                 ReplyField(context.Reply, new HashField(at.Field, at.Value), hasValues);
             return;
         }
+        // Older members walk every hash with field expiry, and so draw other fields in another order.
+        bool drawsByIndex = hash.Packed == null && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
+        if (drawsByIndex && size < hash.Count && size - count >= hash.Count / 8)
+        {
+            ReplySkippingDue(context, hash, (int)count, hasValues);
+            return;
+        }
         IReadOnlySet<int> picked = Sample.Distinct(context.Random, (int)count, size);
-        if (hash.Packed == null && hash.Expiry == null)
+        if (drawsByIndex && size == hash.Count)
         {
             foreach (int index in picked)
                 ReplyField(context.Reply, hash.FieldAt(index), hasValues);
@@ -111,7 +119,25 @@ internal static class HashIteration
         }
     }
 
-    private static HashField RandomField(CommandContext context, HashValue hash, DeterministicRandom random)
+    /// <summary>Draws until it has enough fields that are not due. At least one draw in eight or so succeeds.</summary>
+    private static void ReplySkippingDue(CommandContext context, HashValue hash, int count, bool hasValues)
+    {
+        HashSet<int> picked = new(count);
+        while (picked.Count < count)
+        {
+            int index = context.Random.Next(hash.Count);
+            HashField field = hash.FieldAt(index);
+            if (!hash.IsDue(field.Name.Text, context.Horizon) && picked.Add(index))
+                ReplyField(context.Reply, field, hasValues);
+        }
+    }
+
+    /// <param name="context">The command's.</param>
+    /// <param name="hash">Has a field that is not due.</param>
+    /// <param name="random">The source of draws.</param>
+    /// <param name="firstLive">No field before this index is live; kept from draw to draw.</param>
+    private static HashField RandomField(
+        CommandContext context, HashValue hash, DeterministicRandom random, ref int firstLive)
     {
         // Due fields are absent; when nearly all are due, the first live one has to do.
         const int MaxTries = 100;
@@ -122,9 +148,9 @@ internal static class HashIteration
             if (!hash.IsDue(field.Name.AsText(scratch), context.Horizon))
                 return field;
         }
-        HashCursor at = hash.Walk(context.Horizon);
-        at.MoveNext();
-        return new HashField(at.Field, at.Value);
+        while (hash.IsDue(hash.FieldAt(firstLive).Name.AsText(scratch), context.Horizon))
+            firstLive++;
+        return hash.FieldAt(firstLive);
     }
 
     /// <summary>A small hash is returned as a whole, whatever COUNT says.</summary>

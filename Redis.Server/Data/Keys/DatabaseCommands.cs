@@ -51,11 +51,13 @@ internal static class DatabaseCommands
         }
 
         long expiry = from.ExpiryOf(source);
+        RedisType replaced = to.Peek(target).Type;
         to.Remove(target); // as in Redis, an existing key counts as new then
         to.Set(target, value.Clone());
         if (expiry >= 0)
             to.SetExpiry(target, expiry);
         to.Modified(target, EventClass.Generic, "copy_to"u8);
+        to.NotifyReplaced(target, replaced, value.Type);
         context.Reply.Integer(1);
     }
 

@@ -47,8 +47,8 @@ internal static class DumpCommands
             context.Reply.Error("ERR Invalid TTL value, must be >= 0"u8);
         else if (!DumpPayload.IsIntact(args[3], context.Options, context.Version))
             context.Reply.Error("ERR DUMP payload version or checksum are wrong"u8);
-        else if (!DumpPayload.TryRead(args[3], context.Options, out RedisValue value, context.Version))
-            context.Reply.Error("ERR Bad data format"u8);
+        else if (!DumpPayload.TryRead(args[3], context.Options, context.Version, out RedisValue value, out string? what))
+            context.Reply.Error(what is null ? "ERR Bad data format" : $"ERR Bad data format: the value is {what}");
         else
             Store(context, args[1], value, expiry, options);
     }
@@ -56,6 +56,7 @@ internal static class DumpCommands
     private static void Store(CommandContext context, ReadOnlySpan<byte> key, in RedisValue value, long expiry,
         RestoreOptions options)
     {
+        RedisType replaced = context.Keyspace.Peek(key).Type;
         bool isReplaced = options.Replaces && context.Keyspace.Remove(key);
         if (expiry != 0 && !options.IsAbsolute)
             expiry = unchecked(expiry + context.Now);
@@ -72,6 +73,7 @@ internal static class DumpCommands
             if (options.IdleSeconds >= 0)
                 context.Keyspace.SetIdle(key, options.IdleSeconds);
             context.Keyspace.Modified(key, EventClass.Generic, "restore"u8);
+            context.Keyspace.NotifyReplaced(key, replaced, value.Type);
         }
 
         context.Reply.Ok();

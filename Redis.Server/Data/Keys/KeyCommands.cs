@@ -125,6 +125,7 @@ internal static class KeyCommands
         if (!isSame)
         {
             long expiry = keyspace.ExpiryOf(source);
+            RedisType replaced = keyspace.Peek(target).Type;
             keyspace.Remove(source);
             keyspace.Remove(target); // as in Redis, an existing key counts as new then
             keyspace.Set(target, value);
@@ -132,6 +133,7 @@ internal static class KeyCommands
                 keyspace.SetExpiry(target, expiry);
             keyspace.Modified(source, EventClass.Generic, "rename_from"u8);
             keyspace.Modified(target, EventClass.Generic, "rename_to"u8);
+            keyspace.NotifyReplaced(target, replaced, value.Type);
         }
 
         if (onlyIfAbsent)

@@ -20,6 +20,9 @@ internal static class DataOptionsCodec
             options.IgnoresChecksums ? 1 : 0, options.StreamNodeMaxBytes, options.StreamNodeMaxEntries,
             options.Databases, options.SetMaxListpackEntries, options.SetMaxListpackValue,
             options.OnceRetention,
+            // Left out while they have their defaults, so that a group with older members writes the same bytes.
+            .. options.StreamIdmp == new DataOptions().StreamIdmp
+                ? (long[])[] : [options.StreamIdmp.Duration, options.StreamIdmp.MaxSize],
         ];
         byte[] bytes = new byte[values.Length * sizeof(long)];
         for (int i = 0; i < values.Length; i++)
@@ -51,6 +54,7 @@ internal static class DataOptionsCodec
             SetMaxListpackEntries = (int)Value(bytes, 15, defaults.SetMaxListpackEntries),
             SetMaxListpackValue = (int)Value(bytes, 16, defaults.SetMaxListpackValue),
             OnceRetention = Value(bytes, 17, defaults.OnceRetention),
+            StreamIdmp = (Value(bytes, 18, defaults.StreamIdmp.Duration), Value(bytes, 19, defaults.StreamIdmp.MaxSize)),
         };
     }
 

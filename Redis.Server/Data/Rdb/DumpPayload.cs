@@ -37,8 +37,14 @@ internal sealed class DumpPayload : IDisposable
 
     /// <summary>The value of an intact payload; false if it is damaged, or an empty collection.</summary>
     public static bool TryRead(
-        ReadOnlySpan<byte> payload, DataOptions options, out RedisValue value, int groupVersion = GroupVersion.Newest)
+        ReadOnlySpan<byte> payload, DataOptions options, out RedisValue value, int groupVersion = GroupVersion.Newest) =>
+        TryRead(payload, options, groupVersion, out value, out _);
+
+    /// <summary>The same; <paramref name="unsupported"/> names a value of Redis 8.8 or later that this server lacks.</summary>
+    public static bool TryRead(
+        ReadOnlySpan<byte> payload, DataOptions options, int groupVersion, out RedisValue value, out string? unsupported)
     {
+        unsupported = null;
         byte[] bytes = payload[..^RdbFormat.DumpFooterLength].ToArray();
         RdbInput input = new(bytes, bytes.Length);
         value = default;
@@ -53,8 +59,14 @@ internal sealed class DumpPayload : IDisposable
             value = reader.Read(input, (RdbType)input.ReadByte());
             return !value.IsNone && input.IsAtEnd;
         }
-        catch (RdbFormatException)
+        catch (RdbFormatException exception)
         {
+            if (exception is RdbUnsupportedException && (RdbType)bytes[0] >= RdbType.Array
+                && groupVersion >= GroupVersion.Redis88Details)
+            {
+                unsupported = exception.Message;
+            }
+
             return false;
         }
     }

@@ -19,24 +19,7 @@ internal sealed class FieldTimes
     private readonly List<(byte[] Name, long Time)> _read = [];
 
     /// <summary>Whether a file has any, or perhaps a value that looks so: this is a search for their name.</summary>
-    public static bool AreIn(Stream snapshot)
-    {
-        ReadOnlySpan<byte> name = RdbFile.FieldTimesField;
-        byte[] buffer = new byte[256 * 1024];
-        int kept = 0;
-        snapshot.Position = 0;
-        while (snapshot.Read(buffer, kept, buffer.Length - kept) is > 0 and int count)
-        {
-            Span<byte> read = buffer.AsSpan(0, kept + count);
-            if (read.IndexOf(name) >= 0)
-                return true;
-
-            kept = Math.Min(read.Length, name.Length - 1);
-            read[^kept..].CopyTo(buffer);
-        }
-
-        return false;
-    }
+    public static bool AreIn(Stream snapshot) => RdbFile.Mentions(snapshot, RdbFile.FieldTimesField);
 
     /// <summary>Writes them before their hash.</summary>
     public void Write(ExpiryTable times, RdbOutput output)

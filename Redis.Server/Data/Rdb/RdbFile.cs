@@ -118,4 +118,23 @@ internal static class RdbFile
         Utf8Formatter.TryFormat(value, digits, out int length);
         WriteField(output, name, digits[..length]);
     }
+
+    /// <summary>Whether the name of an auxiliary field occurs anywhere in a file, perhaps as part of a value.</summary>
+    public static bool Mentions(Stream snapshot, ReadOnlySpan<byte> name)
+    {
+        byte[] buffer = new byte[256 * 1024];
+        int kept = 0;
+        snapshot.Position = 0;
+        while (snapshot.Read(buffer, kept, buffer.Length - kept) is > 0 and int count)
+        {
+            Span<byte> read = buffer.AsSpan(0, kept + count);
+            if (read.IndexOf(name) >= 0)
+                return true;
+
+            kept = Math.Min(read.Length, name.Length - 1);
+            read[^kept..].CopyTo(buffer);
+        }
+
+        return false;
+    }
 }

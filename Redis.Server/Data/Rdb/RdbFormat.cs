@@ -6,7 +6,10 @@ internal enum RdbOpcode : byte
     /// <summary>Value types count up from 0, and these down from 255: what is from here on is no type.</summary>
     Lowest = 128,
 
-    /// <summary>Slots on their way from another node (Valkey 9.0).</summary>
+    /// <summary>The field names that several hashes share (Redis 8.10).</summary>
+    HashTemplate = 242,
+
+    /// <summary>Slots on their way from another node (Valkey 9.0). In Redis: what modules attach to the next key.</summary>
     SlotImport = 243,
 
     /// <summary>Hash slot sizes (7.4): slot, keys, keys with expiry.</summary>
@@ -94,6 +97,13 @@ internal enum RdbType : byte
 
     /// <summary>The same with entries that consumers have given back to their groups (8.8).</summary>
     StreamListPacks5 = 27,
+
+    /// <summary>An array (8.8).</summary>
+    Array = 28,
+
+    /// <summary>The first and the last of four forms of a hash with a template (8.10).</summary>
+    FirstHashTemplate = 29,
+    LastHashTemplate = 32,
 }
 
 /// <summary>Numbers of the format.</summary>
@@ -102,8 +112,11 @@ internal static class RdbFormat
     /// <summary>What we write: redis-server 7.0's version.</summary>
     public const int Version = 10;
 
-    /// <summary>The newest of Redis that we know: redis-server 8.8's version.</summary>
-    public const int NewestReadable = 14;
+    /// <summary>The newest of Redis that we know: redis-server 8.10's version, which only adds hash templates.</summary>
+    public const int NewestReadable = 15;
+
+    /// <summary>The newest that groups before <see cref="GroupVersion.Redis88Details"/> know: 8.8's.</summary>
+    private const int Redis88 = 14;
 
     /// <summary>The newest that groups before <see cref="GroupVersion.Redis88"/> know: 8.6's.</summary>
     private const int NewestBefore = 13;
@@ -119,7 +132,11 @@ internal static class RdbFormat
 
     /// <summary>Whether all that such a file may hold is known.</summary>
     public static bool IsKnown(int version, int groupVersion) => version == Valkey
-        || (version >= 1 && version <= (groupVersion < GroupVersion.Redis88 ? NewestBefore : NewestReadable));
+        || (version >= 1 && version <= NewestOf(groupVersion));
+
+    /// <summary>The newest version of Redis that all members of a group know.</summary>
+    public static int NewestOf(int groupVersion) => groupVersion < GroupVersion.Redis88 ? NewestBefore
+        : groupVersion < GroupVersion.Redis88Details ? Redis88 : NewestReadable;
 
     /// <summary>Bytes of a DUMP payload after the value: version (2) and checksum (8).</summary>
     public const int DumpFooterLength = 10;

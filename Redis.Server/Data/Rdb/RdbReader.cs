@@ -181,6 +181,10 @@ internal sealed class RdbReader
                 throw new RdbUnsupportedException("It has functions in the form of a release candidate of Redis 7.0");
             case RdbOpcode.SlotImport when _version >= RdbFormat.Valkey:
                 throw new RdbUnsupportedException("It has slots that are on their way from another node: save it again when they have arrived");
+            case RdbOpcode.SlotImport when _values.NamesUnsupported(sinceVersion: 12):
+                throw new RdbUnsupportedException("It has keys with metadata of a module, and this server has no modules");
+            case RdbOpcode.HashTemplate when _values.NamesUnsupported(sinceVersion: 15):
+                throw new RdbUnsupportedException("It has hash templates of Redis 8.10, which this server does not have");
             default:
                 throw RdbFormat.IsKnown(_version, GroupVersion) ? _input.Damaged($"Unknown record {(byte)opcode}")
                     : new RdbUnsupportedException($"It has a record {(byte)opcode} of RDB version {_version}, which this server does not know");
@@ -244,7 +248,7 @@ internal sealed class RdbReader
         {
             // A snapshot of a later release may mean more than its keys.
             if (!RdbFormat.IsKnown(_version, GroupVersion))
-                throw new RdbUnsupportedException($"RDB version {_version} is not one of 1 to {RdbFormat.NewestReadable}");
+                throw new RdbUnsupportedException($"RDB version {_version} is not one of 1 to {RdbFormat.NewestOf(GroupVersion)}");
 
             _values.Origin = RdbOrigin.Snapshot;
         }

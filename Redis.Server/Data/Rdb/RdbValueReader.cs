@@ -16,8 +16,8 @@ internal enum RdbOrigin
 }
 
 /// <summary>
-/// Reads values in every form that Redis 6.2 to 8.8 and Valkey 9.0 write, and older ones. Memory grows only with what
-/// has arrived. Returns no value for an empty collection, which Redis skips.
+/// Reads values in every form that Redis up to 8.10 and Valkey 9 write, but arrays and hash templates. Memory grows only
+/// with what has arrived. Returns no value for an empty collection, which Redis skips.
 /// </summary>
 internal sealed class RdbValueReader(DataOptions options)
 {
@@ -58,8 +58,19 @@ internal sealed class RdbValueReader(DataOptions options)
         RdbType.HashMetadataPreRelease or RdbType.HashListPackExpiryPreRelease =>
             throw new RdbUnsupportedException(
                 "a hash in the form of a release candidate of Redis 7.4, which this server cannot read"),
+        RdbType.Array when NamesUnsupported(sinceVersion: 14) =>
+            throw new RdbUnsupportedException("an array of Redis 8.8, which this server does not have"),
+        >= RdbType.FirstHashTemplate and <= RdbType.LastHashTemplate when NamesUnsupported(sinceVersion: 15) =>
+            throw new RdbUnsupportedException("a hash with a template of Redis 8.10, which this server does not have"),
         _ => throw Unknown(input, type),
     };
+
+    /// <summary>
+    /// Whether a feature that Redis has since an RDB version is refused by its name. The reason can become replicated
+    /// state, so all members must give the same.
+    /// </summary>
+    public bool NamesUnsupported(int sinceVersion) =>
+        Version >= sinceVersion && Version < RdbFormat.Valkey && GroupVersion >= Data.GroupVersion.Redis88Details;
 
     private static RedisValue ValueOf(RedisObject? value) => value is { Count: > 0 } ? new RedisValue(value) : default;
 

@@ -48,6 +48,10 @@ internal sealed record DataOptions
     /// <summary>stream-node-max-entries; 0: no limit.</summary>
     public long StreamNodeMaxEntries { get; init; } = 100;
 
+    /// <summary>stream-idmp-duration, in seconds, and stream-idmp-maxsize.</summary>
+    public (long Duration, long MaxSize) StreamIdmp { get; init; } =
+        (StreamProducers.DefaultDuration, StreamProducers.DefaultMost);
+
     /// <summary>databases</summary>
     public int Databases { get; init; } = 16;
 

@@ -139,6 +139,10 @@ internal sealed class Databases
     /// <summary>Fields of hashes that were removed because they were due (INFO expired_subkeys).</summary>
     public long ExpiredFields => Sum(static keyspace => keyspace.ExpiredFields);
 
+    /// <inheritdoc cref="Keyspace.ActivelyExpired"/>
+    public (long Keys, long Fields) ActivelyExpired =>
+        (Sum(static keyspace => keyspace.ActivelyExpired.Keys), Sum(static keyspace => keyspace.ActivelyExpired.Fields));
+
     /// <summary>
     /// Values that Redis would have freed in the background: here the garbage collector does that with all (INFO
     /// lazyfreed_objects).

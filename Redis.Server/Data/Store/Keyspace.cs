@@ -66,6 +66,9 @@ internal sealed class Keyspace
     /// <summary>Fields of hashes that were removed because they were due (INFO expired_subkeys).</summary>
     public long ExpiredFields { get; private set; }
 
+    /// <summary>The part of those keys and fields that no command met (INFO expired_keys_active).</summary>
+    public (long Keys, long Fields) ActivelyExpired { get; private set; }
+
     /// <summary>Keys that somebody watches on this node.</summary>
     public int WatchedKeys => _watched?.Count ?? 0;
 
@@ -161,7 +164,7 @@ internal sealed class Keyspace
     /// </summary>
     public void Set(ReadOnlySpan<byte> key, RedisValue value, bool keepExpiry = false)
     {
-        int entry = Prepare(key, keepExpiry, out bool isNew);
+        int entry = Prepare(key, value.Type, keepExpiry, out bool isNew);
         Store(entry, value);
         if (value.Object == null)
             return;
@@ -179,7 +182,7 @@ internal sealed class Keyspace
     public void SetString(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool keepExpiry = false)
     {
         PackedForm form = PackedForm.OfString(value, stackalloc byte[PackedForm.MostIntegerBytes]);
-        int entry = Prepare(key, keepExpiry, out _, form.Bytes.Length);
+        int entry = Prepare(key, RedisType.String, keepExpiry, out _, form.Bytes.Length);
         _keys.SetString(entry, form);
     }
 
@@ -244,8 +247,10 @@ internal sealed class Keyspace
             expired++;
         }
 
+        int keys = expired;
         while (expired < budget && _fieldExpiries.Earliest < _databases.Now)
             expired += ExpireFields(_fieldExpiries.EarliestName, budget - expired);
+        ActivelyExpired = (ActivelyExpired.Keys + keys, ActivelyExpired.Fields + expired - keys);
         return expired;
     }
 
@@ -351,6 +356,24 @@ internal sealed class Keyspace
         _databases.Observer?.FieldExpires(Number, key, field);
     }
 
+    /// <summary>Names a field for the notification about its hash that follows. Returns <paramref name="isChanged"/>.</summary>
+    public bool NoteField(ReadOnlySpan<byte> field, bool isChanged = true)
+    {
+        if (isChanged)
+            _databases.Observer?.FieldChanged(field);
+        return isChanged;
+    }
+
+    /// <summary>Notifies that a key's whole value was replaced, unless <paramref name="before"/> is none.</summary>
+    public void NotifyReplaced(ReadOnlySpan<byte> key, RedisType before, RedisType after)
+    {
+        if (before == RedisType.None)
+            return;
+        Notify(EventClass.Overwritten, "overwritten"u8, key);
+        if (before != after)
+            Notify(EventClass.TypeChanged, "type_changed"u8, key);
+    }
+
     /// <summary>A keyspace notification, such as (String, "set", key).</summary>
     public void Notify(EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key) =>
         _databases.Observer?.Event(Number, kind, name, key);
@@ -433,7 +456,8 @@ internal sealed class Keyspace
     public long MemoryOf(ReadOnlySpan<byte> key) => _keys.IndexOf(key) is >= 0 and int index ? _keys.BytesOf(index) : 0;
 
     /// <summary>CONFIG RESETSTAT.</summary>
-    public void ResetStatistics() => (Hits, Misses, ExpiredKeys, ExpiredFields) = (0, 0, 0, 0);
+    public void ResetStatistics() =>
+        (Hits, Misses, ExpiredKeys, ExpiredFields, ActivelyExpired) = (0, 0, 0, 0, default);
 
     /// <summary>One step of SCAN: see <see cref="HashTable{TItem}.Scan"/>.</summary>
     public ulong Scan(ulong cursor, List<int> found) => _keys.Scan(cursor, found);
@@ -522,7 +546,7 @@ internal sealed class Keyspace
     /// The entry of a key that is going to hold something else, in a record of <paramref name="length"/> bytes if that
     /// is known.
     /// </summary>
-    private int Prepare(ReadOnlySpan<byte> key, bool keepExpiry, out bool isNew, int length = 0)
+    private int Prepare(ReadOnlySpan<byte> key, RedisType type, bool keepExpiry, out bool isNew, int length = 0)
     {
         int entry = _keys.GetOrAdd(key, out bool existed, length);
         if (existed && IsGone(in _keys.EntryAt(entry), entry))
@@ -545,6 +569,8 @@ internal sealed class Keyspace
 
         Changes(entry);
         _databases.Blocked.KeyGoes(Number, key, _keys.ApartValueAt(entry));
+        if (_databases.Observer is not null)
+            NotifyReplaced(key, _keys.ValueAt(entry).Type, type);
         if (found.ExpirySlot != 0 && !keepExpiry)
             _expiries.Remove(entry);
         return entry;

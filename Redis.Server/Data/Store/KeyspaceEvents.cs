@@ -39,6 +39,12 @@ internal enum EventClass
 
     /// <summary>n: a key was created.</summary>
     New = 1 << 13,
+
+    /// <summary>o: a key's whole value was replaced.</summary>
+    Overwritten = 1 << 14,
+
+    /// <summary>c: by one of another type.</summary>
+    TypeChanged = 1 << 15,
 }
 
 /// <summary>
@@ -54,6 +60,11 @@ internal interface IKeyspaceObserver
 
     /// <summary>A notification such as (String, "set", key).</summary>
     void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key);
+
+    /// <summary>A field that the next event of the class <see cref="EventClass.Hash"/> is about.</summary>
+    void FieldChanged(ReadOnlySpan<byte> field)
+    {
+    }
 
     /// <summary>A field of a hash is about to go because it is due.</summary>
     void FieldExpires(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)

@@ -26,6 +26,12 @@ internal sealed class KeyspaceObservers(IReadOnlyList<IKeyspaceObserver> observe
             observer.Event(database, kind, name, key);
     }
 
+    public void FieldChanged(ReadOnlySpan<byte> field)
+    {
+        foreach (IKeyspaceObserver observer in observers)
+            observer.FieldChanged(field);
+    }
+
     public void FieldExpires(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
         foreach (IKeyspaceObserver observer in observers)

@@ -1,5 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using System.IO.Hashing;
+using System.Numerics;
 using System.Security.Cryptography;
 using Redis.Server.Protocol;
 
@@ -20,6 +22,9 @@ internal ref struct ProducerArguments
 
     /// <summary>What the producer calls the entry.</summary>
     public ReadOnlySpan<byte> Id { get; private set; }
+
+    /// <summary>What release 0.2.0 called an entry of IDMPAUTO, which a stream may still remember; or empty.</summary>
+    public ReadOnlySpan<byte> FormerId { get; private set; }
 
     /// <summary>
     /// Reads the option at <paramref name="index"/>, and goes behind it. False where it is none of these, and after an
@@ -60,10 +65,40 @@ internal ref struct ProducerArguments
     }
 
     /// <summary>IDMPAUTO: the id follows from fields and values, in whatever order they come.</summary>
-    public void Complete(CommandArgs pairs)
+    public void Complete(CommandArgs pairs, int groupVersion)
     {
         if (!_isAutomatic)
             return;
+        FormerId = FormerIdOf(pairs);
+        Id = groupVersion >= GroupVersion.Redis88Details ? IdOf(pairs) : FormerId;
+    }
+
+    /// <summary>The id that Redis computes, so that retries are recognized after a migration in either direction.</summary>
+    private static byte[] IdOf(CommandArgs pairs)
+    {
+        XxHash128 hash = new();
+        Span<byte> length = stackalloc byte[sizeof(long)];
+        ulong sumLow = 0, sumHigh = 0, xorLow = 0, xorHigh = 0;
+        for (int i = 0; i < pairs.Count; i += 2)
+        {
+            BinaryPrimitives.WriteInt64LittleEndian(length, pairs[i].Length);
+            hash.Reset();
+            hash.Append(pairs[i]);
+            hash.Append(length);
+            hash.Append(pairs[i + 1]);
+            UInt128 pair = hash.GetCurrentHashAsUInt128();
+            (ulong low, ulong high) = ((ulong)pair, (ulong)(pair >> 64));
+            (sumLow, sumHigh, xorLow, xorHigh) = (sumLow + low, sumHigh + high, xorLow ^ low, xorHigh ^ high);
+        }
+
+        byte[] id = new byte[AutomaticIdLength];
+        BinaryPrimitives.WriteUInt128LittleEndian(id, new UInt128(
+            upper: sumHigh ^ BitOperations.RotateLeft(xorLow, 1), lower: sumLow ^ BitOperations.RotateLeft(xorHigh, 1)));
+        return id;
+    }
+
+    private static byte[] FormerIdOf(CommandArgs pairs)
+    {
         UInt128 sum = 0;
         Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
         for (int i = 0; i < pairs.Count; i += 2)
@@ -80,6 +115,6 @@ internal ref struct ProducerArguments
 
         byte[] id = new byte[AutomaticIdLength];
         BinaryPrimitives.WriteUInt128LittleEndian(id, sum);
-        Id = id;
+        return id;
     }
 }

@@ -67,7 +67,7 @@ internal static class StreamAdd
             return;
         }
 
-        addition.Producer.Complete(pairs);
+        addition.Producer.Complete(pairs, context.Version);
         if (addition.Producer.IsGiven && addition.Given == Given.Nothing
             && IsThere(context, stream?.Producers, addition.Producer))
         {
@@ -96,7 +96,7 @@ internal static class StreamAdd
 
         if (stream is null)
         {
-            stream = new StreamValue();
+            stream = StreamValue.Create(context.Options);
             context.Keyspace.Set(key, new RedisValue(stream));
         }
 
@@ -117,7 +117,10 @@ internal static class StreamAdd
     private static bool IsThere(CommandContext context, StreamProducers? producers, ProducerArguments producer)
     {
         StreamId earlier = default;
-        bool isThere = producers?.TryFind(producer.Name, producer.Id, context.Now, out earlier) == true;
+        bool isThere = producers is not null
+            && (producers.TryFind(producer.Name, producer.Id, context.Now, out earlier)
+                || (!producer.FormerId.IsEmpty
+                    && producers.TryFind(producer.Name, producer.FormerId, context.Now, out earlier)));
         if (isThere)
         {
             producers!.Duplicates++;

@@ -47,7 +47,7 @@ internal static class StreamGroupCommands
             return;
         if (stream is null)
         {
-            stream = new StreamValue();
+            stream = StreamValue.Create(context.Options);
             context.Keyspace.Set(args[2], new RedisValue(stream));
             context.Keyspace.Modified(args[2]);
         }

@@ -56,7 +56,7 @@ internal static class StreamInfoCommands
             context.Reply.Text("name"u8, group.Name);
             context.Reply.Number("consumers"u8, group.Consumers.Count);
             context.Reply.Number("pending"u8, group.PendingCount);
-            Progress(context.Reply, stream, group);
+            Progress(context, stream, group);
         }
     }
 
@@ -90,7 +90,7 @@ internal static class StreamInfoCommands
             Producers(reply, stream.Producers ?? new StreamProducers(new MemoryTally()), context.TimeOfDay);
         if (isFull)
         {
-            Contents(reply, stream, count < 0 ? DefaultCount : count == 0 ? long.MaxValue : count, tellsMore);
+            Contents(context, stream, count < 0 ? DefaultCount : count == 0 ? long.MaxValue : count, tellsMore);
             return;
         }
 
@@ -114,8 +114,9 @@ internal static class StreamInfoCommands
     /// <summary>
     /// Entries, groups with their pending entries, consumers with theirs: so many of each list of entries.
     /// </summary>
-    private static void Contents(RespWriter reply, StreamValue stream, long most, bool tellsMore)
+    private static void Contents(CommandContext context, StreamValue stream, long most, bool tellsMore)
     {
+        RespWriter reply = context.Reply;
         reply.BulkString("entries"u8);
         reply.Entries(stream.Range(StreamId.Min, StreamId.Max), most);
         reply.BulkString("groups"u8);
@@ -124,7 +125,7 @@ internal static class StreamInfoCommands
         {
             reply.MapHeader(tellsMore ? 8 : 7);
             reply.Text("name"u8, group.Name);
-            Progress(reply, stream, group);
+            Progress(context, stream, group);
             reply.Number("pel-count"u8, group.PendingCount);
             if (tellsMore)
                 reply.Number("nacked-count"u8, group.GivenBackCount);
@@ -144,11 +145,12 @@ internal static class StreamInfoCommands
     }
 
     /// <summary>How far the group has come.</summary>
-    private static void Progress(RespWriter reply, StreamValue stream, StreamGroup group)
+    private static void Progress(CommandContext context, StreamValue stream, StreamGroup group)
     {
+        RespWriter reply = context.Reply;
         reply.Id("last-delivered-id"u8, group.LastDeliveredId);
         reply.Count("entries-read"u8, group.EntriesRead);
-        reply.Count("lag"u8, stream.LagOf(group));
+        reply.Count("lag"u8, stream.LagOf(group, context.Version));
     }
 
     private static void Pending(RespWriter reply, StreamGroup.PendingCursor at, long most, bool showsConsumer)

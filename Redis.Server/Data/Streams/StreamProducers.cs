@@ -9,9 +9,8 @@ internal sealed class StreamProducers
 {
     public const long LongestDuration = 86_400;
     public const long HighestMost = 10_000;
-
-    private const long DefaultDuration = 100;
-    private const long DefaultMost = 100;
+    public const long DefaultDuration = 100;
+    public const long DefaultMost = 100;
 
     // Table entries, a place in a queue, and the headers of what they refer to.
     private const int BytesAnEntry = 120;

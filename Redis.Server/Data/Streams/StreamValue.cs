@@ -99,6 +99,15 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The same, from here on there.</summary>
     public StreamProducers MakeProducers() => Producers ??= new StreamProducers(_tally);
 
+    /// <summary>An empty stream with the configured limits for producers.</summary>
+    public static StreamValue Create(DataOptions options)
+    {
+        StreamValue stream = new();
+        if (options.StreamIdmp != (StreamProducers.DefaultDuration, StreamProducers.DefaultMost))
+            stream.MakeProducers().Configure(options.StreamIdmp.Duration, options.StreamIdmp.MaxSize);
+        return stream;
+    }
+
     /// <summary>Whether they have never added anything, and are remembered as usual: that need not be said.</summary>
     public void DropIdleProducers() => Producers = Producers is { IsIdle: true } ? null : Producers;
 
@@ -217,7 +226,7 @@ internal sealed class StreamValue : RedisObject
     /// <summary>
     /// How many entries the group has still to read, as far as that can be told without counting; otherwise -1.
     /// </summary>
-    public long LagOf(StreamGroup group)
+    public long LagOf(StreamGroup group, int groupVersion = GroupVersion.Newest)
     {
         if (EntriesAdded == 0 || _count == 0)
             return 0;
@@ -226,6 +235,9 @@ internal sealed class StreamValue : RedisObject
         long read = group.EntriesRead != StreamGroup.UnknownCount && !HasDeletedFrom(group.LastDeliveredId)
             ? group.EntriesRead
             : EntriesReadAt(group.LastDeliveredId);
+        // XSETID can lower the count of added entries below what the group has read.
+        if (read > EntriesAdded && groupVersion >= GroupVersion.Redis88Details)
+            return group.LastDeliveredId >= LastId ? 0 : StreamGroup.UnknownCount;
         return read == StreamGroup.UnknownCount ? StreamGroup.UnknownCount : EntriesAdded - read;
     }
 

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.IO.Hashing;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
@@ -114,7 +115,7 @@ internal static class ConditionalCommands
         }
 
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength], digits = stackalloc byte[16];
-        XxHash3.Of(value.AsSpan(scratch)).TryFormat(digits, out _, "x16", CultureInfo.InvariantCulture);
+        XxHash3.HashToUInt64(value.AsSpan(scratch)).TryFormat(digits, out _, "x16", CultureInfo.InvariantCulture);
         context.Reply.BulkString(digits);
     }
 

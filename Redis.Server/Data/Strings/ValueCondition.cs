@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.IO.Hashing;
 
 namespace Redis.Server.Data;
 
@@ -68,7 +69,7 @@ internal readonly ref struct ValueCondition
         else if (Operand.Length == DigestLength)
         {
             isEqual = ulong.TryParse(Operand, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture,
-                out ulong digest) && digest == XxHash3.Of(text);
+                out ulong digest) && digest == XxHash3.HashToUInt64(text);
         }
         else
         {

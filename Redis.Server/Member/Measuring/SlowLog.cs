@@ -22,13 +22,13 @@ internal sealed record SlowLogEntry(long Id, long Time, long Microseconds, IRead
 /// </summary>
 internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secrets)
 {
-    private const int MostArguments = 32;
-    private const int LongestArgument = 128;
-
     private readonly LinkedList<SlowLogEntry> _entries = new();
     private long _nextId;
 
     public int Count => _entries.Count;
+
+    /// <summary>All commands that were added since the start or CONFIG RESETSTAT; times are microseconds.</summary>
+    public (long Count, long Longest, long Sum) Statistics { get; set; }
 
     /// <summary>Newest first.</summary>
     public IEnumerable<SlowLogEntry> Entries => _entries;
@@ -36,6 +36,7 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
     public void Add(Command command, CommandArgs args, long microseconds, IClientIdentity? client)
     {
         long now = Platform.UtcNow.ToUnixTimeSeconds();
+        Statistics = (Statistics.Count + 1, Math.Max(Statistics.Longest, microseconds), Statistics.Sum + microseconds);
         bool isLowerCase = client is { WritesLowerCase: true };
         IReadOnlyList<byte[]> words = command.Form is { } form
             ? [.. NamesOf(form.Of, isLowerCase || client is null), .. form.Arguments(args)]
@@ -55,9 +56,10 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
     private List<byte[]> Shorten(Command command, CommandArgs args)
     {
         List<byte[]> shortened = [];
-        int shown = args.Count > MostArguments ? MostArguments - 1 : args.Count;
+        int shown = args.Count > options.SlowLogMaxArguments ? options.SlowLogMaxArguments - 1 : args.Count;
+        int longest = options.SlowLogMaxArgumentLength;
         for (int i = 0; i < shown; i++)
-            shortened.Add(secrets.IsSecret(command, args, i) ? SecretArguments.Shown : Shorten(args[i]));
+            shortened.Add(secrets.IsSecret(command, args, i) ? SecretArguments.Shown : Shorten(args[i], longest));
 
         if (shown < args.Count)
             shortened.Add(Encoding.ASCII.GetBytes($"... ({args.Count - shown} more arguments)"));
@@ -65,8 +67,8 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
         return shortened;
     }
 
-    private static byte[] Shorten(ReadOnlySpan<byte> argument) => argument.Length <= LongestArgument
+    private static byte[] Shorten(ReadOnlySpan<byte> argument, int longest) => argument.Length <= longest
         ? argument.ToArray()
-        : [.. argument[..LongestArgument],
-            .. Encoding.ASCII.GetBytes($"... ({argument.Length - LongestArgument} more bytes)")];
+        : [.. argument[..longest],
+            .. Encoding.ASCII.GetBytes($"... ({argument.Length - longest} more bytes)")];
 }

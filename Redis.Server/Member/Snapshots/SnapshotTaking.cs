@@ -48,7 +48,9 @@ internal sealed class SnapshotTaking(
     public long CurrentSeconds => IsInProgress ? (long)Platform.ElapsedSince(_startedAt).TotalSeconds : -1;
 
     /// <summary>Whether the last attempt succeeded.</summary>
-    public bool LastSucceeded { get; private set; } = true;
+    public bool LastSucceeded => ConsecutiveFailures == 0;
+
+    public int ConsecutiveFailures { get; private set; }
 
     /// <summary>Unix time in seconds of the last one; of the start, as in Redis, before the first.</summary>
     public long LastSavedAt { get; private set; } = RaftClock.Now / 1000;
@@ -149,7 +151,7 @@ internal sealed class SnapshotTaking(
 
     private string? End(string? failure)
     {
-        LastSucceeded = failure is null;
+        ConsecutiveFailures = failure is null ? 0 : ConsecutiveFailures + 1;
         if (failure is null)
         {
             Taken++;

@@ -71,6 +71,9 @@ internal enum EffectWord
 
     /// <summary>With the id that the group has now.</summary>
     Group,
+
+    /// <summary>With the limits for producers that the stream has now, and the id that XIDMPRECORD names.</summary>
+    Producers,
 }
 
 /// <summary>
@@ -125,8 +128,8 @@ internal static class EffectWords
         ["xtrim"] = EffectWord.StreamLength,
         ["xdelex"] = EffectWord.StreamRemovals,
         ["xackdel"] = EffectWord.StreamRemovals,
-        ["xcfgset"] = EffectWord.None,
-        ["xidmprecord"] = EffectWord.None,
+        ["xcfgset"] = EffectWord.Producers,
+        ["xidmprecord"] = EffectWord.Producers,
         ["xnack"] = EffectWord.None,
         ["xgroup|create"] = EffectWord.Group,
         ["xgroup|setid"] = EffectWord.Group,

@@ -65,7 +65,7 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
             return; // nothing was changed; or what a script has called has been said
 
         EffectWord word = EffectWords.Of(command, _context.Version);
-        if (_changes > 0 || word is EffectWord.AlwaysAsGiven or EffectWord.Group)
+        if (_changes > 0 || word is EffectWord.AlwaysAsGiven or EffectWord.Group or EffectWord.Producers)
             Say(word, command, args);
     }
 
@@ -92,7 +92,15 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
     /// A consumer has given an entry back. In Redis 7.0 it keeps it, and has had it for so long that all may claim it.
     /// </summary>
     public void GivenBack(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
-        long deliveries) => Claimed(key, group, id, consumer, deliveryTime: 0, deliveries);
+        long deliveries)
+    {
+        Claimed(key, group, id, consumer, deliveryTime: 0, deliveries);
+        if (_context.Version < GroupVersion.Redis88Details)
+            return;
+
+        _count++;
+        StreamStateCommands.WriteReleased(Commands, key, group, [id], isLast: true);
+    }
 
     /// <summary>An entry was deleted, and there may be others before it.</summary>
     public void Removed(StreamId id)
@@ -218,6 +226,12 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
             case EffectWord.Group:
                 SayGroup(args);
                 break;
+            case EffectWord.Producers when command.Name == "xcfgset":
+                BeginProducers(args[1], ids: 0);
+                break;
+            case EffectWord.Producers when BeginProducers(args[1], ids: 1):
+                With(args, 2, 5);
+                break;
         }
     }
 
@@ -318,12 +332,9 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
     private void SayFields(CommandArgs args, bool hasValues)
     {
         HashValue? hash = Find<HashValue>(args[1]);
-        int fields = 2;
-        while (!args.Is(fields, "fields"u8))
-            fields++;
-
+        _ = FieldBlock.TryFind(args, hasValues ? 2 : 1, out int fields, out int end);
         bool tellsAll = hasValues || _context.Version >= GroupVersion.FieldTimesOfReplicas;
-        for (int i = fields + 2; i < args.Count; i += hasValues ? 2 : 1)
+        for (int i = fields + 2; i < end; i += hasValues ? 2 : 1)
         {
             if (hash is null || !hash.Contains(args[i], _context.Horizon))
                 Begin(3, "HDEL"u8).With(args[1]).With(args[i]);
@@ -418,7 +429,26 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
 
         With(stream.LastId);
         With(args, id + 1, args.Count);
+        if (stream.Producers?.All is { Count: > 0 } sent && sent.IdAt(sent.Last) == stream.LastId
+            && BeginProducers(args[1], ids: 1))
+        {
+            StreamProducers.Sent last = sent.ValueAt(sent.Last);
+            StreamStateCommands.Add(Commands, last.Producer, last.Id, stream.LastId);
+        }
+
         SayRemoved(args[1]);
+    }
+
+    /// <summary>False in a group whose older members send replicas nothing about producers.</summary>
+    private bool BeginProducers(ReadOnlySpan<byte> key, int ids)
+    {
+        if (_context.Version < GroupVersion.Redis88Details)
+            return false;
+
+        Select(_context.Keyspace.Number);
+        _count++;
+        StreamStateCommands.BeginProducers(Commands, key, Find<StreamValue>(key)!.Producers!, ids);
+        return true;
     }
 
     /// <summary>XGROUP CREATE and SETID, with the id that $ stood for.</summary>

@@ -3,7 +3,7 @@ using System.Globalization;
 namespace Redis.Server.Replication;
 
 /// <summary>
-/// The replication id that a replica gets with a copy behind which more is told (<see cref="FieldTimesFeed"/>): it says
+/// The replication id that a replica gets with a copy behind which more is told (<see cref="CopySupplement"/>): it says
 /// up to which offset that goes. A replica that breaks off before it is not where others of its offset are.
 /// </summary>
 internal static class ReplicaHistory

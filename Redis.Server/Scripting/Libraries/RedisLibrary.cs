@@ -172,7 +172,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return "ERR Write commands are not allowed from read-only scripts.";
         if (context.Forbids(command))
             return System.Text.Encoding.ASCII.GetString(Errors.ReadOnly);
-        if (Run.RefusesOom && command.Has(CommandFlags.DenyOom) && !Run.HasWritten)
+        if (Run.RefusesOom && command.DeniesOom(context.Version) && !Run.HasWritten)
             return "OOM command not allowed when used memory > 'maxmemory'.";
         if (command.MayWrite)
             context.Once.OnScriptWrite();

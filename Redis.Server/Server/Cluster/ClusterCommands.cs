@@ -33,9 +33,9 @@ internal static class ClusterCommands
             LocalCommand.OfNode("myid", 2, Flags, AclCategories.None, Alike(MyId)),
             LocalCommand.OfNode("myshardid", 2, Flags, AclCategories.None, Alike(MyShardId)),
             LocalCommand.OfNode("keyslot", 3, Flags, AclCategories.None, Alike(KeySlotOf)),
-            AboutKeys("countkeysinslot", 3, CountKeysInSlot),
-            AboutKeys("getkeysinslot", 4, GetKeysInSlot),
-            AboutKeys("slot-stats", -4, SlotStats),
+            AboutKeys("countkeysinslot", 3, CommandFlags.Stale, CountKeysInSlot),
+            AboutKeys("getkeysinslot", 4, CommandFlags.Stale, GetKeysInSlot),
+            AboutKeys("slot-stats", -4, Flags, SlotStats),
         ]),
         new LocalCommand("readonly", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
             (client, _, reply) => SwitchReads(client, true, reply)),
@@ -108,10 +108,10 @@ internal static class ClusterCommands
     /// <summary>
     /// For those about the keys of a slot. The index of them may have to be made first, which lets others in between.
     /// </summary>
-    private static LocalCommand AboutKeys(string name, int arity, GroupHandler handler)
+    private static LocalCommand AboutKeys(string name, int arity, CommandFlags flags, GroupHandler handler)
     {
         LocalReplyHandler answer = Member(handler);
-        return new LocalCommand(name, arity, Flags, AclCategories.None, Ask)
+        return new LocalCommand(name, arity, flags, AclCategories.None, Ask)
         {
             InTransaction = (client, args, reply) =>
             {

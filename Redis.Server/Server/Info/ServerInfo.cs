@@ -13,6 +13,9 @@ namespace Redis.Server.Server;
 /// <summary>INFO: Redis's sections and field names in Redis's order, and raft. Application's turn only.</summary>
 internal sealed class ServerInfo
 {
+    // As in Redis, a client counts as active for so long after a request.
+    private const int ActiveMilliseconds = 512;
+
     private readonly (string Name, bool IsDefault, Action<StringBuilder> Write)[] _sections;
     private readonly ClientServices _services;
     private readonly (string Name, bool IsDefault, Action<StringBuilder> Write)[] _ofSentinel;
@@ -32,9 +35,11 @@ internal sealed class ServerInfo
             ("clients", true, WriteClients),
             ("memory", true, text => MemoryInfo.Write(text, services)),
             ("persistence", true, WritePersistence),
+            ("threads", true, WriteThreads),
             ("stats", true, text => StatisticsInfo.WriteStats(text, services)),
             ("replication", true, text => ReplicationInfo.Write(text, services, _asFollower)),
             ("cpu", true, WriteCpu),
+            ("hotkeys", true, WriteHotKeys),
             ("modules", true, text => InfoText.Section(text, "Modules",
                 ("module", "name=raft,ver=1,api=1,filters=0,usedby=[],using=[],options=[]"))),
             ("commandstats", false, text => StatisticsInfo.WriteCommands(text, statistics)),
@@ -145,10 +150,26 @@ internal sealed class ServerInfo
             ("tracking_clients", _services.Invalidations.Clients),
             ("pubsub_clients", _services.Clients.InAnyOrder.Count(client => client.Local.Subscriptions.Total > 0)),
             ("watching_clients", _services.Databases.Watchers),
+            ("active_clients", _services.Clients.InAnyOrder.Count(
+                client => Platform.TickCount - client.Session.LastActiveAt < ActiveMilliseconds)),
             ("clients_in_timeout_table", waiting?.CountWithDeadline ?? 0),
             ("total_watched_keys", _services.Databases.WatchedKeys),
             ("total_blocking_keys", waiting?.KeyCount ?? 0),
             ("total_blocking_keys_on_nokey", waiting?.GroupKeyCount ?? 0));
+    }
+
+    private void WriteThreads(StringBuilder text)
+    {
+        Traffic traffic = _services.Clients.Traffic;
+        InfoText.Section(text, "Threads", ("io_thread_0", string.Create(CultureInfo.InvariantCulture,
+            $"clients={_services.Clients.Count},reads={traffic.Reads},writes={traffic.Writes}")));
+    }
+
+    private void WriteHotKeys(StringBuilder text)
+    {
+        InfoText.Section(text, "Hotkeys");
+        if (_services.Meter.HotKeys is { } search)
+            InfoText.Fields(text, ("hotkeys-tracking-active", search.IsActive ? 1 : 0));
     }
 
     private void WritePersistence(StringBuilder text)
@@ -171,6 +192,7 @@ internal sealed class ServerInfo
             ("rdb_last_bgsave_time_sec", snapshots.LastSeconds),
             ("rdb_current_bgsave_time_sec", snapshots.CurrentSeconds),
             ("rdb_saves", snapshots.Taken),
+            ("rdb_saves_consecutive_failures", snapshots.ConsecutiveFailures),
             ("rdb_last_cow_size", 0),
             ("rdb_last_load_keys_expired", 0),
             ("rdb_last_load_keys_loaded", host.States.Loading.LoadedKeys),

@@ -31,6 +31,9 @@ internal sealed class ServerSampler(
     /// <summary>The most memory the data has taken.</summary>
     public long PeakMemory { get; private set; }
 
+    /// <summary>When that was, in Unix milliseconds.</summary>
+    public long PeakMemoryAt { get; private set; } = RaftClock.Now;
+
     /// <summary>Takes one. Called about ten times a second, one call at a time.</summary>
     public void Sample()
     {
@@ -46,6 +49,7 @@ internal sealed class ServerSampler(
         (long turns, TimeSpan busy) = SocketLoop.Work;
         Turns.Sample(turns, elapsed);
         BusyTime.Sample((long)busy.TotalMicroseconds, elapsed);
-        PeakMemory = Math.Max(PeakMemory, usedMemory());
+        if (usedMemory() is var used && used > PeakMemory)
+            (PeakMemory, PeakMemoryAt) = (used, RaftClock.Now);
     }
 }

@@ -18,6 +18,7 @@ internal static class StatisticsInfo
         ServerSampler sampler = services.Sampler;
         Databases databases = services.Databases;
         (long turns, TimeSpan busy) = SocketLoop.Work;
+        (long Count, long Longest, long Sum) slow = services.Meter.SlowLog.Statistics;
         double turnsPerSecond = sampler.Turns.PerSecond;
         InfoText.Section(text, "Stats",
             ("total_connections_received", services.Clients.Accepted),
@@ -36,7 +37,9 @@ internal static class StatisticsInfo
             ("sync_partial_ok", services.Replicas.ResumptionCount),
             ("sync_partial_err", 0),
             ("expired_subkeys", databases.ExpiredFields),
+            ("expired_subkeys_active", databases.ActivelyExpired.Fields),
             ("expired_keys", databases.ExpiredKeys),
+            ("expired_keys_active", databases.ActivelyExpired.Keys),
             ("expired_stale_perc", "0.00"),
             ("expired_time_cap_reached_count", 0),
             ("expire_cycle_cpu_milliseconds", 0),
@@ -70,6 +73,8 @@ internal static class StatisticsInfo
             ("total_writes_processed", traffic.Writes),
             ("io_threaded_reads_processed", 0),
             ("io_threaded_writes_processed", 0),
+            ("io_threaded_total_prefetch_batches", 0),
+            ("io_threaded_total_prefetch_entries", 0),
             ("client_query_buffer_limit_disconnections", services.Clients.CutOffForInput),
             ("client_output_buffer_limit_disconnections", services.Clients.CutOffForOutput),
             ("reply_buffer_shrinks", 0),
@@ -80,10 +85,18 @@ internal static class StatisticsInfo
             ("instantaneous_eventloop_cycles_per_sec", (long)turnsPerSecond),
             ("instantaneous_eventloop_duration_usec",
                 (long)(turnsPerSecond > 0 ? sampler.BusyTime.PerSecond / turnsPerSecond : 0)),
+            ("total_client_processing_events", traffic.Reads),
+            ("avg_pipeline_length_sum", traffic.Requests),
+            ("avg_pipeline_length_cnt", traffic.Reads),
+            ("avg_pipeline_length", InfoText.Ratio(traffic.Requests, traffic.Reads)),
+            ("slowlog_commands_count", slow.Count),
+            ("slowlog_commands_time_ms_max", InfoText.Decimal(slow.Longest / 1000.0)),
+            ("slowlog_commands_time_ms_sum", InfoText.Decimal(slow.Sum / 1000.0)),
             ("acl_access_denied_auth", services.AclLog.CountOf(AclReason.Auth)),
             ("acl_access_denied_cmd", services.AclLog.CountOf(AclReason.Command)),
             ("acl_access_denied_key", services.AclLog.CountOf(AclReason.Key)),
-            ("acl_access_denied_channel", services.AclLog.CountOf(AclReason.Channel)));
+            ("acl_access_denied_channel", services.AclLog.CountOf(AclReason.Channel)),
+            ("acl_access_denied_tls_cert", 0));
     }
 
     public static void WriteCommands(StringBuilder text, CommandStatistics statistics)

@@ -26,7 +26,8 @@ internal static class SubscribeCommands
 
     /// <summary>SUBSCRIBE and its variants are answered when the subscription begins.</summary>
     private static LocalCommand Begins(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
-        new(name, -2, Flags, AclCategories.None, (client, args, reply) => Begin(client, args, reply, kind), keys)
+        new(name, -2, Flags | CommandFlags.DenyOom, AclCategories.None,
+            (client, args, reply) => Begin(client, args, reply, kind), keys)
         {
             IsBarredFromMulti = true,
             IsAllowedToSubscribers = true,

@@ -4,10 +4,10 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Replication;
 
 /// <summary>
-/// What a replica is told behind its copy: when fields of hashes expire. Redis 7.0, Redis 7.4 and Valkey 9 have no form
-/// in common in which a file could say it.
+/// The commands that a replica gets after its copy: when fields of hashes expire, and the newer state of streams. Redis
+/// 7.0, Redis 8.8 and Valkey 9 have no common file format for these.
 /// </summary>
-internal sealed class FieldTimesFeed : IKeyLoader
+internal sealed class CopySupplement : IKeyLoader
 {
     private const int PieceSize = 256 * 1024;
 
@@ -15,14 +15,18 @@ internal sealed class FieldTimesFeed : IKeyLoader
     private readonly RespWriter _commands = new();
     private int _database;
 
-    private FieldTimesFeed(Action<ReadOnlyMemory<byte>> send) => _send = send;
+    private CopySupplement(Action<ReadOnlyMemory<byte>> send) => _send = send;
+
+    /// <summary>Whether a snapshot may have anything of the kind. Much quicker than reading it.</summary>
+    public static bool IsNeeded(Stream snapshot) =>
+        FieldTimes.AreIn(snapshot) || RdbFile.Mentions(snapshot, RdbFile.StreamSupplementField);
 
     /// <summary>Reads a snapshot, and sends what it says in commands. Takes as long as that.</summary>
     /// <returns>How many bytes that were.</returns>
     public static long Send(Stream snapshot, Action<ReadOnlyMemory<byte>> send, CancellationToken stop)
     {
         long sent = 0;
-        FieldTimesFeed feed = new(bytes =>
+        CopySupplement feed = new(bytes =>
         {
             sent += bytes.Length;
             send(bytes);
@@ -35,11 +39,18 @@ internal sealed class FieldTimesFeed : IKeyLoader
 
     public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
     {
-        if (value.Object is not HashValue { Expiry: { } times })
-            return;
+        if (value.Object is HashValue { Expiry: { } times })
+        {
+            Select(keyspace.Number);
+            FieldTimesCommand.Write(_commands, key, times);
+        }
+        else if (value.Object is StreamValue stream
+            && (stream.Producers is not null || stream.Groups.Any(static group => group.GivenBackCount > 0)))
+        {
+            Select(keyspace.Number);
+            StreamStateCommands.Write(_commands, key, stream);
+        }
 
-        Select(keyspace.Number);
-        FieldTimesCommand.Write(_commands, key, times);
         if (_commands.Length >= PieceSize)
             Pass();
     }

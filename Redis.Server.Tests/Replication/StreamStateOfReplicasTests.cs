@@ -1,0 +1,79 @@
+using NUnit.Framework;
+
+namespace Redis.Server.Tests.Replication;
+
+/// <summary>A Redis 8.8 gets the ids of producers and the released entries of streams. Older servers ignore them.</summary>
+[TestFixture]
+[Category("Long")]
+internal sealed class StreamStateOfReplicasTests() : FreshCluster(1)
+{
+    private static readonly string[] Keys = ["copied", "followed"];
+
+    [TestCase(RealRedis.Redis8)]
+    [TestCase(RealRedis.Valkey)]
+    [TestCase(RealRedis.RedisServer)]
+    public async Task AReplica_GetsThemWithItsCopyAndLater(string program)
+    {
+        using RealRedis replica = await RealRedis.StartAsync(program, TestDoor.Plain);
+        TestNode node = Cluster.Nodes[0];
+        await FillAsync(node, Keys[0]);
+        await replica.AskAsync("REPLICAOF", "127.0.0.1", $"{node.Port}");
+        await ArrivedAsync(replica, Keys[0]);
+        await FillAsync(node, Keys[1]);
+        await ArrivedAsync(replica, Keys[1]);
+        await replica.AskAsync("REPLICAOF", "NO", "ONE");
+        Assert.That(replica.Log, Does.Not.Contain("CRITICAL"));
+        foreach (string key in Keys)
+        {
+            string[] questions = program != RealRedis.Redis8 ? [$"XRANGE {key} - +", $"XCLAIM {key} g d 0 1-1 2-1 JUSTID"] :
+            [
+                $"XADD {key} IDMP till order-0 * a 1", $"XADD {key} IDMP till order-599 * a 1",
+                $"XADD {key} IDMP other recorded * a 1", $"XADD {key} IDMPAUTO till * b 2 a 1 a 1", $"XRANGE {key} - +",
+                $"XPENDING {key} g",
+                $"EVAL \"local i = redis.call('XINFO', 'STREAM', KEYS[1]) return {{unpack(i, 15, 22)}}\" 1 {key}",
+                $"EVAL \"return #redis.call('XINFO', 'CONSUMERS', KEYS[1], 'g')\" 1 {key}",
+            ];
+            using TestClient ours = await node.ConnectAsync(), theirs = await replica.ConnectAsync();
+            foreach (Request question in questions.Select(Request.Parse))
+            {
+                Assert.That(ReplyText.Of((await theirs.PipelineAsync([question]))[0]),
+                    Is.EqualTo(ReplyText.Of((await ours.PipelineAsync([question]))[0])).And.Not.StartsWith("-"),
+                    question.ToString());
+            }
+        }
+    }
+
+    [Test]
+    public async Task AnAutomaticIdOfRedis_IsRecognizedAfterMovingIn()
+    {
+        using RealRedis source = await RealRedis.StartAsync(RealRedis.Redis8, TestDoor.Plain);
+        string[] add = ["XADD", "s", "IDMPAUTO", "till", "*", "a", "1", "long", new string('x', 300), "c", ""];
+        await source.RunAsync(["XADD s 1-1 a 1", "XCFGSET s IDMP-DURATION 3600"]);
+        string id = await source.AskAsync(add);
+        TestNode node = Cluster.Nodes[0];
+        await node.AskAsync("REPLICAOF", "127.0.0.1", $"{source.Port}");
+        await Eventually.TrueAsync("the copy", async () => await node.AskAsync("XLEN", "s") == ":2");
+        await node.AskAsync("REPLICAOF", "NO", "ONE");
+        Assert.That(await node.AskAsync(add), Is.EqualTo(id));
+    }
+
+    private static async Task FillAsync(TestNode node, string key)
+    {
+        string[] lines =
+        [
+            $"XADD {key} 1-1 a 1", $"XADD {key} 2-1 a 1", $"XGROUP CREATE {key} g 0",
+            $"XREADGROUP GROUP g c STREAMS {key} >", $"XNACK {key} g FAIL IDS 1 1-1",
+            $"XCFGSET {key} IDMP-DURATION 3600 IDMP-MAXSIZE 1000",
+            .. Enumerable.Range(0, 600).Select(i => $"XADD {key} IDMP till order-{i} * a 1"),
+            $"XADD {key} IDMPAUTO till * a 1 b 2 a 1", $"XADD {key} 99999999999999-1 a 1",
+            $"XIDMPRECORD {key} other recorded 99999999999999-1", $"XNACK {key} g FAIL IDS 1 99999999999999-1 FORCE",
+            $"SET {key}:done 1",
+        ];
+        using TestClient client = await node.ConnectAsync();
+        Reply[] replies = await client.PipelineAsync([.. lines.Select(Request.Parse)]);
+        Assert.That(replies.Select(reply => reply.Kind), Has.None.EqualTo('-'));
+    }
+
+    private static Task ArrivedAsync(RealRedis replica, string key) =>
+        Eventually.TrueAsync(key, async () => await replica.AskAsync("EXISTS", $"{key}:done") == ":1");
+}
