@@ -25,6 +25,7 @@ internal sealed class ValkeyTests() : FreshCluster(0, "--enable-debug-command", 
         "MSETEX 2 a 3 b 4 XX KEEPTTL", "DELIFEQ word nothing", "SET lock token", "DELIFEQ lock token",
         $"HSETEX hash PXAT {Time} FIELDS 2 x 1 y 2", "HSETEX hash XX KEEPTTL FIELDS 1 x 3", "HGETDEL hash FIELDS 1 y",
         "EVAL \"return server.call('set', KEYS[1], 1)\" 1 scripted",
+        "GEOADD shops 1 1 inside 9 9 outside", "GEOSEARCHSTORE near shops BYPOLYGON 4 0 0 0 5 5 5 5 0",
     ];
 
     [Test]

@@ -1172,7 +1172,66 @@ local function prepare_portable(portable)
   return use, after.make
 end
 
+-- Group version 4 also keeps cjson's empty arrays, and shifts the elements of a table at the speed of Redis's C code.
+-- Returns the function that swaps these in, and the metatable of decoded arrays.
+local function prepare_details(decode_array_with_array_mt)
+  local move, BLOCK, MOVES_PER_INSTRUCTION = native.table.move, 65536, 4
+
+  -- Moves t[first..last] by one place. Native code cannot be stopped, so it gets a block at a time and no metamethods.
+  local function shift_elements(t, first, last, by)
+    if first < 1 or native_getmetatable(t) ~= nil then
+      if by > 0 then first, last = last, first end
+      for i = first, last, -by do t[i + by] = t[i] end
+      return
+    end
+    while first <= last do
+      local from, to = first, last
+      if last - first >= BLOCK then
+        if by < 0 then to = first + BLOCK - 1 else from = last - BLOCK + 1 end
+      end
+      if to - from > 100 then raw.spend((to - from) // MOVES_PER_INSTRUCTION) end
+      move(t, from, to, from + by)
+      if by < 0 then first = to + 1 else last = from - 1 end
+    end
+  end
+
+  local before = { insert = tables.insert, remove = tables.remove }
+  local after = {
+    insert = function(...)
+      local t, position, value = ...
+      table_argument(1, "insert", ...)
+      local n = select("#", ...)
+      if n == 2 then
+        t[#t + 1] = position
+        return
+      end
+      if n ~= 3 then fail("wrong number of arguments to 'insert'") end
+      position = truncate(number_argument(2, "insert", position, n))
+      shift_elements(t, position, #t, 1)
+      t[position] = value
+    end,
+    remove = function(...)
+      local t, position = ...
+      local last = #table_argument(1, "remove", ...)
+      position = position == nil and last or truncate(number_argument(2, "remove", position))
+      if position < 1 or position > last then return end
+      local value = t[position]
+      if position < last then shift_elements(t, position + 1, last, -1) end
+      t[last] = nil
+      return value
+    end,
+  }
+  local array_switch = checked(decode_array_with_array_mt)
+
+  local function use(is_on)
+    copy(is_on and after or before, tables)
+    real[shared.cjson].decode_array_with_array_mt = is_on and array_switch or nil
+  end
+
+  return use, readonly({ __is_cjson_array = true })
+end
+
 return script_env, function_env, start_script, start_library, start_function, start_part, make,
   os_library, script_globals, function_globals,
   real[script_globals.redis], real[function_globals.redis], load_redis,
-  load_globals, script_globals.redis, function_globals.redis, load_globals.redis, prepare_portable
+  load_globals, script_globals.redis, function_globals.redis, load_globals.redis, prepare_portable, prepare_details

@@ -34,6 +34,7 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int _make;
     private readonly int _makePortable;
     private readonly int _usePortable;
+    private readonly int _useDetails;
     private readonly int[] _versionTables;
     private readonly int[] _globals;
     private readonly int[] _servers;
@@ -62,6 +63,7 @@ internal sealed class ScriptEngine : IDisposable
         lua.PushPointer(_machine.FailureMark);
         if (_machine.Run(2, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        int prepareDetails = lua.Keep();
         int preparePortable = lua.Keep();
         _servers = [lua.Keep(), lua.Keep(), lua.Keep()];
         int libraryGlobals = lua.Keep();
@@ -84,6 +86,12 @@ internal sealed class ScriptEngine : IDisposable
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         _makePortable = lua.Keep();
         _usePortable = lua.Keep();
+        lua.PushKept(prepareDetails);
+        _machine.PushFunction(lua, _json.DecodeArrayWithMetatable);
+        if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        _json.Options.ArrayMetatable = lua.Keep();
+        _useDetails = lua.Keep();
         _machine.Reset();
         _machine.Settle();
     }
@@ -179,23 +187,30 @@ internal sealed class ScriptEngine : IDisposable
         _redis.Dispose();
     }
 
-    /// <summary>Selects the arithmetic of the group version, and pushes a prelude function and compiled code.</summary>
+    /// <summary>Selects the libraries of the group version, and pushes a prelude function and compiled code.</summary>
     private void PushEntrance(int entrance, int code)
     {
         LuaThread lua = _machine.Script;
         bool isPortable = _context.Version >= GroupVersion.PortableMath;
         if (_math.IsPortable != isPortable)
-        {
-            lua.PushKept(_usePortable);
-            lua.Push(isPortable);
-            if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
-                throw new NodeFaultException("The arithmetic of scripts could not be switched.");
-            _machine.Reset();
-            _math.IsPortable = isPortable;
-        }
+            _math.IsPortable = Switch(_usePortable, isPortable);
+
+        bool hasDetails = _context.Version >= GroupVersion.Redis88Details;
+        if (_json.Options.KnowsMarkedArrays != hasDetails)
+            _json.Options.KnowsMarkedArrays = Switch(_useDetails, hasDetails);
 
         lua.PushKept(entrance);
         lua.PushKept(isPortable ? _portableVariants.GetValueOrDefault(code, code) : code);
+    }
+
+    private bool Switch(int function, bool isOn)
+    {
+        _machine.Script.PushKept(function);
+        _machine.Script.Push(isOn);
+        if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+            throw new NodeFaultException("The libraries of scripts could not be switched.");
+        _machine.Reset();
+        return isOn;
     }
 
     private void Begin(ScriptRun run)

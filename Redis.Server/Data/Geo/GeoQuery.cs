@@ -28,6 +28,7 @@ internal ref struct GeoQuery
     private bool _isFromPoint;
     private bool _isCircle;
     private bool _isBox;
+    private GeoPolygon? _polygon;
 
     private GeoQuery(CommandContext context, CommandArgs args, GeoQueryKind kind, SortedSetValue? source)
     {
@@ -61,8 +62,8 @@ internal ref struct GeoQuery
     /// <summary>Metres of the unit of distances.</summary>
     public double Unit { get; private set; }
 
-    public readonly GeoShape Shape => _isBox
-        ? GeoShape.Rectangle(_centre, _width * Unit, _height * Unit)
+    public readonly GeoShape Shape => _polygon is not null ? GeoShape.Of(_polygon)
+        : _isBox ? GeoShape.Rectangle(_centre, _width * Unit, _height * Unit)
         : GeoShape.Circle(_centre, _width * Unit);
 
     private readonly bool IsSearch => _kind is GeoQueryKind.Search or GeoQueryKind.SearchStore;
@@ -144,6 +145,18 @@ internal ref struct GeoQuery
             return 2;
         }
 
+        if (_polygon is not null)
+        {
+            _context.Reply.Error(Errors.Syntax); // it has no other centre and no other shape
+            return 0;
+        }
+
+        if (IsSearch && !(_isFromMember || _isFromPoint || _isCircle || _isBox) && following >= 1
+            && _context.Version >= GroupVersion.Redis88Details && Ascii.EqualsIgnoreCase(word, "bypolygon"u8))
+        {
+            return TryReadPolygon(at + 1);
+        }
+
         if (IsSearch && !_isFromPoint && following >= 1 && Ascii.EqualsIgnoreCase(word, "frommember"u8))
         {
             _isFromMember = true;
@@ -200,6 +213,33 @@ internal ref struct GeoQuery
         return isRead;
     }
 
+    /// <summary>The number of vertices and their coordinates; answers as <see cref="TryReadOption"/>.</summary>
+    private int TryReadPolygon(int at)
+    {
+        const int FewestVertices = 3;
+        if (!_context.TryInteger(_args[at], long.MinValue, long.MaxValue, out long count,
+            "ERR invalid number of vertices"u8))
+        {
+            return 0;
+        }
+
+        if (count < FewestVertices || count > (_args.Count - at - 1) / 2)
+        {
+            _context.Reply.Error("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"u8);
+            return 0;
+        }
+
+        GeoPoint[] vertices = new GeoPoint[count];
+        for (int i = 0; i < vertices.Length; i++)
+        {
+            if (!GeoArguments.TryPoint(_context, _args, at + 1 + (2 * i), out vertices[i]))
+                return 0;
+        }
+
+        (_polygon, Unit) = (new GeoPolygon(vertices), 1);
+        return 2 + (2 * vertices.Length);
+    }
+
     private bool TryFindMember(int at)
     {
         if (!_source!.TryGetScore(_args[at], out double score))
@@ -217,9 +257,9 @@ internal ref struct GeoQuery
                 : "ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options"u8);
         }
 
-        if (IsSearch && !_isFromMember && !_isFromPoint)
+        if (IsSearch && !_isFromMember && !_isFromPoint && _polygon is null)
             return FailNaming("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for "u8);
-        if (IsSearch && !_isCircle && !_isBox)
+        if (IsSearch && !_isCircle && !_isBox && _polygon is null)
             return FailNaming("ERR exactly one of BYRADIUS and BYBOX can be specified for "u8);
         if (TakesAny && Count == 0)
             return Fail("ERR the ANY argument requires COUNT argument"u8);

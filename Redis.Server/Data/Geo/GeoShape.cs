@@ -2,7 +2,7 @@ using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Data;
 
-/// <summary>A circle or a rectangle around a point, in metres, that GEOSEARCH looks for members in.</summary>
+/// <summary>A circle or a rectangle around a point, in metres, or a polygon, that GEOSEARCH looks for members in.</summary>
 internal readonly record struct GeoShape
 {
     private const double EarthRadius = 6372797.560856;
@@ -27,6 +27,8 @@ internal readonly record struct GeoShape
     /// <summary>That of the newest group version, unless another is given.</summary>
     public GeoTrigonometry Trigonometry { get; init; }
 
+    private GeoPolygon? Polygon { get; init; }
+
     /// <summary>How far the shape reaches from its centre.</summary>
     private double Reach => _isCircle ? _width : Math.Sqrt((_width / 2 * (_width / 2)) + (_height / 2 * (_height / 2)));
 
@@ -34,6 +36,15 @@ internal readonly record struct GeoShape
 
     public static GeoShape Rectangle(GeoPoint centre, double width, double height) =>
         new(centre, isCircle: false, width, height);
+
+    /// <summary>A polygon is searched as a part of the circle around its bounds.</summary>
+    public static GeoShape Of(GeoPolygon polygon)
+    {
+        GeoPoint centre = polygon.Centre();
+        (double west, double south, double east, double north) = polygon.Bounds;
+        GeoPoint[] corners = [new(west, south), new(west, north), new(east, south), new(east, north)];
+        return Circle(centre, corners.Max(corner => Distance(centre, corner))) with { Polygon = polygon };
+    }
 
     /// <summary>Metres between two points along the great circle (haversine).</summary>
     public static double Distance(GeoPoint a, GeoPoint b, GeoTrigonometry math = default)
@@ -59,7 +70,7 @@ internal readonly record struct GeoShape
         }
 
         distance = Distance(Centre, point, Trigonometry);
-        return !_isCircle || distance <= _width;
+        return Polygon?.Contains(point) ?? (!_isCircle || distance <= _width);
     }
 
     /// <summary>
@@ -68,7 +79,7 @@ internal readonly record struct GeoShape
     /// </summary>
     public CellList Cells()
     {
-        GeoBox bounds = Bounds();
+        GeoBox bounds = Polygon?.Bounds ?? Bounds();
         int step = EstimateStep(Reach, Centre.Latitude);
         GeoHash cell = GeoHash.Encode(Centre, step);
         if (step > 1 && !Covers(cell, bounds))

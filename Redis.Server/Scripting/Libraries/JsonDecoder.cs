@@ -132,6 +132,12 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
     private void PushArray(LuaThread lua, int depth)
     {
         Descend(lua, depth);
+        if (options.MarksDecodedArrays)
+        {
+            lua.PushKept(options.ArrayMetatable);
+            lua.SetMetatable(-2);
+        }
+
         TokenKind token = Next();
         if (token == TokenKind.ArrayEnd)
             return;

@@ -55,11 +55,37 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
         if (depth > options.EncodeMaxDepth || !lua.TryReserve(3))
             throw new LuaErrorException($"Cannot serialise, excessive nesting ({depth})");
         LuaArguments.ChargeTable(machine, lua, _output.Length);
-        long length = ArrayLength(lua);
-        if (length > 0)
+        bool isMarked = options.KnowsMarkedArrays && IsMarkedAsArray(lua);
+        long length = isMarked ? lua.RawLength(-1) : ArrayLength(lua);
+        if (isMarked)
+            machine.CheckResult(length); // the length of a sparse table can be far above its size
+
+        if (isMarked || length > 0)
             AppendArray(lua, depth, length);
         else
             AppendObject(lua, depth);
+    }
+
+    /// <summary>Whether the metatable of the table on top has __is_cjson_array, itself or through __index tables.</summary>
+    private static bool IsMarkedAsArray(LuaThread lua)
+    {
+        const int LongestChain = 100;
+        int top = lua.Top;
+        bool isMarked = false;
+        bool hasTable = lua.TryPushMetatable(-1);
+        for (int i = 0; hasTable && i < LongestChain && lua.TryReserve(3); i++)
+        {
+            if (lua.GetField(-1, "__is_cjson_array"u8) != LuaType.Nil)
+            {
+                isMarked = lua.IsTrue(-1);
+                break;
+            }
+
+            hasTable = lua.TryPushMetatable(-2) && lua.GetField(-1, "__index"u8) == LuaType.Table;
+        }
+
+        lua.Top = top;
+        return isMarked;
     }
 
     /// <summary>

@@ -33,6 +33,12 @@ internal sealed class JsonLibrary
             on => _options.DecodeInvalidNumbers = on)),
     ];
 
+    public JsonOptions Options => _options;
+
+    /// <summary>cjson.decode_array_with_array_mt, which the prelude adds once all members have it.</summary>
+    public int DecodeArrayWithMetatable(LuaThread lua) => Switch(lua, "decode_array_with_array_mt",
+        () => _options.MarksDecodedArrays, on => _options.MarksDecodedArrays = on);
+
     /// <summary>A script begins with the initial settings.</summary>
     public void Begin() => _options.Reset();
 

@@ -23,6 +23,14 @@ internal sealed class JsonOptions
 
     public bool DecodeInvalidNumbers { get; set; }
 
+    public bool MarksDecodedArrays { get; set; }
+
+    /// <summary>Whether a table is an array if its metatable has __is_cjson_array. Set by the group version.</summary>
+    public bool KnowsMarkedArrays { get; set; }
+
+    /// <summary>The registry's reference to such a metatable.</summary>
+    public int ArrayMetatable { get; set; }
+
     public JsonOptions() => Reset();
 
     public void Reset()
@@ -36,6 +44,7 @@ internal sealed class JsonOptions
         KeepsBuffer = true;
         InvalidNumbers = InvalidNumberEncoding.Refused;
         DecodeInvalidNumbers = true;
+        MarksDecodedArrays = false;
     }
 }
 

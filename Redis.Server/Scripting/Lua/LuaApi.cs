@@ -135,6 +135,12 @@ internal static unsafe partial class LuaApi
     [LibraryImport(Library)]
     public static partial void lua_rawseti(nint state, int index, long key);
 
+    [LibraryImport(Library), SuppressGCTransition]
+    public static partial int lua_getmetatable(nint state, int index);
+
+    [LibraryImport(Library)]
+    public static partial int lua_setmetatable(nint state, int index);
+
     [LibraryImport(Library)]
     public static partial int lua_next(nint state, int index);
 

@@ -109,6 +109,12 @@ internal readonly unsafe struct LuaThread(nint handle)
         SetRaw(index < 0 && index > LuaApi.RegistryIndex ? index - 1 : index);
     }
 
+    /// <summary>Pushes the metatable of the value at <paramref name="index"/>; false, and nothing, if it has none.</summary>
+    public bool TryPushMetatable(int index) => LuaApi.lua_getmetatable(handle, index) != 0;
+
+    /// <summary>Pops a table: makes it the metatable of the table at <paramref name="index"/>.</summary>
+    public void SetMetatable(int index) => _ = LuaApi.lua_setmetatable(handle, index);
+
     /// <summary>Replaces the key on top by the next key and its value; false, with neither, at the end.</summary>
     public bool Next(int index) => LuaApi.lua_next(handle, index) != 0;
 
