@@ -14,7 +14,7 @@ internal static class FieldBlock
     public static CommandHandler MovedToEnd(CommandHandler handler, int wordsPerField) => (context, args) =>
     {
         if (context.Version < GroupVersion.Redis88Details || !TryFind(args, wordsPerField, out int start, out int end)
-            || end == args.Count)
+            || end == args.Count || !IsOption(args, end))
         {
             handler(context, args);
             return;
@@ -49,4 +49,10 @@ internal static class FieldBlock
         end = start + 2 + ((int)count * wordsPerField);
         return true;
     }
+
+    /// <summary>Any other word after the block is a field too many.</summary>
+    private static bool IsOption(CommandArgs args, int at) =>
+        args.Is(at, "nx"u8) || args.Is(at, "xx"u8) || args.Is(at, "gt"u8) || args.Is(at, "lt"u8)
+        || args.Is(at, "ex"u8) || args.Is(at, "px"u8) || args.Is(at, "exat"u8) || args.Is(at, "pxat"u8)
+        || args.Is(at, "fnx"u8) || args.Is(at, "fxx"u8) || args.Is(at, "persist"u8) || args.Is(at, "keepttl"u8);
 }
