@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>
-/// The program in the folder Frameworks. It is built when a test first needs it, so that its many packages do not slow down
-/// the solution's restore and build.
+/// The program in the folder Frameworks. It is built when a test first needs it, so that its many packages do not slow
+/// down the solution's restore and build.
 /// </summary>
 internal static class FrameworkProgram
 {

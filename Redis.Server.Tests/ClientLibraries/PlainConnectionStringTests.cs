@@ -28,7 +28,8 @@ internal sealed class PlainConnectionStringTests() : SharedCluster(3)
     public async Task AUserWithoutConfig_IsNotInClusterMode(string rule, string options)
     {
         TestNode follower = await Cluster.FollowerAsync();
-        Assert.That(await follower.AskAsync("ACL", "SETUSER", "app", "reset", "on", ">secret", "~*", "&*", "+@all", rule),
+        Assert.That(await follower.AskAsync("ACL", "SETUSER", "app", "reset", "on", ">secret", "~*", "&*", "+@all",
+            rule),
             Is.EqualTo("+OK"));
         await using ConnectionMultiplexer redis =
             await ConnectAsync($"{follower.Address},user=app,password=secret,{options}");
@@ -121,11 +122,13 @@ internal sealed class PlainConnectionStringTests() : SharedCluster(3)
         using TestClient client = await (await Cluster.FollowerAsync()).ConnectAsync();
         await client.AskAsync("INFO", "replication");
         await client.AskAsync("INFO", "server");
-        Assert.That(await client.AskAsync("CLUSTER", subcommand), Does.Contain($"{(await Cluster.LeaderAsync()).Port}"));
+        Assert.That(await client.AskAsync("CLUSTER", subcommand),
+            Does.Contain($"{(await Cluster.LeaderAsync()).Port}"));
         Assert.That(await client.AskAsync("INFO", "replication"), Does.Contain("role:slave"));
     }
 
-    private static string AddressesOf(IEnumerable<TestNode> nodes) => string.Join(',', nodes.Select(node => node.Address));
+    private static string AddressesOf(IEnumerable<TestNode> nodes) =>
+        string.Join(',', nodes.Select(node => node.Address));
 
     private static Task<ConnectionMultiplexer> ConnectAsync(string connection) =>
         ConnectionMultiplexer.ConnectAsync($"{connection},{Timeouts}");

@@ -37,7 +37,8 @@ internal sealed partial class RealServersOptionTests
             if (program == RealRedis.Redis8 && !Set.Contains(name) && option.DefaultText != initial)
                 differences.Add($"{name} is '{option.DefaultText}' by default, not '{initial}'");
 
-            foreach (string value in (string[])[initial, .. NotProbed.Contains(name) ? [] : await ProbeAsync(client, name)])
+            foreach (string value in
+                (string[])[initial, .. NotProbed.Contains(name) ? [] : await ProbeAsync(client, name)])
             {
                 if (option.Load(option.Has(OptionFlags.MultiWord) ? value.Split(' ') : [value]) is { } refusal)
                     differences.Add($"{name} '{value}': {refusal}");

@@ -85,7 +85,8 @@ internal static class ConfigurationReference
 
     private static string Row(Option option)
     {
-        string name = $"`{option.Name}`" + ((option.Alias ?? option.ValkeyName) is { } other ? $"<br>also `{other}`" : "");
+        string name =
+            $"`{option.Name}`" + ((option.Alias ?? option.ValkeyName) is { } other ? $"<br>also `{other}`" : "");
         string initial = option.Name == "dir" ? "current directory" : option.DefaultText.Length > 0
             ? $"`{option.DefaultText}`" : "empty";
         return $"| {name} | {Escape(option.Accepts)} | {Escape(initial)} | {When(option)} | {Escape(option.Summary)} |";

@@ -9,7 +9,8 @@ internal sealed class GeoPolygonTests
 {
     private static readonly string[] Refused =
     [
-        "BYPOLYGON 2 0 0 0 5 ASC ASC", "BYPOLYGON 4 0 0 0 5 5 5", "BYPOLYGON x 0 0 0 5 5 5", "BYPOLYGON 3 0 0 0 5 5 500",
+        "BYPOLYGON 2 0 0 0 5 ASC ASC", "BYPOLYGON 4 0 0 0 5 5 5", "BYPOLYGON x 0 0 0 5 5 5",
+        "BYPOLYGON 3 0 0 0 5 5 500",
         "FROMLONLAT 1 1 BYPOLYGON 3 0 0 0 5 5 5", "BYPOLYGON 3 0 0 0 5 5 5 BYRADIUS 1 m",
         "BYPOLYGON 3 0 0 0 5 5 5 FROMMEMBER m1",
     ];

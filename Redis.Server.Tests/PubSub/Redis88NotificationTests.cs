@@ -8,7 +8,8 @@ internal sealed class Redis88NotificationTests : SingleNode
 {
     private static readonly string[] Hashes =
     [
-        "HSET h a 1 bb 2 a 3", "HSET x|y a,b 1", "HSET \"x\\ny\" \"a\\nb\" 1", "HDEL h a zz bb", "HMSET h a 1 b 2 c 3 d 4 e 5",
+        "HSET h a 1 bb 2 a 3", "HSET x|y a,b 1", "HSET \"x\\ny\" \"a\\nb\" 1", "HDEL h a zz bb",
+        "HMSET h a 1 b 2 c 3 d 4 e 5",
         "HSETNX h a 1", "HSETNX h f 1", "HINCRBY h a 1", "HINCRBYFLOAT h a 1.5", "HEXPIRE h 100 FIELDS 3 a b zz",
         "HEXPIRE h 100 FIELDS 2 a c NX", "HPERSIST h FIELDS 3 a zz d", "HEXPIRE h 0 FIELDS 2 a zz",
         "HGETDEL h FIELDS 2 b zz", "HGETEX h FIELDS 3 c d zz EX 100", "HGETEX h PERSIST FIELDS 3 c e zz",
@@ -18,10 +19,12 @@ internal sealed class Redis88NotificationTests : SingleNode
 
     private static readonly string[] Keys =
     [
-        "SET s 1", "SET s 2 KEEPTTL", "RPUSH l a", "SET l 1 EX 100", "GETSET s 2", "MSET s 1 n 1", "SETNX s 1", "INCR s",
+        "SET s 1", "SET s 2 KEEPTTL", "RPUSH l a", "SET l 1 EX 100", "GETSET s 2", "MSET s 1 n 1", "SETNX s 1",
+        "INCR s",
         "INCREX s", "INCRBYFLOAT s 1.5", "APPEND s 1", "SETRANGE s 20 1", "SETBIT s 500 1", "BITFIELD s SET u8 900 1",
         "SET s 2 IFNE 1", "SADD z 1 2", "SUNIONSTORE n z", "SINTERSTORE n z", "ZADD y 1 a", "ZUNIONSTORE n 1 y",
-        "ZRANGESTORE n y 0 -1", "SORT z STORE n", "BITOP NOT n s", "GEOADD g 1 1 a", "PFADD p 1", "PFADD q 2", "PFMERGE p q",
+        "ZRANGESTORE n y 0 -1", "SORT z STORE n", "BITOP NOT n s", "GEOADD g 1 1 a", "PFADD p 1", "PFADD q 2",
+        "PFMERGE p q",
         "GEOSEARCHSTORE n g FROMLONLAT 1 1 BYRADIUS 10 km", "RENAME s n", "COPY n l REPLACE", "COPY z l REPLACE",
         "COPY z new", "SINTERSTORE n nothing",
     ];
@@ -45,7 +48,8 @@ internal sealed class Redis88NotificationTests : SingleNode
         Assert.That((await subscriber.ReadAsync()).Elements[2].AsString, Is.EqualTo("5:brief|5:field"));
     }
 
-    private static async Task<List<string>> MessagesAsync(Func<Task<TestClient>> connect, string classes, string[] lines)
+    private static async Task<List<string>> MessagesAsync(Func<Task<TestClient>> connect, string classes,
+        string[] lines)
     {
         using TestClient client = await connect(), subscriber = await connect();
         await client.AskAsync("FLUSHALL");

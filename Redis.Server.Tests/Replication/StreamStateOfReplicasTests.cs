@@ -2,7 +2,9 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Replication;
 
-/// <summary>A Redis 8.8 gets the ids of producers and the released entries of streams. Older servers ignore them.</summary>
+/// <summary>
+/// A Redis 8.8 gets the ids of producers and the released entries of streams. Older servers ignore them.
+/// </summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class StreamStateOfReplicasTests() : FreshCluster(1)
@@ -25,7 +27,8 @@ internal sealed class StreamStateOfReplicasTests() : FreshCluster(1)
         Assert.That(replica.Log, Does.Not.Contain("CRITICAL"));
         foreach (string key in Keys)
         {
-            string[] questions = program != RealRedis.Redis8 ? [$"XRANGE {key} - +", $"XCLAIM {key} g d 0 1-1 2-1 JUSTID"] :
+            string[] questions =
+                program != RealRedis.Redis8 ? [$"XRANGE {key} - +", $"XCLAIM {key} g d 0 1-1 2-1 JUSTID"] :
             [
                 $"XADD {key} IDMP till order-0 * a 1", $"XADD {key} IDMP till order-599 * a 1",
                 $"XADD {key} IDMP other recorded * a 1", $"XADD {key} IDMPAUTO till * b 2 a 1 a 1", $"XRANGE {key} - +",

@@ -3,7 +3,9 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Tests.Scripting;
 
-/// <summary>Scripts find the libraries of Redis 8.8, and table.insert and table.remove cost no more than there.</summary>
+/// <summary>
+/// Scripts find the libraries of Redis 8.8, and table.insert and table.remove cost no more than there.
+/// </summary>
 [TestFixture]
 internal sealed class Redis88LibraryTests
 {
@@ -57,7 +59,8 @@ internal sealed class Redis88LibraryTests
     {
         using LocalExecutor local = new(OracleRelease.Redis88) { Version = version };
         local.ScriptInstructions = ScriptLimits.DefaultInstructions / 25;
-        Assert.That(ReplyText.Of(local.Run(["EVAL", Drain, "0", .. Enumerable.Repeat("1", 2000)])), Does.StartWith(reply));
+        Assert.That(ReplyText.Of(local.Run(["EVAL", Drain, "0", .. Enumerable.Repeat("1", 2000)])),
+            Does.StartWith(reply));
     }
 
     [TestCase("table.insert({}, -2^60, 1)")]

@@ -29,7 +29,8 @@ internal sealed class RealServersAclTests() : SingleNode("--aclfile", AclPath)
             .. (await theirs.CallAsync("ACL", "CAT")).Elements.Select(name => $"@{name.AsString}"),
         ];
         string[] rules = [.. names.SelectMany(name => new[] { $"+{name}", $"-{name}" })];
-        Reply[] replies = await ours.PipelineAsync([.. rules.Select(rule => new Request("ACL", "SETUSER", "u", "reset", rule))]);
+        Reply[] replies =
+            await ours.PipelineAsync([.. rules.Select(rule => new Request("ACL", "SETUSER", "u", "reset", rule))]);
         Assert.That(rules, Has.Length.GreaterThan(600));
         Assert.That(rules.Where((_, i) => replies[i].AsString != "OK"), Is.Empty);
     }

@@ -29,7 +29,8 @@ internal sealed class Redis88IntrospectionTests : SingleNode
         Assert.That(rows, Has.Count.GreaterThan(350));
         Assert.That(string.Join('\n', differences), Is.Empty);
 
-        static IEnumerable<Reply> RowsOf(Reply all) => all.Elements.SelectMany(row => row.Elements[9].Elements.Prepend(row));
+        static IEnumerable<Reply> RowsOf(Reply all) =>
+            all.Elements.SelectMany(row => row.Elements[9].Elements.Prepend(row));
 
         static string Describe(Reply row) => string.Join(' ', row.Elements[..9].Select(ReplyText.Of));
     }

@@ -38,7 +38,8 @@ internal static class ClientDescription
             $"psub={subscriptions.Count(SubscriptionKind.Pattern)} ssub={subscriptions.Count(SubscriptionKind.ShardChannel)} multi={multi} " +
             $"watch={client.Requests.Watches?.Count ?? 0} qbuf={used} qbuf-free={free} argv-mem={client.Local.ArgumentBytes} multi-mem={multiBytes} rbs={ReplyBuffer} rbp={Math.Min(waiting, ReplyBuffer)} " +
             $"obl={Math.Min(waiting, ReplyBuffer)} oll={(beyond + ReplyBuffer - 1) / ReplyBuffer} omem={beyond} " +
-            $"omem-shared=0 omem-unshared={beyond} tot-mem={client.MemoryBytes} events={(waiting > 0 ? "rw" : "r")} cmd={command} user={session.User.Name} redir={client.Requests.Tracking?.Redirect ?? -1} " +
+            $"omem-shared=0 omem-unshared={beyond} tot-mem={client.MemoryBytes} events={(waiting > 0 ? "rw" : "r")} " +
+            $"cmd={command} user={session.User.Name} redir={client.Requests.Tracking?.Redirect ?? -1} " +
             $"resp={client.Requests.ProtocolVersion} lib-name={session.LibraryName} lib-ver={session.LibraryVersion} " +
             $"io-thread=0 tot-net-in={traffic.BytesIn} tot-net-out={traffic.BytesOut} tot-cmds={traffic.Requests} " +
             $"read-events={traffic.Reads} avg-pipeline-len-sum={traffic.Requests} avg-pipeline-len-cnt={traffic.Reads}");

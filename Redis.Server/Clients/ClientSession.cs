@@ -70,8 +70,8 @@ internal sealed class ClientSession
     public bool IsOnUnixSocket { get; init; }
 
     /// <summary>
-    /// Recognizes StackExchange.Redis where it sends no library name, or a custom one: it names its connection, and then
-    /// sends INFO replication and INFO server.
+    /// Recognizes StackExchange.Redis where it sends no library name, or a custom one: it names its connection, and
+    /// then sends INFO replication and INFO server.
     /// </summary>
     public void OnInfo(HashSet<string> sections)
     {

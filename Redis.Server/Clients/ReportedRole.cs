@@ -34,8 +34,8 @@ internal sealed class ReportedRole(ClientServices services)
     private volatile bool _hasReportedOutage; // which may be over before the timer has seen it
 
     /// <summary>
-    /// Whether this node serves writes whoever leads. That includes an election, during which requests wait. A node that
-    /// loads its data or is cut off does not, so that clients with several addresses choose another one.
+    /// Whether this node serves writes whoever leads. That includes an election, during which requests wait. A node
+    /// that loads its data or is cut off does not, so that clients with several addresses choose another one.
     /// </summary>
     private bool ServesWrites =>
         services.Options.Raft.FollowerProxy && services.Host.Admission.State == NodeState.Up

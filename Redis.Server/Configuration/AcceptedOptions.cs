@@ -3,8 +3,8 @@ using System.Text.RegularExpressions;
 namespace Redis.Server.Configuration;
 
 /// <summary>
-/// Directives of Redis and Valkey that have no meaning in this server. They are checked, kept and answered by CONFIG GET like
-/// in Redis, so that existing configuration files and tools work.
+/// Directives of Redis and Valkey that have no meaning in this server. They are checked, kept and answered by CONFIG
+/// GET like in Redis, so that existing configuration files and tools work.
 /// </summary>
 internal sealed class AcceptedOptions
 {
@@ -81,7 +81,8 @@ internal sealed class AcceptedOptions
         {
             MustBe = ("", "put the socket into a directory of that group with the setgid bit"),
         });
-        _table.Add(new IntegerOption("rdma-port", 0, 0, 65535, "", OptionFlags.Hidden, "Valkey's port for RDMA; only 0.")
+        _table.Add(new IntegerOption("rdma-port", 0, 0, 65535, "", OptionFlags.Hidden,
+            "Valkey's port for RDMA; only 0.")
         {
             MustBe = (0, "clients connect over TCP or a Unix socket"),
         });
@@ -156,7 +157,8 @@ internal sealed class AcceptedOptions
         Number("min-replicas-to-write", 0, 0, int.MaxValue, Free, "min-slaves-to-write");
         Number("repl-backlog-ttl", 3600, 0, long.MaxValue, Free);
         YesNo("repl-disable-tcp-nodelay", false, Free);
-        Choice("repl-diskless-load", "disabled", ["disabled", "on-empty-db", "swapdb", "flushdb", "flush-before-load"], Free);
+        Choice("repl-diskless-load", "disabled", ["disabled", "on-empty-db", "swapdb", "flushdb", "flush-before-load"],
+            Free);
         YesNo("repl-diskless-sync", true, Free);
         Number("repl-diskless-sync-delay", 5, 0, int.MaxValue, Free);
         Number("repl-diskless-sync-max-replicas", 0, 0, int.MaxValue, Free);

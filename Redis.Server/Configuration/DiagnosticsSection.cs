@@ -22,7 +22,8 @@ internal sealed class DiagnosticsSection(OptionTable table)
     public long SlowLogMaxLength => _slowLogMaxLength.Value;
 
     private readonly IntegerOption _slowLogMaxArguments = table.Add(new IntegerOption(
-        "slowlog-entry-max-argc", 32, 2, int.MaxValue, "", None, "Maximum number of words in an entry of the slow log."));
+        "slowlog-entry-max-argc", 32, 2, int.MaxValue, "", None,
+        "Maximum number of words in an entry of the slow log."));
 
     public int SlowLogMaxArguments => (int)_slowLogMaxArguments.Value;
 

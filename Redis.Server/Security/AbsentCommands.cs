@@ -11,7 +11,8 @@ internal static class AbsentCommands
     /// <summary>The only such category of Redis itself, which ACL CAT lists.</summary>
     public const string ArrayCategory = "array";
 
-    private static readonly string[] ModulePrefixes = ["bf.", "cf.", "cms.", "ft.", "json.", "tdigest.", "topk.", "ts."];
+    private static readonly string[] ModulePrefixes =
+        ["bf.", "cf.", "cms.", "ft.", "json.", "tdigest.", "topk.", "ts."];
 
     private static readonly FrozenSet<string> Names = """
         @array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk

@@ -93,8 +93,9 @@ internal static class AclFile
     }
 
     /// <summary>
-    /// Redis splits at spaces, and a quote is a character like any other. Here a quote that begins a word or a rule's value
-    /// also groups, as in the files that <see cref="Save"/> writes. False if a word begins with an unbalanced one.
+    /// Redis splits at spaces, and a quote is a character like any other. Here a quote that begins a word or a rule's
+    /// value also groups, as in the files that <see cref="Save"/> writes. False if a word begins with an unbalanced
+    /// one.
     /// </summary>
     private static bool TrySplit(string line, out List<byte[]> words)
     {

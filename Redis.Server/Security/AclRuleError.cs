@@ -29,7 +29,8 @@ internal static class AclRuleErrorText
         AclRuleError.BadHash =>
             "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters",
         AclRuleError.FirstArgumentOfSubcommand => "Allowing first-arg of a subcommand is not supported",
-        AclRuleError.Databases => "Permissions for single databases are not supported. Restrict the user by key patterns",
+        AclRuleError.Databases =>
+            "Permissions for single databases are not supported. Restrict the user by key patterns",
         _ => "",
     };
 }

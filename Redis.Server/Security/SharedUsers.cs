@@ -51,7 +51,9 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
         }
     }
 
-    /// <summary>A user's rules for other groups, which may run an older release; null: it is none, or deleted.</summary>
+    /// <summary>
+    /// A user's rules for other groups, which may run an older release; null: it is none, or deleted.
+    /// </summary>
     public string? RulesOf(string name) => TryFind(name, out AclRights? rights) && rights is not null
         ? AclText.PortableRules(rights) : null;
 

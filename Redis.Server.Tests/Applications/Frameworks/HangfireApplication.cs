@@ -3,7 +3,9 @@ using Hangfire.Redis.StackExchange;
 
 namespace Frameworks;
 
-/// <summary>A Hangfire client and server. An item is acknowledged when it is enqueued, and done when its job runs.</summary>
+/// <summary>
+/// A Hangfire client and server. An item is acknowledged when it is enqueued, and done when its job runs.
+/// </summary>
 public static class HangfireApplication
 {
     private const int Workers = 2;

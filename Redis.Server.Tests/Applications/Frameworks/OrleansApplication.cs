@@ -4,8 +4,8 @@ using StackExchange.Redis;
 namespace Frameworks;
 
 /// <summary>
-/// A silo with its membership table and grain state in Redis. An item is acknowledged when a grain has stored it, and done
-/// when the grain has read it back from storage.
+/// A silo with its membership table and grain state in Redis. An item is acknowledged when a grain has stored it, and
+/// done when the grain has read it back from storage.
 /// </summary>
 internal static class OrleansApplication
 {

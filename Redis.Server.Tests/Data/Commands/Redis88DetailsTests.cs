@@ -4,7 +4,9 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Tests.Data;
 
-/// <summary>Results that changed with <see cref="GroupVersion.Redis88Details"/>, and what older groups still do.</summary>
+/// <summary>
+/// Results that changed with <see cref="GroupVersion.Redis88Details"/>, and what older groups still do.
+/// </summary>
 internal sealed class Redis88DetailsTests
 {
     private const int Older = GroupVersion.Redis88Details - 1;
@@ -70,7 +72,8 @@ internal sealed class Redis88DetailsTests
     {
         using LocalExecutor local = Begin(version, "HSET h a 1");
         local.IsOutOfMemory = true;
-        Assert.That(Ask(local, "EVAL \"return redis.call('HEXPIRE', 'h', 100, 'FIELDS', 1, 'a')\" 0"), Does.StartWith(reply));
+        Assert.That(Ask(local, "EVAL \"return redis.call('HEXPIRE', 'h', 100, 'FIELDS', 1, 'a')\" 0"),
+            Does.StartWith(reply));
     }
 
     [Test]

@@ -28,7 +28,8 @@ internal static class StringFamily
 
     /// <summary>Of some values that keys often have, and of none.</summary>
     private static readonly Gen<byte[][]> Digests = Words.OneOf([.. new[] { "x", "foo", "10", "", "1" }
-        .Select(value => XxHash3.HashToUInt64(System.Text.Encoding.ASCII.GetBytes(value)).ToString("x16", CultureInfo.InvariantCulture)),
+        .Select(value => XxHash3.HashToUInt64(System.Text.Encoding.ASCII.GetBytes(value)).ToString("x16",
+            CultureInfo.InvariantCulture)),
         "0123456789abcdef", "ABCDEF0123456789", "zzzzzzzzzzzzzzzz"]);
 
     private static readonly Gen<byte[][]> Condition = Words.AnyOf(

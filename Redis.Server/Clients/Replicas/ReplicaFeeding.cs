@@ -171,7 +171,8 @@ internal sealed class ReplicaFeeding(ClientConnection client, Replicas replicas,
         reader.Offset = place.Offset;
         _description.State = ReplicaState.Copying;
         bool hasKeys = _description.Content == CopyContent.Everything;
-        bool tellsMore = hasKeys && !_description.IsOnlyFile && replicas.GroupVersion >= GroupVersion.FieldTimesOfReplicas
+        bool tellsMore = hasKeys && !_description.IsOnlyFile
+            && replicas.GroupVersion >= GroupVersion.FieldTimesOfReplicas
             && await WaitAsync(Task.Run(() => CopySupplement.IsNeeded(snapshot), gone), transport, gone)
                 .ConfigureAwait(false);
         if (history is not null)

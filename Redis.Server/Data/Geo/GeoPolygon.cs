@@ -9,7 +9,9 @@ internal sealed class GeoPolygon(GeoPoint[] vertices)
         vertices.Min(static vertex => vertex.Longitude), vertices.Min(static vertex => vertex.Latitude),
         vertices.Max(static vertex => vertex.Longitude), vertices.Max(static vertex => vertex.Latitude));
 
-    /// <summary>The point that distances are measured from: the direction of the vertices' mean on the sphere.</summary>
+    /// <summary>
+    /// The point that distances are measured from: the direction of the vertices' mean on the sphere.
+    /// </summary>
     public GeoPoint Centre()
     {
         double x = 0, y = 0, z = 0;

@@ -2,7 +2,9 @@ using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Data;
 
-/// <summary>A circle or a rectangle around a point, in metres, or a polygon, that GEOSEARCH looks for members in.</summary>
+/// <summary>
+/// A circle or a rectangle around a point, in metres, or a polygon, that GEOSEARCH looks for members in.
+/// </summary>
 internal readonly record struct GeoShape
 {
     private const double EarthRadius = 6372797.560856;

@@ -3,8 +3,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// "FIELDS count field …" of HEXPIRE, HGETEX, HSETEX and their relatives. Redis 8.8 also takes options after the block, and
-/// sends them to its replicas that way. The handlers expect the block last.
+/// "FIELDS count field …" of HEXPIRE, HGETEX, HSETEX and their relatives. Redis 8.8 also takes options after the block,
+/// and sends them to its replicas that way. The handlers expect the block last.
 /// </summary>
 internal static class FieldBlock
 {

@@ -98,7 +98,8 @@ internal static class HashIteration
             return;
         }
         // Older members walk every hash with field expiry, and so draw other fields in another order.
-        bool drawsByIndex = hash.Packed == null && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
+        bool drawsByIndex = hash.Packed == null
+            && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
         if (drawsByIndex && size < hash.Count && size - count >= hash.Count / 8)
         {
             ReplySkippingDue(context, hash, (int)count, hasValues);

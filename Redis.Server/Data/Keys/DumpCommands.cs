@@ -47,8 +47,8 @@ internal static class DumpCommands
             context.Reply.Error("ERR Invalid TTL value, must be >= 0"u8);
         else if (!DumpPayload.IsIntact(args[3], context.Options, context.Version))
             context.Reply.Error("ERR DUMP payload version or checksum are wrong"u8);
-        else if (!DumpPayload.TryRead(args[3], context.Options, context.Version, out RedisValue value, out string? what))
-            context.Reply.Error(what is null ? "ERR Bad data format" : $"ERR Bad data format: the value is {what}");
+        else if (!DumpPayload.TryRead(args[3], context.Options, context.Version, out RedisValue value, out string? why))
+            context.Reply.Error(why is null ? "ERR Bad data format" : $"ERR Bad data format: the value is {why}");
         else
             Store(context, args[1], value, expiry, options);
     }

@@ -54,7 +54,8 @@ internal static class DataOptionsCodec
             SetMaxListpackEntries = (int)Value(bytes, 15, defaults.SetMaxListpackEntries),
             SetMaxListpackValue = (int)Value(bytes, 16, defaults.SetMaxListpackValue),
             OnceRetention = Value(bytes, 17, defaults.OnceRetention),
-            StreamIdmp = (Value(bytes, 18, defaults.StreamIdmp.Duration), Value(bytes, 19, defaults.StreamIdmp.MaxSize)),
+            StreamIdmp =
+                (Value(bytes, 18, defaults.StreamIdmp.Duration), Value(bytes, 19, defaults.StreamIdmp.MaxSize)),
         };
     }
 

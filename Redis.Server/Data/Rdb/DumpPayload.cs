@@ -37,12 +37,16 @@ internal sealed class DumpPayload : IDisposable
 
     /// <summary>The value of an intact payload; false if it is damaged, or an empty collection.</summary>
     public static bool TryRead(
-        ReadOnlySpan<byte> payload, DataOptions options, out RedisValue value, int groupVersion = GroupVersion.Newest) =>
+        ReadOnlySpan<byte> payload, DataOptions options, out RedisValue value,
+        int groupVersion = GroupVersion.Newest) =>
         TryRead(payload, options, groupVersion, out value, out _);
 
-    /// <summary>The same; <paramref name="unsupported"/> names a value of Redis 8.8 or later that this server lacks.</summary>
+    /// <summary>
+    /// The same; <paramref name="unsupported"/> names a value of Redis 8.8 or later that this server lacks.
+    /// </summary>
     public static bool TryRead(
-        ReadOnlySpan<byte> payload, DataOptions options, int groupVersion, out RedisValue value, out string? unsupported)
+        ReadOnlySpan<byte> payload, DataOptions options, int groupVersion, out RedisValue value,
+        out string? unsupported)
     {
         unsupported = null;
         byte[] bytes = payload[..^RdbFormat.DumpFooterLength].ToArray();

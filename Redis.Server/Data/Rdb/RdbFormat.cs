@@ -9,7 +9,9 @@ internal enum RdbOpcode : byte
     /// <summary>The field names that several hashes share (Redis 8.10).</summary>
     HashTemplate = 242,
 
-    /// <summary>Slots on their way from another node (Valkey 9.0). In Redis: what modules attach to the next key.</summary>
+    /// <summary>
+    /// Slots on their way from another node (Valkey 9.0). In Redis: what modules attach to the next key.
+    /// </summary>
     SlotImport = 243,
 
     /// <summary>Hash slot sizes (7.4): slot, keys, keys with expiry.</summary>
@@ -112,7 +114,9 @@ internal static class RdbFormat
     /// <summary>What we write: redis-server 7.0's version.</summary>
     public const int Version = 10;
 
-    /// <summary>The newest of Redis that we know: redis-server 8.10's version, which only adds hash templates.</summary>
+    /// <summary>
+    /// The newest of Redis that we know: redis-server 8.10's version, which only adds hash templates.
+    /// </summary>
     public const int NewestReadable = 15;
 
     /// <summary>The newest that groups before <see cref="GroupVersion.Redis88Details"/> know: 8.8's.</summary>

@@ -182,9 +182,11 @@ internal sealed class RdbReader
             case RdbOpcode.SlotImport when _version >= RdbFormat.Valkey:
                 throw new RdbUnsupportedException("It has slots that are on their way from another node: save it again when they have arrived");
             case RdbOpcode.SlotImport when _values.NamesUnsupported(sinceVersion: 12):
-                throw new RdbUnsupportedException("It has keys with metadata of a module, and this server has no modules");
+                throw new RdbUnsupportedException(
+                    "It has keys with metadata of a module, and this server has no modules");
             case RdbOpcode.HashTemplate when _values.NamesUnsupported(sinceVersion: 15):
-                throw new RdbUnsupportedException("It has hash templates of Redis 8.10, which this server does not have");
+                throw new RdbUnsupportedException(
+                    "It has hash templates of Redis 8.10, which this server does not have");
             default:
                 throw RdbFormat.IsKnown(_version, GroupVersion) ? _input.Damaged($"Unknown record {(byte)opcode}")
                     : new RdbUnsupportedException($"It has a record {(byte)opcode} of RDB version {_version}, which this server does not know");

@@ -16,8 +16,8 @@ internal enum RdbOrigin
 }
 
 /// <summary>
-/// Reads values in every form that Redis up to 8.10 and Valkey 9 write, but arrays and hash templates. Memory grows only
-/// with what has arrived. Returns no value for an empty collection, which Redis skips.
+/// Reads values in every form that Redis up to 8.10 and Valkey 9 write, but arrays and hash templates. Memory grows
+/// only with what has arrived. Returns no value for an empty collection, which Redis skips.
 /// </summary>
 internal sealed class RdbValueReader(DataOptions options)
 {

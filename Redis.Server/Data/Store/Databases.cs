@@ -141,7 +141,8 @@ internal sealed class Databases
 
     /// <inheritdoc cref="Keyspace.ActivelyExpired"/>
     public (long Keys, long Fields) ActivelyExpired =>
-        (Sum(static keyspace => keyspace.ActivelyExpired.Keys), Sum(static keyspace => keyspace.ActivelyExpired.Fields));
+        (Sum(static keyspace => keyspace.ActivelyExpired.Keys),
+            Sum(static keyspace => keyspace.ActivelyExpired.Fields));
 
     /// <summary>
     /// Values that Redis would have freed in the background: here the garbage collector does that with all (INFO

@@ -356,7 +356,9 @@ internal sealed class Keyspace
         _databases.Observer?.FieldExpires(Number, key, field);
     }
 
-    /// <summary>Names a field for the notification about its hash that follows. Returns <paramref name="isChanged"/>.</summary>
+    /// <summary>
+    /// Names a field for the notification about its hash that follows. Returns <paramref name="isChanged"/>.
+    /// </summary>
     public bool NoteField(ReadOnlySpan<byte> field, bool isChanged = true)
     {
         if (isChanged)

@@ -73,7 +73,9 @@ internal ref struct ProducerArguments
         Id = groupVersion >= GroupVersion.Redis88Details ? IdOf(pairs) : FormerId;
     }
 
-    /// <summary>The id that Redis computes, so that retries are recognized after a migration in either direction.</summary>
+    /// <summary>
+    /// The id that Redis computes, so that retries are recognized after a migration in either direction.
+    /// </summary>
     private static byte[] IdOf(CommandArgs pairs)
     {
         XxHash128 hash = new();
@@ -93,7 +95,8 @@ internal ref struct ProducerArguments
 
         byte[] id = new byte[AutomaticIdLength];
         BinaryPrimitives.WriteUInt128LittleEndian(id, new UInt128(
-            upper: sumHigh ^ BitOperations.RotateLeft(xorLow, 1), lower: sumLow ^ BitOperations.RotateLeft(xorHigh, 1)));
+            upper: sumHigh ^ BitOperations.RotateLeft(xorLow, 1),
+            lower: sumLow ^ BitOperations.RotateLeft(xorHigh, 1)));
         return id;
     }
 

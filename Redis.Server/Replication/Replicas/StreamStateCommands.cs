@@ -21,7 +21,9 @@ internal static class StreamStateCommands
         "local n=redis.pcall('XNACK',KEYS[1],ARGV[1],'FAIL','IDS',#ARGV-2,unpack(ARGV,3)) "u8
         + "if type(n)=='number' and ARGV[2]=='1' then redis.pcall('XGROUP','DELCONSUMER',KEYS[1],ARGV[1],'') end"u8;
 
-    /// <summary>Begins one command with the stream's limits, which <paramref name="ids"/> calls of Add complete.</summary>
+    /// <summary>
+    /// Begins one command with the stream's limits, which <paramref name="ids"/> calls of Add complete.
+    /// </summary>
     public static void BeginProducers(RespWriter commands, ReadOnlySpan<byte> key, StreamProducers producers, int ids)
     {
         Begin(commands, ProducersScript, key, 2 + (3 * ids));

@@ -66,7 +66,9 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
             AppendObject(lua, depth);
     }
 
-    /// <summary>Whether the metatable of the table on top has __is_cjson_array, itself or through __index tables.</summary>
+    /// <summary>
+    /// Whether the metatable of the table on top has __is_cjson_array, itself or through __index tables.
+    /// </summary>
     private static bool IsMarkedAsArray(LuaThread lua)
     {
         const int LongestChain = 100;

@@ -109,7 +109,9 @@ internal readonly unsafe struct LuaThread(nint handle)
         SetRaw(index < 0 && index > LuaApi.RegistryIndex ? index - 1 : index);
     }
 
-    /// <summary>Pushes the metatable of the value at <paramref name="index"/>; false, and nothing, if it has none.</summary>
+    /// <summary>
+    /// Pushes the metatable of the value at <paramref name="index"/>; false, and nothing, if it has none.
+    /// </summary>
     public bool TryPushMetatable(int index) => LuaApi.lua_getmetatable(handle, index) != 0;
 
     /// <summary>Pops a table: makes it the metatable of the table at <paramref name="index"/>.</summary>
