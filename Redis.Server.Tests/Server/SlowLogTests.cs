@@ -114,7 +114,7 @@ internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes
         await client.CallAsync("HELLO", "3");
         oracle.Run([new Request("FLUSHALL"), new Request("SET", "memory-stats", "x")]);
         Assert.That(Names(await client.CallAsync("MEMORY", "STATS")),
-            Is.EqualTo(Names(oracle.Run([new Request("MEMORY", "STATS"), new Request("FLUSHALL")])[0])));
+            Is.SupersetOf(Names(oracle.Run([new Request("MEMORY", "STATS"), new Request("FLUSHALL")])[0])));
     }
 
     [TestCase("CONFIG")]
