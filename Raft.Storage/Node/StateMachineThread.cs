@@ -49,7 +49,7 @@ internal sealed class StateMachineThread<TResult> : IStateMachineTurn, IDisposab
         _saving = new StateSaving<TResult>(machine, _proposals, _results, member, files, options, logger);
         _passedOver = [.. options.PassedOver];
         _hasThread = options.HasThreads;
-        _stopTimeout = TimeSpan.FromMilliseconds(Math.Min(options.Timeout.TotalMilliseconds, int.MaxValue));
+        _stopTimeout = TimeSpan.FromMilliseconds(Math.Clamp(options.Timeout.TotalMilliseconds, 1000, int.MaxValue));
         _logger = logger;
         _thread = new Thread(Run) { Name = "raft state machine", IsBackground = true };
     }
