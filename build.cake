@@ -223,7 +223,28 @@ Task("Pack")
             Configuration = configuration,
             NoBuild = true,
             OutputDirectory = artifacts + Directory("packages"),
+            ArgumentCustomization = arguments => arguments.Append("-p:IsRelease=true"),
         });
+    }
+});
+
+Task("ApiCompatibility")
+    .Description("Validates that the packages break no public API of the previous release, which it packs from the history; --release=COMMIT.")
+    .IsDependentOn("Build")
+    .Does(() =>
+{
+    var commit = Argument("release", "238df452");
+    var directory = MakeAbsolute(artifacts + Directory("api-compatibility"));
+    CleanDirectory(directory);
+    Call(".", "git", $"archive --output \"{directory}/sources.tar\" {commit}");
+    Call(directory, "tar", "-xf sources.tar");
+    foreach (var project in new[] { "Raft.Core", "Raft.Storage" })
+    {
+        Call(directory, "dotnet", $"pack {project} --output baseline -p:RunAnalyzers=false");
+        var baseline = GetFiles($"{directory}/baseline/{project}.*.nupkg").Single();
+        Call(".", "dotnet", $"pack {project} --no-build --configuration {configuration} --output \"{directory}/current\""
+            + $" -p:EnablePackageValidation=true \"-p:PackageValidationBaselinePath={baseline}\""
+            + " -p:ApiCompatEnableRuleCannotChangeParameterName=true");
     }
 });
 
@@ -241,7 +262,7 @@ Task("PackageCheck")
     Write("Directory.Packages.props", "<Project />");
     var built = MakeAbsolute(artifacts + Directory("packages")).FullPath;
     // As docs/embedding.md has it; only that other people's packages come from here, not from a feed.
-    Call(".", "dotnet", $"pack Raft.Storage --no-build --configuration {configuration} --output {built} -p:NuGetConfig={At("nuget.config")}");
+    Call(".", "dotnet", $"pack Raft.Storage --no-build --configuration {configuration} --output {built} -p:IsRelease=true -p:NuGetConfig={At("nuget.config")}");
     Write("nuget.config", System.IO.File.ReadAllText(At("nuget.config"))
         .Replace("<packageSources>", "<packageSources><clear /><add key=\"needed\" value=\"needed\" />"));
     CreateDirectory(At("needed"));
@@ -571,9 +592,10 @@ Task("FormatCheck")
     .Does(() => DotNetFormat(solution, new DotNetFormatSettings { VerifyNoChanges = true }));
 
 Task("Ci")
-    .Description("What a change has to pass: FormatCheck, Test, PackageCheck, PublishCheck. .ci/run does it on a fresh machine.")
+    .Description("What a change has to pass: FormatCheck, Test, ApiCompatibility, PackageCheck, PublishCheck. .ci/run does it on a fresh machine.")
     .IsDependentOn("FormatCheck")
     .IsDependentOn("Test")
+    .IsDependentOn("ApiCompatibility")
     .IsDependentOn("PackageCheck")
     .IsDependentOn("PublishCheck");
 

@@ -54,10 +54,11 @@ jobs:
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v5
+        with: {fetch-depth: 0}
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
       - run: dotnet tool restore
-      - run: dotnet cake --target=PackageCheck
+      - run: dotnet cake --target=PackageCheck --target=ApiCompatibility
 
   publish:
     runs-on: ubuntu-24.04
