@@ -4,6 +4,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Nodes of an older release take part only while they understand every entry.</summary>
+[Category("Long")]
 public sealed class ClusterProtocolTests
 {
     [Test]
