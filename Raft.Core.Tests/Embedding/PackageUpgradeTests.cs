@@ -37,7 +37,8 @@ public sealed class PackageUpgradeTests
             counter.Start(node);
 
         AddAtEachNode();
-        foreach ((int node, string program) in new[] { (0, current), (1, current), (0, old), (0, current), (2, current) })
+        (int, string)[] restarts = [(0, current), (1, current), (0, old), (0, current), (2, current)];
+        foreach ((int node, string program) in restarts)
         {
             counter.Start(node, program);
             AddAtEachNode();
@@ -86,10 +87,11 @@ public sealed class PackageUpgradeTests
 
         Directory.CreateDirectory(Path.Combine(directory, "counter"));
         await File.WriteAllTextAsync(Path.Combine(directory, "counter", "counter.csproj"), Project);
+        string archive = Path.Combine(directory, "sources.tar");
         string[][] commands =
         [
-            ["git", "-C", SourceTree.Root, "archive", "--output", Path.Combine(directory, "sources.tar"), PreviousRelease],
-            ["tar", "-xf", "sources.tar"],
+            ["git", "-C", SourceTree.Root, "archive", "--output", archive, PreviousRelease],
+            ["tar", "-xf", archive],
             ["dotnet", "build", "counter", "-c", "Release", "-o", "built", "-p:RunAnalyzers=false", "-nodeReuse:false"],
         ];
         foreach (string[] command in commands)

@@ -403,7 +403,7 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         bool goesBehindOthers = _driver.Forwarding.IsAny;
         if (!goesBehindOthers)
         {
-            // The driver removes one proposal id header from each entry, so a payload that looks like one needs its own.
+            // The driver strips one proposal id header per entry, so a payload that looks like one needs its own.
             byte[] entry = payload.AsSpan().StartsWith(NameMark) ? _driver.Named(payload) : payload;
             ProposeResult result = Append(server, entry, out EntryId id);
             if (result == ProposeResult.Accepted)

@@ -102,7 +102,7 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
 
         public WeakReference<Subscription> Weak { get; }
 
-        /// <summary>The callback holds only the weak reference, because the token may live as long as the process.</summary>
+        /// <summary>The callback holds only the weak reference, because the token may live for ever.</summary>
         public void ObserveCancellation()
         {
             (Watchers<TResult> owner, WeakReference<Subscription> weak) = (_owner, Weak);

@@ -160,8 +160,8 @@ public sealed class HostedNodeTests
             () => RaftNode.RestoreAsync(options, backup),
             async () => results.Add(
                 await provider.GetRequiredService<IRaftNode<long>>().ProposeAsync(TestCounters.Add(1, 1)))));
-        builder.Services.AddRaftNode<TestCounters, long>().Configure(
-            raft => (raft.Directory, raft.Address, raft.Members) = (options.Directory, options.Address, [options.Address]));
+        builder.Services.AddRaftNode<TestCounters, long>().Configure(raft =>
+            (raft.Directory, raft.Address, raft.Members) = (options.Directory, options.Address, [options.Address]));
         using IHost host = builder.Build();
         await host.StartAsync();
         await host.StopAsync();

@@ -54,7 +54,8 @@ public sealed class CallOutcomeTests
         cluster.Isolate((leader + 1) % 3);
         Task[] appended =
         [
-            cluster[leader].ProposeAsync(new byte[1]), cluster[leader].ProposeAsync(new byte[1], Guid.NewGuid(), default),
+            cluster[leader].ProposeAsync(new byte[1]),
+            cluster[leader].ProposeAsync(new byte[1], Guid.NewGuid(), default),
         ];
         Task[] notBegun =
         [

@@ -42,7 +42,8 @@ public sealed class FoundingTests
 
         cluster.Options = options with { ClusterName = joining, Timeout = Short };
         await cluster.StartAsync(2);
-        await FailsWithAsync(cluster[2], $"its ClusterName is '{existing}', and that of the joining node is '{joining}'");
+        await FailsWithAsync(
+            cluster[2], $"its ClusterName is '{existing}', and that of the joining node is '{joining}'");
         Assert.That(cluster[0].Members, Has.Count.EqualTo(2));
         Assert.That(cluster[2].NodeId, Is.Zero);
     }
@@ -73,7 +74,8 @@ public sealed class FoundingTests
             await cluster.StartAsync(node);
         }
 
-        await FailsWithAsync(cluster[0], $"Members must also contain this node's own Address, spelled exactly '{cluster.Addresses[0]}'");
+        await FailsWithAsync(
+            cluster[0], $"Members must also contain this node's own Address, spelled exactly '{cluster.Addresses[0]}'");
     }
 
     [Test]

@@ -27,9 +27,11 @@ public sealed class NodeTlsTests
         using LogLines log = new();
         using X509Certificate2 authority = TestCertificates.Authority();
         using X509Certificate2 other = TestCertificates.Authority();
-        using X509Certificate2 certificate = TestCertificates.Signed(isOnlyForServers ? authority : other, isOnlyForServers);
+        using X509Certificate2 certificate =
+            TestCertificates.Signed(isOnlyForServers ? authority : other, isOnlyForServers);
         await using TestCluster cluster = new(2);
-        cluster.Options = cluster.Options with { Certificate = certificate, Authorities = [authority], LoggerFactory = log };
+        cluster.Options = cluster.Options with { Certificate = certificate, Authorities = [authority] };
+        cluster.Options = cluster.Options with { LoggerFactory = log };
         await cluster.StartAsync(0, 1);
         await log.SeenAsync(reason);
     }
@@ -51,7 +53,8 @@ public sealed class NodeTlsTests
             KeyFile = directory["node.key"],
             AuthoritiesFile = directory["authority.crt"],
         };
-        File.WriteAllLines(host.CertificateFile, [certificate.ExportCertificatePem(), intermediate.ExportCertificatePem()]);
+        File.WriteAllLines(
+            host.CertificateFile, [certificate.ExportCertificatePem(), intermediate.ExportCertificatePem()]);
         File.WriteAllText(host.KeyFile, certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem());
         File.WriteAllText(host.AuthoritiesFile, authority.ExportCertificatePem());
         cluster.Options = host.ForNode(NullLoggerFactory.Instance);

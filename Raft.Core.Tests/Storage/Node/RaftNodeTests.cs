@@ -272,7 +272,8 @@ public sealed class RaftNodeTests
             ShouldListenTo = source => source.Name == "Raft.Storage",
             Sample = (ref options) => options.TraceId == request.TraceId
                 ? ActivitySamplingResult.AllData : ActivitySamplingResult.None,
-            ActivityStopped = call => seen.Enqueue($"{call.OperationName} {call.GetTagItem("raft.node")} {call.Status}"),
+            ActivityStopped = call =>
+                seen.Enqueue($"{call.OperationName} {call.GetTagItem("raft.node")} {call.Status}"),
         };
         ActivitySource.AddActivityListener(listener);
         await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
