@@ -15,8 +15,8 @@ internal static class CommandReference
     public const string End = "<!-- The end of the table of commands. -->\n";
 
     private const string Preface = """
-        A *write* goes through the log and is answered when a majority has it on disk. A *read* is answered by the leader after
-        a majority has confirmed that it still leads. A *local* command is answered by the node that you ask.
+        A *write* goes through the log and is answered when a majority has it on disk. A *read* is answered by the node that
+        you ask, after the leader has confirmed the commit index. A *local* command is handled by the node that you ask.
 
         | | writes | reads | local |
         |---|---|---|---|

@@ -77,7 +77,6 @@ internal sealed class SecurityWalkTests
         await RenewAsync();
         Assert.That(await _machines.TypeAsync(1, "redis-cli -h 10.0.0.2 PING"), Does.Not.Contain("PONG"),
             "nothing in the clear");
-        _page.Find(StepByStep, "sleep 1");
         Assert.That(_page.NotFollowed(StepByStep, Renewing), Is.Empty);
 
         // The section before has no password.
