@@ -298,7 +298,8 @@ internal sealed class ContainerTests
         Assert.That(await joining, Is.EqualTo("+OK"));
         Assert.That((await node.InfoAsync()).Number("raft_snapshots_received"), Is.EqualTo(1));
 
-        await Eventually.TrueAsync("its removal", async () => await leader.AskAsync("RAFT.NODE", "REMOVE", "2") == "+OK");
+        await Eventually.TrueAsync("its removal",
+            async () => await leader.AskAsync("RAFT.NODE", "REMOVE", "2") == "+OK");
         Assert.That(await node.Process.ExitAsync(), Is.Zero);
         node.Start();
         await node.ReadyAsync();

@@ -48,7 +48,7 @@ internal sealed class SubcommandTests() : SharedCluster(1, "--raft.sharding", "y
             Assert.That(help, Does.Contain($", +{name}"));
     }
 
-    /// <summary>They used to retry for 30 or 60 seconds, which is longer than the test waits.</summary>
+    /// <summary>A tool retries other failures for 30 or 60 seconds, which is longer than the test waits.</summary>
     [TestCase("backup", "--to .", "WRONGPASS", "--password wrong")]
     [TestCase("backup", "--to .", "NOAUTH", "")]
     [TestCase("rebalance", "", "WRONGPASS", "--password wrong")]

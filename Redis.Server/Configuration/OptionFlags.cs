@@ -34,6 +34,6 @@ internal enum OptionFlags
     /// </summary>
     Ours = 128,
 
-    /// <summary>Names a file whose content may change: CONFIG SET applies it even if the value stays the same.</summary>
+    /// <summary>Names a file whose content may change: CONFIG SET applies it even with the same value.</summary>
     Volatile = 256,
 }

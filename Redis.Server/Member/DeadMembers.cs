@@ -6,8 +6,9 @@ using Redis.Server.Configuration;
 namespace Redis.Server.Member;
 
 /// <summary>
-/// raft.remove-dead-after: removes a member that has been gone for that long, once a node that has joined since has taken
-/// its place. Every node watches the others, so that the next leader knows as much. Called by the clock.
+/// raft.remove-dead-after: removes a member that has been gone for that long, once a node that has joined since has
+/// taken its place. Every node watches the others, so that the next leader knows as much.
+/// Called by the clock.
 /// </summary>
 internal sealed class DeadMembers(
     Consensus consensus, PeerMesh mesh, NodeIdentity self, ServerOptions options, ILogger logger)

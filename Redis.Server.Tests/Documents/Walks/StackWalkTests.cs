@@ -27,7 +27,8 @@ internal sealed partial class StackWalkTests
         string host = Host().Match(stack).Groups[1].Value;
         string command = Command().Match(stack).Groups[1].Value;
         using Machines machines = await Machines.StartAsync(4, machine => $"10.0.0.{machine}",
-            machine => machine == 4 ? [HostOf(4)] : [HostOf(machine), "redisraft.internal", "tasks.redisraft.internal"]);
+            machine => machine == 4
+                ? [HostOf(4)] : [HostOf(machine), "redisraft.internal", "tasks.redisraft.internal"]);
         string HostOf(int machine) => host.Replace("{{.Node.ID}}", Ids[machine - 1], StringComparison.Ordinal);
         async Task DeployAsync(int machine)
         {

@@ -109,8 +109,8 @@ internal sealed partial class AlertTests
     public async Task ADiskWithoutASize_IsNotFull()
     {
         using Machines machines = await Machines.StartAsync(1, machine => $"10.0.0.{machine}");
-        const string server =
-            "redis-raft-server --dir /var/lib/redis-raft --raft.bootstrap 10.0.0.1:6379 --protected-mode no --metrics-port 9121";
+        const string server = "redis-raft-server --dir /var/lib/redis-raft --raft.bootstrap 10.0.0.1:6379 "
+            + "--protected-mode no --metrics-port 9121";
         await machines.LeaveRunningAsync(1,
             new Example($"sh -c 'mount -t ramfs none /var/lib/redis-raft && exec {server}'", ""));
         await machines.ExpectAsync(1, "redis-cli SET a 1", "OK");

@@ -118,8 +118,8 @@ internal sealed class ClusterReportTests
         MemberReport waiting = Member(1, Healthy with { BackupAge = 5, BackupEvery = 60 });
         Assert.That(Report(waiting).LastBackupAge, Is.Null, "the time since the start is no backup");
         Assert.That(
-            Report(waiting, Member(2, Healthy with { LastBackupAge = 90 }), Member(3, Healthy with { LastBackupAge = 30 }))
-                .LastBackupAge,
+            Report(waiting, Member(2, Healthy with { LastBackupAge = 90 }),
+                Member(3, Healthy with { LastBackupAge = 30 })).LastBackupAge,
             Is.EqualTo(30));
     }
 

@@ -3,7 +3,7 @@ namespace Redis.Server.Member;
 /// <summary>raft.cluster-name: a new node and the cluster that it joins have the same one, or both have none.</summary>
 internal static class ClusterName
 {
-    /// <summary>How the leader's refusal begins, after "ERR ". Joining nodes recognize it, so it never changes.</summary>
+    /// <summary>How the leader's refusal begins, after "ERR ". It is on the wire and never changes.</summary>
     public const string Mismatch = "cluster name differs";
 
     /// <summary>Why a node may not join a cluster; null if it may.</summary>

@@ -24,7 +24,7 @@ internal sealed class ForeignClusters(Func<long> ticks, ILogger logger)
     /// <summary>One line for INFO and status; empty if there are none.</summary>
     public string Warning => string.Join("; ", Recent());
 
-    /// <summary>A member of another cluster has dialed this node, or has answered at the name of raft.bootstrap.</summary>
+    /// <summary>A member of another cluster has dialed this node, or answered at the name of raft.bootstrap.</summary>
     public void Note(string clusterId, string address)
     {
         // Both come from the other side, and go into the log and INFO.
