@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.ClientLibraries;
 
 /// <summary>StackExchange.Redis needs nothing but an address, and other clients still see who leads.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class PlainConnectionStringTests() : SharedCluster(3)
 {
     private const string Timeouts = "connectTimeout=30000,asyncTimeout=30000";
@@ -62,7 +63,6 @@ internal sealed class PlainConnectionStringTests() : SharedCluster(3)
     }
 
     [Test]
-    [Category("Long")]
     public async Task WithSeveralAddresses_AnotherNodeTakesOver()
     {
         TestNode first = await Cluster.FollowerAsync();
@@ -74,7 +74,6 @@ internal sealed class PlainConnectionStringTests() : SharedCluster(3)
     }
 
     [Test]
-    [Category("Long")]
     public async Task ANodeWithoutALeader_IsAReplicaUntilItHasOne()
     {
         using TestCluster cluster = await TestCluster.FormAsync(2, "--raft.proxy-response-timeout", "300");

@@ -4,6 +4,7 @@ namespace Redis.Server.Tests.PubSub;
 
 /// <summary>Notifications about fields of hashes, and about overwritten keys, are those of Redis 8.8.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class Redis88NotificationTests : SingleNode
 {
     private static readonly string[] Hashes =

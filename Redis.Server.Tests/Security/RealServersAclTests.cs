@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Security;
 
 /// <summary>Rules and ACL files of Redis 8.8 and Valkey 9 are taken, and mean the same.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class RealServersAclTests() : SingleNode("--aclfile", AclPath)
 {
     private const string Default = "user default on nopass ~* &* +@all\n";

@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Server;
 
 /// <summary>The server describes its commands, clients and state as Redis 8.8 does.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class Redis88IntrospectionTests : SingleNode
 {
     // The server keeps no histogram of key sizes, and does not count iterations of its event loop by what they did.
