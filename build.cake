@@ -170,6 +170,12 @@ Task("Soak")
     .IsDependentOn("Build")
     .Does(() => Simulator($"soak {Argument("minutes", "10")}"));
 
+Task("ServerSoak")
+    .Description("Simulates whole servers with generated clients and faults for --minutes=N (10) or until a seed fails.")
+    .IsDependentOn("Build")
+    .Does(() => DotNetRun("Redis.Server.Tests/Redis.Server.Tests.csproj", $"simulate {Argument("minutes", 10) * 60}",
+        new DotNetRunSettings { Configuration = configuration, NoBuild = true }));
+
 Task("Differential")
     .Description("Compares new generated commands and scripts with redis-server, also on real clusters, for --minutes=N (10) or until one differs; --scripts=N (2000) a round.")
     .IsDependentOn("Build")

@@ -141,6 +141,7 @@ jobs:
           - dotnet cake --target=PlantedBugs
           - sudo apt-get install -y --no-install-recommends wine wine64 && dotnet cake --target=Wine
           - dotnet cake --target=Soak --minutes=60
+          - dotnet cake --target=ServerSoak --minutes=60
           - dotnet cake --target=Differential --minutes=30
           - dotnet cake --target=KillLoop --rounds=100
           - dotnet cake --target=KillLoop --replica --minutes=60

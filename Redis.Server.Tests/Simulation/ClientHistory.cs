@@ -40,6 +40,9 @@ internal sealed class ClientHistory
 
     public bool IsReadingPaused { get; private set; }
 
+    /// <summary>Whether a reply may have arrived long after it was sent.</summary>
+    public bool HasPausedReading { get; private set; }
+
     /// <summary>The last moment at which it received a reply, or could not have received one.</summary>
     public TimeSpan ProgressAt { get; set; }
 
@@ -52,6 +55,7 @@ internal sealed class ClientHistory
     public void PauseReading(bool isPaused)
     {
         IsReadingPaused = isPaused;
+        HasPausedReading |= isPaused;
         ProgressAt = _now(Node).Time;
         Connection.PauseReading(isPaused);
     }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Raft.Core;
 using Raft.Core.Tests.Harness;
 
 namespace Redis.Server.Tests.Simulation;
@@ -17,10 +18,11 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
     /// <summary>A node by its id, or <c>leader</c>, or <c>f1</c>, <c>f2</c> and so on for the others.</summary>
     public SimulatedNode NodeOf(string word)
     {
-        SimulatedNode leader = cluster.CurrentLeader ?? cluster[1];
+        SimulatedNode[] nodes = [.. cluster.Members];
+        SimulatedNode leader = cluster.CurrentLeader ?? nodes[0];
         return word == "leader" ? leader
-            : word[0] == 'f' ? cluster.Nodes.Where(node => node != leader).ElementAt((word[1] - '1') % (cluster.Nodes.Count - 1))
-            : cluster[((word[0] - '1') % cluster.Nodes.Count) + 1];
+            : word[0] == 'f' ? nodes.Where(node => node != leader).ElementAt((word[1] - '1') % (nodes.Length - 1))
+            : nodes[(word[0] - '1') % nodes.Length];
     }
 
     public void Execute(ServerStep step)
@@ -40,8 +42,8 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
             case "compact":
                 node.Post(() => node.Server.Host.SnapshotOrders.TakeAsync(keepsTail: false));
                 break;
-            case "maxmemory":
-                node.Configure("maxmemory", step.Words[1]);
+            case "config":
+                node.Configure(step.Words[1], step.Words[2]);
                 break;
             case "skew":
                 node.ClockSkew = Milliseconds(step.Words[1]);
@@ -102,15 +104,24 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
             "hold" => () => cluster.Network.Hold(node.Id, Other()),
             "reset" => () => cluster.Network.Reset(node.Id, Other()),
             "reconnect" => cluster.Network.Heal,
-            "transfer" => () => TransferLeadership(node.Id),
+            "transfer" => () => AtLeader(server => _ = node.MemberId > 0 && server.TransferLeadership(node.MemberId)),
+            "add-node" => () => cluster.AddNode().Start(),
+            "remove" => () => AtLeader(server => Remove(server, node.MemberId)),
             _ => throw new FormatException($"Not a step: {verb}"),
         };
         inject();
     }
 
-    private void TransferLeadership(int to)
+    /// <summary>An operator keeps three voters.</summary>
+    private static void Remove(RaftServer server, int id)
+    {
+        if (id > 0 && server.Configuration.Members.Count(member => member.IsVoter) > 3)
+            server.RemoveMember(id, out _);
+    }
+
+    private void AtLeader(Action<RaftServer> input)
     {
         if (cluster.CurrentLeader is { } leader)
-            leader.Post(() => leader.Server.Host.Consensus.Step(server => server.TransferLeadership(to)));
+            leader.Post(() => leader.Server.Host.Consensus.Step(input));
     }
 }

@@ -8,8 +8,6 @@ namespace Redis.Server.Tests.Simulation;
 /// <summary>The clients of a generated run, by name. They send what the schedule says, and record what happens.</summary>
 internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory history) : IDisposable
 {
-    private static readonly CommandTable Table = new(Node.Commands);
-
     private readonly Dictionary<string, ClientHistory> _current = [];
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly RespWriter _frame = new();
@@ -39,7 +37,7 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
     {
         ClientHistory? client = Find(name);
         if (client is null || client.Connection.IsClosed)
-            client = Connect(name, client?.Node ?? cluster[1]);
+            client = Connect(name, client?.Node is { IsRemoved: false } last ? last : cluster.Members.First());
 
         Send(client, requests);
     }
@@ -53,8 +51,8 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
     private static bool IsSettled(Operation operation) =>
         operation.Reply is { } reply && !Replies.IsRefusal(reply.Raw) && !Replies.IsUnknown(reply.Raw);
 
-    private Moment Now(SimulatedNode node) => new(
-        cluster.Now, history.Log.Count, node.IsInstallingSnapshot ? -1 : node.Server.Host.States.SnapshotsReceived);
+    private Moment Now(SimulatedNode node) => new(cluster.Now, history.Log.Count,
+        node.IsInstallingSnapshot ? -1 : node.Server.Host.States.SnapshotsReceived, cluster.Now - history.DisturbedSince);
 
     private void Send(ClientHistory client, IReadOnlyList<Request> requests)
     {
@@ -157,7 +155,7 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
         byte[] frame = _frame.Written.ToArray();
         _parser.Parse(frame, out _);
         CommandArgs args = _parser.Args(frame);
-        Command? command = Table.Named(args) is { } named && named.Accepts(args.Count) ? named : null;
+        Command? command = Workload.Table.Named(args) is { } named && named.Accepts(args.Count) ? named : null;
         return new Operation(client, request, command, frame, Now(client.Node))
         {
             Inner = inner,

@@ -14,14 +14,14 @@ internal sealed record RunResult(long Requests, SimulationException? Failure);
 internal sealed class GeneratedRun : IDisposable
 {
     public static readonly TimeSpan ElectionTimeout = TimeSpan.FromMilliseconds(200);
+    public static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(1);
 
-    private const int ResponseTimeout = 1000;
     private const int DigestInterval = 64;
 
     private static readonly TimeSpan MonitorInterval = TimeSpan.FromMilliseconds(50);
 
     // A request may wait for a leader, for a barrier, for its entry, and for its own timeout.
-    private static readonly TimeSpan ReplyDeadline = TimeSpan.FromMilliseconds(5 * ResponseTimeout);
+    private static readonly TimeSpan ReplyDeadline = 5 * ResponseTimeout;
 
     // Within this time a healthy cluster removes the waiter of a client that has left.
     private static readonly TimeSpan CleanUpTime = TimeSpan.FromSeconds(2.5);
@@ -30,7 +30,7 @@ internal sealed class GeneratedRun : IDisposable
     private readonly RunHistory _history = new();
     private readonly GeneratedClients _clients;
     private readonly Faults _faults;
-    private readonly (Node? Server, long Snapshots, long Index)[] _sampled;
+    private readonly Dictionary<int, (Node? Server, long Snapshots, long Index)> _sampled = [];
     private TimeSpan _disturbedAt;
     private long _term;
 
@@ -39,7 +39,6 @@ internal sealed class GeneratedRun : IDisposable
         _cluster = new SimulatedCluster(SettingsOf(seed) with { Trace = trace });
         _clients = new GeneratedClients(_cluster, _history);
         _faults = new Faults(_cluster, _history);
-        _sampled = new (Node?, long, long)[_cluster.Nodes.Count + 1];
         _cluster.Stepped += Observe;
     }
 
@@ -57,11 +56,13 @@ internal sealed class GeneratedRun : IDisposable
             PreemptionPercent = random.Next(3) * 40,
             BatchesSockets = random.Next(4) > 0,
             WindowBytes = random.Next(2) == 0 ? 4096 : 256 * 1024,
-            Options = $"--raft.proxy-response-timeout {ResponseTimeout} --raft.connection-timeout 600 "
+            Options = $"--raft.proxy-response-timeout {ResponseTimeout.TotalMilliseconds:0} --raft.connection-timeout 600 "
                 + "--raft.response-timeout 400 --raft.reconnect-interval 30 --proto-max-bulk-len 1mb "
                 + $"--raft.log-max-file-size {(random.Next(2) == 0 ? "50kb" : "10mb")} "
                 + $"--raft.log-max-cache-size {(random.Next(2) == 0 ? "4kb" : "10mb")} "
                 + $"--raft.snapshot-req-max-size {(random.Next(2) == 0 ? "2kb" : "64kb")} "
+                + $"--raft.quorum-reads {(random.Next(5) == 0 ? "lease" : "yes")} "
+                + (random.Next(4) == 0 ? "--notify-keyspace-events KEA " : "")
                 + $"--raft.append-req-max-size {(random.Next(3) == 0 ? "1kb" : "2mb")}",
         };
     }
@@ -155,7 +156,7 @@ internal sealed class GeneratedRun : IDisposable
             _cluster.RunFor(3 * ElectionTimeout);
         }
         while (_history.Log.Count > committed || _cluster.Now - _disturbedAt < 3 * ElectionTimeout
-            || _cluster.Nodes.Any(node => node.AppliedIndex < committed)
+            || _cluster.Members.Any(node => node.AppliedIndex < committed)
             || _clients.Open.Any(client => client.Pending is { MayBlockForever: false }));
 
         _history.SettledIndex = committed;
@@ -163,7 +164,7 @@ internal sealed class GeneratedRun : IDisposable
         foreach (ClientHistory client in _history.OpenWhenSettled)
             client.Connection.Received = static _ => { };
 
-        foreach (SimulatedNode node in _cluster.Nodes)
+        foreach (SimulatedNode node in _cluster.Members)
             _history.Digests.Add((node.AppliedIndex, node.Id, StateDigest.Of(node.Server.Context)));
     }
 
@@ -199,7 +200,7 @@ internal sealed class GeneratedRun : IDisposable
         }
 
         (Node?, long, long) sample = (node.Server, host.States.SnapshotsReceived, node.AppliedIndex / DigestInterval);
-        if (sample != _sampled[node.Id] && node.AppliedIndex > 0 && host.Admission.State == NodeState.Up
+        if (sample != _sampled.GetValueOrDefault(node.Id) && node.AppliedIndex > 0 && host.Admission.State == NodeState.Up
             && !node.HasBlockedThread)
         {
             _sampled[node.Id] = sample;
@@ -227,8 +228,11 @@ internal sealed class GeneratedRun : IDisposable
         TimeSpan now = _cluster.Now;
         SimulatedNode? leader = _cluster.CurrentLeader;
         if (_faults.IsAnyActive || leader?.Term != _term
-            || _cluster.Nodes.Any(node => !node.IsUp || node.Server.Host.Admission.State != NodeState.Up))
+            || _cluster.Members.Any(node => !node.IsUp || node.Server.Host.Admission.State != NodeState.Up))
         {
+            if (now - _disturbedAt > ElectionTimeout)
+                _history.DisturbedSince = now - MonitorInterval;
+
             (_disturbedAt, _term) = (now, leader?.Term ?? 0);
         }
 

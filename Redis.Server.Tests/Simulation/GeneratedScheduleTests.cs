@@ -6,11 +6,11 @@ namespace Redis.Server.Tests.Simulation;
 public sealed class GeneratedScheduleTests
 {
     [Test]
-    public void TheFirstSeedsBreakNoRule() => AssertSeedsHold(first: 0, count: 8);
+    public void TheFirstSeedsBreakNoRule() => AssertSeedsHold(first: 0, count: 4);
 
     [Test]
     [Category("Long")]
-    public void FurtherSeedsBreakNoRule([Values(200, 400, 600)] int first) => AssertSeedsHold(first, count: 200);
+    public void FurtherSeedsBreakNoRule([Values(200, 400, 600)] int first) => AssertSeedsHold(first, count: 100);
 
     [Test]
     public void AScheduleReplaysFromItsText()

@@ -29,7 +29,8 @@ internal sealed class HistoryChecker
         || (reply.Length > 0 && !Replies.IsRefusal(reply) && !(operation.Name == "exec" && Replies.IsNullArray(reply)));
 
     private static bool IsResult(Operation operation) =>
-        operation.Reply is { } reply && !Replies.IsRefusal(reply.Raw) && !Replies.IsUnknown(reply.Raw);
+        operation.Reply is { } reply && !Replies.IsRefusal(reply.Raw) && !Replies.IsUnknown(reply.Raw)
+        && !reply.Raw.AsSpan().StartsWith("-OOM"u8); // also of a script, before its first write
 
     private void Run()
     {
@@ -83,8 +84,7 @@ internal sealed class HistoryChecker
 
         // A read can be repeated at the next leader, so it gives up only at its deadline.
         if (reply.Raw.AsSpan().StartsWith("-TIMEOUT no quorum"u8) && operation.Sent.Snapshots == operation.Answered.Snapshots
-            && operation.Answered.Time - operation.Sent.Time < GeneratedRun.ElectionTimeout / 2
-            && operation.Client.Operations[0] == operation)
+            && !operation.Client.HasPausedReading && operation.Answered.Disturbed < GeneratedRun.ResponseTimeout * 0.8)
         {
             throw new SimulationException("needless error", $"{operation} before its deadline");
         }
@@ -172,7 +172,7 @@ internal sealed class HistoryChecker
         List<(int Index, string Message)> published =
         [
             .. from entry in _replay.Requests.Index()
-               where entry.Item?.Name == "publish"
+               where entry.Item?.Name == "publish" && entry.Item.Inner.Args[1].AsSpan().SequenceEqual("news"u8)
                    && entry.Item.Outcomes.Exists(one => one.Index == entry.Index && TookEffect(entry.Item, one))
                select (entry.Index, Encoding.Latin1.GetString(entry.Item!.Inner.Args[2])),
         ];

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using Raft.Core;
 using Redis.Server.Clients;
 using Redis.Server.Data;
@@ -84,8 +85,9 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     /// <summary>Whether an entry of the request is its one execution. Those of reads only store what the read found.</summary>
     public static bool Writes(Operation operation) => operation.Queued is { } queued ? queued.Any(Writes)
-        : operation.Command is { } command && (command.EntersLog || command.Has(CommandFlags.Blocking)
-            || (command is ScriptCommand && !command.Has(CommandFlags.ReadOnly)));
+        : operation.Command is ScriptCommand script
+            ? !script.Has(CommandFlags.ReadOnly) && !Ascii.Equals(operation.Inner.Args[1], Workload.ReadingScript)
+        : operation.Command is { } command && (command.EntersLog || command.Has(CommandFlags.Blocking));
 
     /// <summary>Explains a connection's replies as far as possible. Returns the index at which to continue.</summary>
     private long Advance(Cursor cursor)

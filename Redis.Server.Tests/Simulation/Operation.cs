@@ -6,7 +6,8 @@ namespace Redis.Server.Tests.Simulation;
 /// <param name="Time">Simulated time.</param>
 /// <param name="Committed">The highest index that any node knew to be committed.</param>
 /// <param name="Snapshots">How many snapshots the client's node had installed; negative while it installed one.</param>
-internal readonly record struct Moment(TimeSpan Time, long Committed, long Snapshots);
+/// <param name="Disturbed">For how long the cluster had been disturbed by faults or elections.</param>
+internal readonly record struct Moment(TimeSpan Time, long Committed, long Snapshots, TimeSpan Disturbed);
 
 /// <summary>What a committed entry did for the request that it carries, according to the oracle.</summary>
 internal sealed class Outcome(long index)

@@ -31,6 +31,9 @@ internal sealed class RunHistory
     /// <summary>When the first fault was injected. Before that no request may fail for lack of a leader.</summary>
     public TimeSpan FirstFaultAt { get; set; } = TimeSpan.MaxValue;
 
+    /// <summary>When the current or last period of faults and elections began.</summary>
+    public TimeSpan DisturbedSince { get; set; }
+
     /// <summary>The range of the errors of the clocks that can have set cluster time, in milliseconds.</summary>
     public (long Least, long Most) LeaderSkew { get; set; }
 

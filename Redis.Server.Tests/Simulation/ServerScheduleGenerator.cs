@@ -17,6 +17,7 @@ internal sealed class ServerScheduleGenerator
     private readonly Dictionary<string, Request[]> _unsent = [];
     private readonly int _nodes;
     private readonly int _pipeline;
+    private int _added;
 
     private ServerScheduleGenerator(int seed)
     {
@@ -46,7 +47,7 @@ internal sealed class ServerScheduleGenerator
         Action[] episodes =
         [
             LoseLeader, LoseLeader, InstallSnapshot, InstallSnapshot, LateFrames, Lag, LoseMajority, Disks, Restart,
-            Links, Settings, () => Add($"transfer {Follower()}"),
+            Links, Settings, ReplaceNode, () => Add($"transfer {Follower()}"),
         ];
         Action[] chosen = [.. Enumerable.Range(0, _random.Next(1, 5)).Select(_ => Pick(episodes))];
         for (int count = _random.Next(4, 10); count > 0; count--)
@@ -210,5 +211,16 @@ internal sealed class ServerScheduleGenerator
     }
 
     private void Settings() => Add(Pick(
-        $"maxmemory {Victim()} {Pick(1, 1, 0)}", $"maxmemory {AnyNode()} 0", $"skew {Victim()} {Pick(-8000, -300, 0, 300, 8000)}"));
+        $"config {Victim()} maxmemory {Pick(1, 1, 0)}", $"config {AnyNode()} maxmemory 0",
+        $"config leader {Pick("hash", "zset", "set")}-max-listpack-entries {Pick(0, 2, 128)}",
+        $"skew {Victim()} {Pick(-8000, -300, 0, 300, 8000)}"));
+
+    private void ReplaceNode()
+    {
+        if (_added++ < 2)
+            Add("add-node leader");
+
+        Traffic(_random.Next(4 * Election), 40);
+        Add($"remove {Victim()}");
+    }
 }

@@ -128,6 +128,9 @@ internal sealed class SessionModel
             case "ping":
                 Expect(operation, reply, "PONG");
                 break;
+            case "client|tracking":
+                Expect(operation, reply, "OK");
+                break;
             case "echo":
                 Expect(operation, reply, Word(operation, 1));
                 break;

@@ -36,6 +36,9 @@ internal sealed class SimulatedCluster : IDisposable
 
     public IReadOnlyList<SimulatedNode> Nodes => _nodes;
 
+    /// <summary>The nodes that have not ended because they were removed.</summary>
+    public IEnumerable<SimulatedNode> Members => _nodes.Where(node => !node.IsRemoved);
+
     /// <summary>The leader of the highest term, if a running node takes itself for one.</summary>
     public SimulatedNode? CurrentLeader => _nodes.Where(node => node.IsLeader).MaxBy(node => node.Term);
 
@@ -50,7 +53,7 @@ internal sealed class SimulatedCluster : IDisposable
     }
 
     /// <summary>The nodes other than <see cref="Leader"/>.</summary>
-    public IReadOnlyList<SimulatedNode> Followers => [.. _nodes.Except([Leader])];
+    public IReadOnlyList<SimulatedNode> Followers => [.. Members.Except([Leader])];
 
     public SimulatedNode this[int id] => _nodes[id - 1];
 

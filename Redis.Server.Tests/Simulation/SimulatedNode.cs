@@ -50,6 +50,12 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id)
     /// <summary>The warnings and errors in its log.</summary>
     public List<string> Warnings { get; } = [];
 
+    /// <summary>Whether it has learned that it was removed from the cluster, and has ended for good.</summary>
+    public bool IsRemoved { get; private set; }
+
+    /// <summary>Its id in the cluster, which is <see cref="Id"/> only for the nodes that have formed it.</summary>
+    public int MemberId => Server.Host.Self.NodeId;
+
     public bool IsUp => _process is { IsAlive: true };
 
     /// <summary>Whether one of its threads is suspended in the middle of its work.</summary>
@@ -78,7 +84,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id)
     /// <summary>Starts the process, unless it runs. It then loads its data as time passes.</summary>
     public void Start() => cluster.Scheduler.Invoke(() =>
     {
-        if (_process is not null)
+        if (_process is not null || IsRemoved)
             return;
 
         cluster.Trace($"n{id} starts");
@@ -205,7 +211,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id)
     {
         long election = (long)cluster.Settings.ElectionTimeout.TotalMilliseconds;
         IEnumerable<string> founders = cluster.Nodes.Take(cluster.Settings.Nodes).Select(node => $"{node.Host}:{Port}");
-        string line = $"--bind {Host} --protected-mode no --raft.id {id} --raft.addr {Host}:{Port} "
+        string line = $"--bind {Host} --protected-mode no --raft.addr {Host}:{Port} "
+            + $"--raft.id {(id <= cluster.Settings.Nodes ? id : 0)} "
             + $"--raft.bootstrap {string.Join(',', founders)} --raft.election-timeout {election} "
             + $"--raft.request-timeout {election / 5} --raft.periodic-interval {election / 10} "
             + $"{cluster.Settings.Options} {Options}";
@@ -219,6 +226,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id)
         {
             await server.StartAsync().ConfigureAwait(false);
             await server.Ended.ConfigureAwait(false);
+            IsRemoved = process.IsAlive;
         }
         catch (Exception exception)
         {

@@ -3,6 +3,8 @@ using System.Globalization;
 using System.Text;
 using FsCheck;
 using FsCheck.Fluent;
+using Redis.Server.Clients;
+using Redis.Server.Data;
 using Redis.Server.Tests.Oracle.Families;
 
 namespace Redis.Server.Tests.Simulation;
@@ -18,11 +20,32 @@ internal sealed class Workload
 
     public const string RestrictedUser = "limited";
 
+    /// <summary>The server may run it as a read, although it is sent with EVAL.</summary>
+    public const string ReadingScript = "return redis.call('get', KEYS[1])";
+
     private const int SeedsPerPool = 200;
     private const int PoolSize = 400;
 
     private const string Grant = $"ACL SETUSER {RestrictedUser} on >pw ~? ~?? ~txn:* ~unique &* +@all";
     private const string Unique = "local t = redis.call('time') local u = 'unique' .. redis.call('incr', KEYS[1]) .. t[1] .. t[2] ";
+
+    private const string CachedScript = "return redis.call('incrby', KEYS[1], ARGV[1])";
+    private const string CachedScriptName = "65b45e1e1b8b36c8c3e885080b88ae484e64fde6";
+
+    // It works for long enough to pause, between its writes, until the leader's verdict is committed.
+    private const string LongScript = "redis.call('incr', KEYS[1]) for i = 1, 5100000 do end return redis.call('incr', KEYS[1])";
+
+    /// <summary>All commands of the server.</summary>
+    public static readonly CommandTable Table = new(Node.Commands);
+
+    // Those that run on the replicated state, also where the differential tests have no generator.
+    private static readonly Command[] DataCommands =
+    [
+        .. Table.Commands.SelectMany(command => command.Subcommands.Count > 0 ? command.Subcommands : [command])
+            .Where(command => command is { Handler: not null } and not LocalCommand && !command.Has(CommandFlags.Admin)
+                && !command.FullName.StartsWith("raft", StringComparison.Ordinal)
+                && command.FullName is not ("watch" or "function|stats" or "function|kill" or "script|kill" or "script|exists")),
+    ];
 
     private static readonly ConcurrentDictionary<(int Pool, string Family), Request[]> Pools = [];
 
@@ -32,17 +55,19 @@ internal sealed class Workload
     private readonly List<Request[]> _withTokens = [];
     private readonly int _databases;
     private int _counter;
+    private int _longScripts;
 
     public Workload(int seed, Random random)
     {
         _random = random;
+        _longScripts = random.Next(6) == 0 ? 2 : 0;
         _databases = random.Next(3) == 0 ? 16 : random.Next(1, 3);
         _families = [.. AllFamilies.List.OrderBy(_ => random.Next()).Take(random.Next(1, 5))
             .Select(family => Pools.GetOrAdd((seed / SeedsPerPool, family.Name), key => Sample(family, key.Pool)))];
         Func<Request[]>[] kinds =
         [
             () => [FromFamily()], () => [FromFamily()], Counters, Expiring, Cardinality, Transaction, Optimistic, Queues,
-            Scripts, Functions, Tokens, Session, Mistakes, Publishing,
+            Scripts, Functions, Tokens, Session, Mistakes, Publishing, AnyCommand, Introspection, ConsumerGroups,
         ];
         _mix = [Counters, .. kinds.SelectMany(kind => Enumerable.Repeat(kind, random.Next(2) * random.Next(1, 5)))];
     }
@@ -106,9 +131,27 @@ internal sealed class Workload
         0 or 1 => $"SET {Pick("x1", "x2")} v{++_counter} PX {Pick(1, 3, 10, 40, 300, 3000)}",
         2 => $"PEXPIRE {Pick("a", "b", "c", "w1", "q1")} {_random.Next(1, 200)}",
         3 => $"PTTL {Pick("x1", "x2")}",
-        4 => Pick($"HSETEX hx PX {_random.Next(1, 50)} FIELDS 1 f{_random.Next(4)} v", "HGETALL hx", "HLEN hx"),
+        4 => Pick($"HSETEX hx PX {_random.Next(1, 50)} FIELDS 1 f{_random.Next(4)} v", "HPEXPIRE hx 20 FIELDS 2 f0 f1", "HGETALL hx", "HLEN hx"),
         _ => $"GET {Pick("x1", "x2")}",
     });
+
+    private Request[] AnyCommand()
+    {
+        Command command = Pick(DataCommands);
+        List<string> words = [.. command.FullName.ToUpperInvariant().Split('|')];
+        for (int count = Math.Abs(command.Arity) + (command.Arity < 0 ? _random.Next(3) : 0); words.Count < count;)
+            words.Add(words.Count == 1 ? Pick("a", "b", "hx", "q1", "zq") : Pick("a", "b", "1", "1", "2", "-1", "FIELDS", "LEFT", "MIN"));
+
+        return [new([.. words])];
+    }
+
+    /// <summary>Commands about the node. Only their place among the replies is checked.</summary>
+    private Request[] Introspection() => Lines(Pick("CLIENT LIST", "CLIENT INFO", "CLIENT ID", "CONFIG GET maxmemory", "TIME", "ROLE",
+        "INFO keyspace", "INFO raft", "SLOWLOG LEN", "PUBSUB CHANNELS", "ACL WHOAMI", "COMMAND COUNT", "LASTSAVE", "WAIT 1 10"));
+
+    private Request[] ConsumerGroups() => Lines(Pick(
+        "XGROUP CREATE xg g 0 MKSTREAM", $"XADD xg MAXLEN 20 * j {++_counter}", $"XADD xg MAXLEN 20 * j {_counter}",
+        $"XREADGROUP GROUP g c{_random.Next(3)} COUNT 2 BLOCK {_random.Next(1, 30)} STREAMS xg >", "XAUTOCLAIM xg g c0 10 0 COUNT 3"));
 
     private Request[] Cardinality() => Lines(Pick($"PFADD hl e{++_counter}", "PFCOUNT hl"));
 
@@ -117,24 +160,27 @@ internal sealed class Workload
     private Request[] Queues() => Lines(_random.Next(12) switch
     {
         < 5 => $"RPUSH {Queue()} j{++_counter}",
-        5 or 6 => $"BLPOP {Queue()} {Queue()} {Timeout()}",
-        7 => $"BLMOVE {Queue()} {Queue()} LEFT RIGHT {Timeout()}",
-        8 => Pick($"BLMOVE idle w2 LEFT RIGHT {Timeout()}", $"BLPOP idle {Timeout()}", $"BZPOPMIN zq {Timeout()}"),
+        5 or 6 => $"BLPOP {Queue()} {Queue()} {WaitTime()}",
+        7 => $"BLMOVE {Queue()} {Queue()} LEFT RIGHT {WaitTime()}",
+        8 => Pick($"BLMOVE idle w2 LEFT RIGHT {WaitTime()}", $"BLPOP idle {WaitTime()}", $"BZPOPMIN zq {WaitTime()}"),
         9 => Pick($"ZADD zq 1 j{++_counter}", $"XADD xq * j {_counter}", "XREAD BLOCK 20 STREAMS xq $"),
         10 => $"LRANGE {Queue()} 0 3",
         _ => $"LPOP {Queue()} 5",
     });
 
-    private string Timeout() => _random.Next(6) == 0 ? "0" : $"0.{_random.Next(1, Pick(20, 20, 400)):000}";
+    private string WaitTime() => _random.Next(6) == 0 ? "0" : $"0.{_random.Next(1, Pick(20, 20, 400)):000}";
 
-    private Request[] Scripts() => _random.Next(6) switch
+    private Request[] Scripts() => _random.Next(9) switch
     {
-        0 => [new("EVAL", "return redis.call('get', KEYS[1])", "1", Key())],
-        1 => [new("EVAL_RO", Pick("return redis.call('get', KEYS[1])", "return redis.call('gte')", "retur 1"), "1", Key())],
+        6 => [new("EVALSHA", CachedScriptName, "1", "n1", $"{++_counter}")],
+        7 => [_random.Next(8) == 0 ? new("SCRIPT", "FLUSH") : new("SCRIPT", "LOAD", CachedScript)],
+        8 when _random.Next(20) == 0 && _longScripts-- > 0 => [new("EVAL", LongScript, "1", "n2", $"{++_counter}")],
+        0 => [new("EVAL", ReadingScript, "1", Key())],
+        1 => [new("EVAL_RO", Pick(ReadingScript, "return redis.call('gte')", "retur 1"), "1", Key())],
         2 => [new("EVAL", "return redis.call('rpush', ARGV[1], ARGV[2])", "0", Queue(), $"j{++_counter}")],
         3 => [new("EVAL", "redis.call('incr', KEYS[1]) return redis.call('lpop', KEYS[1])", "1", "n2", $"{++_counter}")],
         4 => [new("EVAL", "return redis.call('set', ARGV[1], math.random(1000))", "0", Key(), $"{++_counter}")],
-        _ => [new("EVAL", "return redis.call('incrby', KEYS[1], ARGV[1])", "1", "n1", $"{++_counter}")],
+        _ => [new("EVAL", CachedScript, "1", "n1", $"{++_counter}")],
     };
 
     private Request[] Functions() => _random.Next(5) == 0 ? [Library()] : Lines($"FCALL f 1 n1 {++_counter}");
@@ -188,7 +234,7 @@ internal sealed class Workload
         _withTokens.Add(_random.Next(7) switch
         {
             0 => Lines($"RAFT.ONCE {token} {Pick("", "RAFT ")}INCRBY n1 {_counter}"),
-            1 => Lines($"RAFT.ONCE {token} BLPOP {Queue()} {Timeout()}"),
+            1 => Lines($"RAFT.ONCE {token} BLPOP {Queue()} {WaitTime()}"),
             2 => [new("RAFT.ONCE", token, "EVAL", Unique + "return u", "1", "unique")],
             3 => [new("RAFT.ONCE", token, "EVAL",
                 "redis.call('publish', 'side', 'm') return redis.error_reply('TRYAGAIN own ' .. redis.call('time')[2])", "0")],

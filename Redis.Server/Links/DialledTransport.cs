@@ -26,6 +26,9 @@ internal sealed class DialledTransport(Task<Transport> dialled) : Transport
 
     private bool IsConnected => dialled.IsCompletedSuccessfully;
 
+    // Of several that await one task, all but the first continue on the thread pool.
+    private Task<Transport> Dialled => Platform.Simulation?.Intercept(dialled) ?? dialled;
+
     /// <summary>
     /// True if nothing was sent yet. From then on nothing will be, even if the connection opens at this moment.
     /// </summary>
@@ -33,13 +36,13 @@ internal sealed class DialledTransport(Task<Transport> dialled) : Transport
 
     public override async ValueTask<int> ReceiveAsync(Memory<byte> buffer)
     {
-        Transport transport = await dialled.ConfigureAwait(false);
+        Transport transport = await Dialled.ConfigureAwait(false);
         return await transport.ReceiveAsync(buffer).ConfigureAwait(false);
     }
 
     public override async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
     {
-        Transport transport = await dialled.ConfigureAwait(false);
+        Transport transport = await Dialled.ConfigureAwait(false);
         ObjectDisposedException.ThrowIf(Interlocked.CompareExchange(ref _sent, Something, Nothing) == Forgone, this);
         await transport.SendAsync(bytes).ConfigureAwait(false);
     }
@@ -58,7 +61,7 @@ internal sealed class DialledTransport(Task<Transport> dialled) : Transport
     {
         try
         {
-            (await dialled.ConfigureAwait(false)).Close();
+            (await Dialled.ConfigureAwait(false)).Close();
         }
         catch (Exception exception) when (exception is IOException or System.Net.Sockets.SocketException
             or OperationCanceledException or ObjectDisposedException)

@@ -84,7 +84,7 @@ internal sealed class Retirement(
     {
         string target = Path.Combine(options.Directory,
             string.Create(CultureInfo.InvariantCulture, $"{FolderPrefix}{nodeId}"));
-        PosixDisk disk = new();
+        IDisk disk = Platform.Simulation?.Disk ?? new PosixDisk();
         disk.CreateDirectory(target);
 
         // The lock file stays: it is still held, and Windows cannot move it. The metadata goes last, so that after an

@@ -1,4 +1,5 @@
 using Redis.Server.Data;
+using Redis.Server.Member;
 using Redis.Server.Protocol;
 using Redis.Server.Tracking;
 
@@ -55,7 +56,8 @@ internal static class TrackingCommands
 
     /// <summary>As beside a member of release 0.1.0. A node that has just started does not know the version yet.</summary>
     private static bool ForwardsReads(ClientServices services) => services.Options.Raft.FollowerProxy
-        && services.Host is { IsFollower: true, AnswersClients: false, Proxy.IsBehind: false };
+        && services.Host is { IsFollower: true, AnswersClients: false, Proxy.IsBehind: false }
+        && services.Host.Admission.State == NodeState.Up;
 
     private static bool TryParse(
         ClientConnection client, CommandArgs args, RespWriter reply, List<byte[]> prefixes, out TrackingModes modes,
