@@ -42,6 +42,7 @@ internal sealed class ClientConnection : IGroupClient
     private bool _waitForTurn;
     private long _writesWaitFor;
     private volatile bool _isHeldBack;
+    private volatile bool _hasLostUser;
     private bool _closing;
     private bool _hasLeftWhileHeld;
     private bool _hasNoPlace;
@@ -235,6 +236,7 @@ internal sealed class ClientConnection : IGroupClient
     /// </summary>
     public void LoseUser()
     {
+        _hasLostUser = true;
         Session.Login = _services.Users.Anonymous;
         Session.IsAuthenticated = false;
         _services.Clients.Remove(this);
@@ -459,6 +461,12 @@ internal sealed class ClientConnection : IGroupClient
         Requests.UserHeader = Session.Node is null ? _userHeaders.Of(Session.User.Name) : null;
         while (_staged.Count < _window.Batch)
         {
+            if (_hasLostUser)
+            {
+                _closing = true; // the rest of its pipeline would run as the default user
+                return true;
+            }
+
             ReadOnlyMemory<byte> input = _input.Unread;
             ParseStatus status = _parser.Parse(input.Span, out int consumed);
             if (status == ParseStatus.Incomplete)

@@ -1,5 +1,4 @@
 using Redis.Server.Data;
-using Redis.Server.Member;
 using Redis.Server.Protocol;
 using Redis.Server.Tracking;
 
@@ -54,10 +53,10 @@ internal static class TrackingCommands
         }
     }
 
-    /// <summary>As beside a member of release 0.1.0. A node that has just started does not know the version yet.</summary>
+    /// <summary>As beside a member of release 0.1.0. A node that has not caught up does not know the version.</summary>
     private static bool ForwardsReads(ClientServices services) => services.Options.Raft.FollowerProxy
         && services.Host is { IsFollower: true, AnswersClients: false, Proxy.IsBehind: false }
-        && services.Host.Admission.State == NodeState.Up;
+        && (services.Host.IsHeldBack || services.Host.IsOpenDoor);
 
     private static bool TryParse(
         ClientConnection client, CommandArgs args, RespWriter reply, List<byte[]> prefixes, out TrackingModes modes,
