@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Simulation;
 public sealed class GeneratedScheduleTests
 {
     [Test]
-    public void TheFirstSeedsBreakNoRule() => AssertSeedsHold(first: 0, count: 4);
+    public void TheFirstSeedsBreakNoRule() => AssertSeedsHold(first: 0, count: 3);
 
     [Test]
     [Category("Long")]

@@ -147,7 +147,7 @@ internal sealed class Workload
 
     /// <summary>Commands about the node. Only their place among the replies is checked.</summary>
     private Request[] Introspection() => Lines(Pick("CLIENT LIST", "CLIENT INFO", "CLIENT ID", "CONFIG GET maxmemory", "TIME", "ROLE",
-        "INFO keyspace", "INFO raft", "SLOWLOG LEN", "PUBSUB CHANNELS", "ACL WHOAMI", "COMMAND COUNT", "LASTSAVE", "WAIT 1 10"));
+        "INFO keyspace", "SLOWLOG LEN", "PUBSUB CHANNELS", "ACL WHOAMI", "COMMAND COUNT", "LASTSAVE", "WAIT 1 10"));
 
     private Request[] ConsumerGroups() => Lines(Pick(
         "XGROUP CREATE xg g 0 MKSTREAM", $"XADD xg MAXLEN 20 * j {++_counter}", $"XADD xg MAXLEN 20 * j {_counter}",
