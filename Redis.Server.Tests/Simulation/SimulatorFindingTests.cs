@@ -27,21 +27,45 @@ public sealed class SimulatorFindingTests
     }
 
     [Test]
-    public void ANodeThatIsCutOffSinceItsStartAcceptsTracking()
+    public void ANodeThatIsCutOffSinceItsStartServesATrackingClientWhenItIsBack()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
         cluster.Network.Partition(2);
         cluster[2].Restart();
         cluster.RunFor(15_000);
+        SimulatedClient client = cluster[2].Connect();
+        Assert.That(client.Call("CLIENT TRACKING ON"), Is.EqualTo("OK"));
 
-        Assert.That(cluster[2].Call("CLIENT TRACKING ON"), Is.EqualTo("OK"));
+        cluster[2].WithholdEntries();
+        cluster.Network.Heal();
+        cluster.RunUntil(() => cluster[2].Server.Host.Consensus.State.Leader != 0);
+        client.Send("GET k");
+        cluster.RunFor(100);
+        cluster[2].WithholdEntries(false);
+
+        Assert.That(client.Read(), Is.EqualTo("nil"));
     }
 
     [Test]
-    public void TheRestOfADeletedUsersPipelineDoesNotRunAsTheDefaultUser()
+    public void FailedCampaignsDoNotExtendTheWaitForALeader()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
-        cluster[1].Call("ACL SETUSER worker on >pw ~jobs +@all");
+        cluster[2].Crash();
+        cluster.Network.Cut(3, 1);
+        cluster.RunFor(4000);
+        SimulatedClient client = cluster[3].Connect();
+
+        client.Send("SET k v");
+
+        Assert.That(client.Read(TimeSpan.FromSeconds(12)), Does.StartWith("-CLUSTERDOWN"));
+    }
+
+    /// <summary>The seeds differ in whether the connection continues before or after it has lost its user.</summary>
+    [Test]
+    public void TheRestOfADeletedUsersPipelineDoesNotRun([Range(1, 6)] int seed)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Seed = seed });
+        cluster[1].Call("ACL SETUSER worker on >pw ~* +@all");
         SimulatedClient worker = cluster[1].Connect();
         worker.Call("AUTH worker pw");
 

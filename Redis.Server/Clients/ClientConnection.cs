@@ -461,9 +461,10 @@ internal sealed class ClientConnection : IGroupClient
         Requests.UserHeader = Session.Node is null ? _userHeaders.Of(Session.User.Name) : null;
         while (_staged.Count < _window.Batch)
         {
-            if (_hasLostUser)
+            // The rest of its pipeline would run with the deleted user's rights, and after LoseUser as the default user.
+            if (Session.User.IsDeleted || _hasLostUser)
             {
-                _closing = true; // the rest of its pipeline would run as the default user
+                _closing = true;
                 return true;
             }
 

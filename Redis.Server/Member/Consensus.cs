@@ -28,6 +28,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     private readonly DiskRoom _room;
     private readonly WriteAdmission _writeAdmission;
     private int _ticking;
+    private volatile bool _hasNeverCaughtUp;
 
     public Consensus(
         Application application, PeerMesh mesh, FollowerProxy proxy, IConsensusHost host, Admission admission,
@@ -96,7 +97,7 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
         _reads.Begin(files.Log!);
         _proxy.FallBehind();
         _driver.Start(files, create);
-        _driver.CatchUp(new Proposer(null, 0, _ => _proxy.CaughtUp(), IsPatient: true), needsLeader: false);
+        CatchUpAfterStart();
     }
 
     /// <summary>Takes the server out of service; what waits is answered as unknown.</summary>
@@ -384,6 +385,13 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
 
     void IDriverHost<Proposer>.Changed(in RaftChange change)
     {
+        if (change.Leader != 0 && _hasNeverCaughtUp)
+        {
+            _hasNeverCaughtUp = false;
+            _proxy.FallBehind();
+            _application.Add(Work.Run(CatchUpAfterStart));
+        }
+
         _proxy.LeaderIs(change.Leader);
         StateChanged?.Invoke(change);
     }
@@ -415,6 +423,18 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     }
 
     void IDriverHost<Proposer>.Fail(Exception exception) => _host.Fail(exception);
+
+    /// <summary>
+    /// Clients wait until this node has applied what is committed, because until then it takes its group for one of an
+    /// earlier release. If no leader is found in time, they wait again when there is one.
+    /// </summary>
+    private void CatchUpAfterStart() => _driver.CatchUp(
+        new Proposer(null, 0, fate =>
+        {
+            _hasNeverCaughtUp = fate != ProposalFate.Committed;
+            _proxy.CaughtUp();
+        }, IsPatient: true),
+        needsLeader: false);
 
     // A method of its own, because a lambda in Apply would allocate its closure for every entry.
     private static Action Call(Action<ProposalFate> done, ProposalFate fate) => () => done(fate);

@@ -6,6 +6,7 @@ namespace Redis.Server.Security;
 internal sealed class AclUser(string name, AclRights rights)
 {
     private volatile AclRights _rights = rights;
+    private volatile bool _isDeleted;
 
     public string Name { get; } = name;
 
@@ -13,6 +14,13 @@ internal sealed class AclUser(string name, AclRights rights)
     {
         get => _rights;
         set => _rights = value;
+    }
+
+    /// <summary>Whether it was deleted. A later user of the same name is another object. Any thread.</summary>
+    public bool IsDeleted
+    {
+        get => _isDeleted;
+        set => _isDeleted = value;
     }
 
     public override string ToString() => Name;

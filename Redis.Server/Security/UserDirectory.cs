@@ -161,6 +161,7 @@ internal sealed class UserDirectory
             if (rights is null)
             {
                 deleted = user;
+                user?.IsDeleted = true;
                 _users.Remove(name);
             }
             else if (user is null)

@@ -119,11 +119,13 @@ internal sealed class FollowerProxy(ProxyDialer dialer, Func<PeerIdentity> self,
     {
         lock (_lock)
         {
-            _knowsLeader = leader != 0;
-            if (!_knowsLeader)
+            // Only the loss of a leader begins the pause: every failed campaign would extend it, without end.
+            if (leader == 0 && _knowsLeader)
                 Pause.Begin();
-            else if (_behind == 0)
+            else if (leader != 0 && _behind == 0)
                 Pause.End();
+
+            _knowsLeader = leader != 0;
         }
 
         // A leader that handed over still answers what it owes, also where this node is its successor.
