@@ -13,20 +13,23 @@ internal static class Program
             case ["simulate", string seconds, .. string[] rest] when rest.Length <= 2:
                 int first = rest.Length > 0 ? Number(rest[0]) : Random.Shared.Next(1_000_000_000);
                 int mostFailures = rest.Length > 1 ? Number(rest[1]) : 1;
-                return ServerSoak.Run(first, TimeSpan.FromSeconds(Number(seconds)), mostFailures, Console.Out) == 0 ? 0 : 1;
+                return ServerSoak.Run(first, TimeSpan.FromSeconds(Number(seconds)), mostFailures, Console.Out) == 0
+                    ? 0 : 1;
             case ["shrink", string source]:
                 Console.WriteLine(ServerSoak.Shrink(ScheduleOf(source)));
                 return 0;
             case ["replay", string source]:
                 return ServerSoak.Replay(ScheduleOf(source), Console.Out) ? 0 : 1;
             default:
-                Console.Error.WriteLine("usage: simulate SECONDS [FIRST-SEED [FAILURES]] | shrink SEED|FILE | replay SEED|FILE");
+                Console.Error.WriteLine(
+                    "usage: simulate SECONDS [FIRST-SEED [FAILURES]] | shrink SEED|FILE | replay SEED|FILE");
                 return 2;
         }
     }
 
     private static int Number(string word) => int.Parse(word, CultureInfo.InvariantCulture);
 
-    private static ServerSchedule ScheduleOf(string source) => int.TryParse(source, CultureInfo.InvariantCulture, out int seed)
+    private static ServerSchedule ScheduleOf(string source) =>
+        int.TryParse(source, CultureInfo.InvariantCulture, out int seed)
         ? ServerScheduleGenerator.Generate(seed) : ServerSchedule.Parse(File.ReadAllText(source));
 }

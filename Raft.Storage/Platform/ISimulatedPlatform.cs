@@ -25,7 +25,9 @@ internal interface ISimulatedPlatform
     /// <summary>Suspends the calling thread until the condition holds; false after the timeout.</summary>
     bool Block(Func<bool> condition, TimeSpan timeout);
 
-    /// <summary>A task that ends like the given one, and runs its continuations under the simulator's control.</summary>
+    /// <summary>
+    /// A task that ends like the given one, and runs its continuations under the simulator's control.
+    /// </summary>
     Task<T> Intercept<T>(Task<T> task);
 
     /// <inheritdoc cref="Intercept{T}"/>

@@ -19,7 +19,8 @@ internal static class EntryKeys
 
     /// <summary>The key of the transaction that begins with this request; null if it is no marker.</summary>
     public static string? OfMarker(Request request) =>
-        request.Args is [_, [(byte)'t', (byte)'x', (byte)'n', (byte)':', ..] key] ? Encoding.Latin1.GetString(key) : null;
+        request.Args is [_, [(byte)'t', (byte)'x', (byte)'n', (byte)':', ..] key]
+            ? Encoding.Latin1.GetString(key) : null;
 
     /// <summary>The key of an entry's request; null if the entry is the server's own or changes users.</summary>
     public static string? OfEntry(ReadOnlySpan<byte> request, RequestParser parser)

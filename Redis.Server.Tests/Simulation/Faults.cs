@@ -84,7 +84,10 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
     {
         int Other() => NodeOf(words[1]).Id;
         if (verb is "pause" or "stall-apply" or "withhold-entries" or "stall-loading")
+        {
             _stalled.Add(node);
+            history.EverStalled.Add(node);
+        }
 
         node.MayFailOnDisk |= verb is "fail-disk" or "fill-disk";
         Action inject = verb switch

@@ -5,7 +5,9 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Simulation;
 
-/// <summary>The clients of a generated run, by name. They send what the schedule says, and record what happens.</summary>
+/// <summary>
+/// The clients of a generated run, by name. They send what the schedule says, and record what happens.
+/// </summary>
 internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory history) : IDisposable
 {
     private readonly Dictionary<string, ClientHistory> _current = [];
@@ -51,8 +53,10 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
     private static bool IsSettled(Operation operation) =>
         operation.Reply is { } reply && !Replies.IsRefusal(reply.Raw) && !Replies.IsUnknown(reply.Raw);
 
-    private Moment Now(SimulatedNode node) => new(cluster.Now, history.Log.Count,
-        node.IsInstallingSnapshot ? -1 : node.Server.Host.States.SnapshotsReceived, cluster.Now - history.DisturbedSince);
+    private Moment Now(SimulatedNode node) => new(
+        cluster.Now, history.Log.Count, node.AppliedIndex,
+        node.IsInstallingSnapshot ? -1 : node.Server.Host.States.SnapshotsReceived,
+        cluster.Now - history.DisturbedSince);
 
     private void Send(ClientHistory client, IReadOnlyList<Request> requests)
     {
@@ -78,8 +82,8 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
     }
 
     /// <summary>
-    /// Makes the request one that <see cref="EntryKeys"/> tells from all others that may still enter the log, by the case
-    /// of the letters in its name. Null if that is not possible: it is left out.
+    /// Makes the request one that <see cref="EntryKeys"/> tells from all others that may still enter the log, by the
+    /// case of the letters in its name. Null if that is not possible: it is left out.
     /// </summary>
     private Operation? Record(ClientHistory client, Request request)
     {
@@ -131,17 +135,25 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
         }
 
         if (EntryKeys.OfMarker(operation.Request) is { } first)
+        {
             _transactions[client] = (marker ?? first, token);
+        }
         else if (marker is not null && operation.Name == "raft.once")
+        {
             _transactions[client] = (marker, Encoding.Latin1.GetString(operation.Request.Args[1]));
+        }
         else if (marker is null && operation.Command is { Handler: not null } and not LocalCommand)
-            return operation.Token is { } own ? EntryKeys.OfToken(own) : MayEnterLog(operation) ? EntryKeys.OfFrame(operation.Frame) : null;
+        {
+            return operation.Token is { } own ? EntryKeys.OfToken(own)
+                : MayEnterLog(operation) ? EntryKeys.OfFrame(operation.Frame) : null;
+        }
 
         return null;
     }
 
     private static bool MayEnterLog(Operation operation) =>
-        LogReplay.Writes(operation) || operation.Command!.MayWrite || operation.Name is "pfcount" or "eval_ro" or "fcall_ro";
+        LogReplay.Writes(operation) || operation.Command!.MayWrite
+            || operation.Name is "pfcount" or "eval_ro" or "fcall_ro";
 
     private Operation Describe(ClientHistory client, Request request)
     {

@@ -56,8 +56,8 @@ internal sealed class GeneratedRun : IDisposable
             PreemptionPercent = random.Next(3) * 40,
             BatchesSockets = random.Next(4) > 0,
             WindowBytes = random.Next(2) == 0 ? 4096 : 256 * 1024,
-            Options = $"--raft.proxy-response-timeout {ResponseTimeout.TotalMilliseconds:0} --raft.connection-timeout 600 "
-                + "--raft.response-timeout 400 --raft.reconnect-interval 30 --proto-max-bulk-len 1mb "
+            Options = $"--raft.proxy-response-timeout {ResponseTimeout.TotalMilliseconds:0} --proto-max-bulk-len 1mb "
+                + "--raft.connection-timeout 600 --raft.response-timeout 400 --raft.reconnect-interval 30 "
                 + $"--raft.log-max-file-size {(random.Next(2) == 0 ? "50kb" : "10mb")} "
                 + $"--raft.log-max-cache-size {(random.Next(2) == 0 ? "4kb" : "10mb")} "
                 + $"--raft.snapshot-req-max-size {(random.Next(2) == 0 ? "2kb" : "64kb")} "
@@ -149,7 +149,10 @@ internal sealed class GeneratedRun : IDisposable
         do
         {
             if (_cluster.Now > deadline)
-                throw new SimulationException("no rest", $"the log still grows or has no leader, at {_history.Log.Count}");
+            {
+                throw new SimulationException(
+                    "no rest", $"the log still grows or has no leader, at {_history.Log.Count}");
+            }
 
             committed = _history.Log.Count;
             _cluster.Scheduler.Invoke(() => _cluster.Nodes.ToList().ForEach(node => node.Start()));
@@ -200,7 +203,8 @@ internal sealed class GeneratedRun : IDisposable
         }
 
         (Node?, long, long) sample = (node.Server, host.States.SnapshotsReceived, node.AppliedIndex / DigestInterval);
-        if (sample != _sampled.GetValueOrDefault(node.Id) && node.AppliedIndex > 0 && host.Admission.State == NodeState.Up
+        if (sample != _sampled.GetValueOrDefault(node.Id) && node.AppliedIndex > 0
+            && host.Admission.State == NodeState.Up
             && !node.HasBlockedThread)
         {
             _sampled[node.Id] = sample;
@@ -213,11 +217,14 @@ internal sealed class GeneratedRun : IDisposable
         List<LogEntry> log = _history.Log;
         while (log.Count < committed)
         {
-            foreach (LogEntry entry in host.States.Files!.Log!.Slice(log.Count + 1, (int)(committed - log.Count), long.MaxValue).Span)
+            int missing = (int)(committed - log.Count);
+            foreach (LogEntry entry in host.States.Files!.Log!.Slice(log.Count + 1, missing, long.MaxValue).Span)
             {
-                log.Add(entry with { Payload = entry.Payload.ToArray() });
+                byte[] payload = entry.Payload.ToArray();
+                log.Add(entry with { Payload = payload });
+                _history.CommitTimes.Add(_cluster.Now);
                 if (_cluster.Settings.Trace is not null)
-                    _cluster.Trace($"commit {entry.Id} time {entry.Time % 1_000_000} {entry.Type} {Harness.Request.Quote(entry.Payload.ToArray())}");
+                    _cluster.Trace($"commit {entry.Id} at {entry.Time} {entry.Type} {Request.Quote(payload)}");
             }
         }
     }
@@ -241,10 +248,15 @@ internal sealed class GeneratedRun : IDisposable
 
         foreach (ClientHistory client in _clients.Open)
         {
-            if (client.IsReadingPaused || _faults.IsStalled(client.Node) || client.Pending is not { MayBlockForever: false })
+            if (client.IsReadingPaused || _faults.IsStalled(client.Node)
+                || client.Pending is not { MayBlockForever: false })
+            {
                 client.ProgressAt = now;
+            }
             else if (now - client.ProgressAt > ReplyDeadline && now - client.Pending.Sent.Time > ReplyDeadline)
+            {
                 throw new SimulationException("no reply", $"{client.Pending} at {now.TotalMilliseconds:0} ms");
+            }
         }
 
         _cluster.Scheduler.After(MonitorInterval, null, Monitor);

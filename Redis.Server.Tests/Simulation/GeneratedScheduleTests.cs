@@ -10,7 +10,7 @@ public sealed class GeneratedScheduleTests
 
     [Test]
     [Category("Long")]
-    public void FurtherSeedsBreakNoRule([Values(200, 400, 600)] int first) => AssertSeedsHold(first, count: 100);
+    public void FurtherSeedsBreakNoRule([Values(200, 300, 400)] int first) => AssertSeedsHold(first, count: 100);
 
     [Test]
     public void AScheduleReplaysFromItsText()
@@ -43,7 +43,8 @@ public sealed class GeneratedScheduleTests
         foreach (int seed in Enumerable.Range(first, count))
         {
             RunResult result = GeneratedRun.Run(ServerScheduleGenerator.Generate(seed));
-            Assert.That(result.Failure, Is.Null, $"dotnet run -c Release --project Redis.Server.Tests -- shrink {seed}");
+            Assert.That(
+                result.Failure, Is.Null, $"dotnet run -c Release --project Redis.Server.Tests -- shrink {seed}");
             Assert.That(result.Requests, Is.GreaterThan(100));
         }
     }

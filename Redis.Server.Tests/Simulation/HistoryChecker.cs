@@ -1,10 +1,14 @@
 using System.Text;
+using Raft.Core;
 
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>Checks the history of a generated run against the oracle and the rules of the request path.</summary>
 internal sealed class HistoryChecker
 {
+    // From reading the end of a connection until the apply loop has heard of it.
+    private static readonly TimeSpan NoticeTime = TimeSpan.FromMilliseconds(20);
+
     private readonly RunHistory _history;
     private readonly LogReplay _replay;
     private readonly KeyChanges _changes;
@@ -45,6 +49,7 @@ internal sealed class HistoryChecker
         {
             CheckEffects(operation);
             CheckError(operation);
+            CheckDelivery(operation);
         }
 
         foreach (IGrouping<string?, Operation> sameToken in _history.Operations
@@ -83,7 +88,8 @@ internal sealed class HistoryChecker
             throw new SimulationException("needless error", $"{operation} before any fault");
 
         // A read can be repeated at the next leader, so it gives up only at its deadline.
-        if (reply.Raw.AsSpan().StartsWith("-TIMEOUT no quorum"u8) && operation.Sent.Snapshots == operation.Answered.Snapshots
+        if (reply.Raw.AsSpan().StartsWith("-TIMEOUT no quorum"u8)
+            && operation.Sent.Snapshots == operation.Answered.Snapshots
             && !operation.Client.HasPausedReading && operation.Answered.Disturbed < GeneratedRun.ResponseTimeout * 0.8)
         {
             throw new SimulationException("needless error", $"{operation} before its deadline");
@@ -97,6 +103,32 @@ internal sealed class HistoryChecker
     }
 
     /// <summary>
+    /// No element is handed to a client that has left, once its node could say so: before a push that the same node
+    /// received later, and before anything that a later leader commits.
+    /// </summary>
+    private void CheckDelivery(Operation waiter)
+    {
+        if (waiter is not { Reply: null, SharesEntries: false, Client.Connection.Socket.Peer.EndReadAt: { } leftAt }
+            || _history.EverStalled.Contains(waiter.Client.Node)
+            || waiter.Outcomes.Find(one => one.RepliedAt > one.Index && one.Reply is [not (byte)'-', ..] reply
+                && !Replies.IsNullArray(reply)) is not { } served)
+        {
+            return;
+        }
+
+        TimeSpan knownAt = leftAt + NoticeTime;
+        bool isLaterPush = _replay.Requests[served.RepliedAt] is { SharesEntries: false } push
+            && push.Client.Node == waiter.Client.Node && push.Sent.Time > knownAt && push.Sent.Applied >= served.Index;
+        bool isLaterTerm = Enumerable.Range((int)served.Index, (int)(served.RepliedAt - served.Index))
+            .Any(i => _history.Log[i].Type == EntryType.Noop && _history.CommitTimes[i] > knownAt);
+        if (isLaterPush || isLaterTerm)
+        {
+            throw new SimulationException("lost element", $"{waiter}, left at {leftAt.TotalMilliseconds:0.000} ms, waits "
+                + $"from entry {served.Index} and is served in {served.RepliedAt} (later push: {isLaterPush})");
+        }
+    }
+
+    /// <summary>
     /// EXEC aborts if a watched key changed, and otherwise runs, unless its node cannot know. WATCH ran somewhere
     /// between its sending and its answer: a change after the first may abort, one after the second must.
     /// </summary>
@@ -106,7 +138,8 @@ internal sealed class HistoryChecker
         long firstEntry = exec.Outcomes.Count > 0 && LogReplay.Writes(exec) ? exec.Outcomes[0].Index : long.MaxValue;
         Operation[] watches = [.. exec.Watches.Where(watch => watch is { Reply.Kind: '+', Session: not null })];
         KeyChanges.Probe[] early = [.. watches.Select(watch => Probe(watch, watch.Sent.Committed))];
-        KeyChanges.Probe[] late = [.. watches.Select(watch => Probe(watch, Math.Min(watch.Answered.Committed, firstEntry - 1)))];
+        KeyChanges.Probe[] late =
+            [.. watches.Select(watch => Probe(watch, Math.Min(watch.Answered.Committed, firstEntry - 1)))];
         return () =>
         {
             bool mayAbort = watches.Length < exec.Watches.Count
@@ -123,7 +156,8 @@ internal sealed class HistoryChecker
             if (late.Any(probe => probe.ChangedAt <= seen || probe.ExpiresAt < _history.Log[(int)point - 1].Time)
                 || exec.Watches.Any(watch => Replies.IsUnavailable(watch.Reply!.Raw)))
             {
-                throw new SimulationException("missed change", $"{exec} ran at {point} after {string.Join("; ", exec.Watches)}");
+                throw new SimulationException(
+                    "missed change", $"{exec} ran at {point} after {string.Join("; ", exec.Watches)}");
             }
         };
 
@@ -166,7 +200,9 @@ internal sealed class HistoryChecker
         }
     }
 
-    /// <summary>A subscriber receives the published messages in log order, from its subscription on, without a gap.</summary>
+    /// <summary>
+    /// A subscriber receives the published messages in log order, from its subscription on, without a gap.
+    /// </summary>
     private void CheckSubscribers()
     {
         List<(int Index, string Message)> published =
@@ -182,10 +218,13 @@ internal sealed class HistoryChecker
                 continue;
 
             int due = published.Count(one => one.Index <= subscribe.Answered.Committed);
-            int start = client.Messages.Count == 0 ? due : published.FindIndex(one => one.Message == client.Messages[0]);
-            int end = _history.OpenWhenSettled.Contains(client) ? published.Count(one => one.Index <= _history.SettledIndex) : 0;
+            int start = client.Messages.Count == 0
+                ? due : published.FindIndex(one => one.Message == client.Messages[0]);
+            int end = _history.OpenWhenSettled.Contains(client)
+                ? published.Count(one => one.Index <= _history.SettledIndex) : 0;
             if (start < 0 || start > due || start + client.Messages.Count < end
-                || !published.Skip(start).Take(client.Messages.Count).Select(one => one.Message).SequenceEqual(client.Messages))
+                || !published.Skip(start).Take(client.Messages.Count).Select(one => one.Message)
+                .SequenceEqual(client.Messages))
             {
                 throw new SimulationException("messages", $"{subscribe} received {string.Join(' ', client.Messages)} "
                     + $"of {string.Join(' ', published.Select(one => $"{one.Index}:{one.Message}"))}");

@@ -2,7 +2,9 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Tests.Simulation;
 
-/// <summary>Finds, during the oracle's replay, the first entry after a given index that changes one of some keys.</summary>
+/// <summary>
+/// Finds, during the oracle's replay, the first entry after a given index that changes one of some keys.
+/// </summary>
 internal sealed class KeyChanges(OracleEngine engine)
 {
     private readonly PriorityQueue<Probe, long> _future = new();

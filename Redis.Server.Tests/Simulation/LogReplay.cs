@@ -10,10 +10,12 @@ using Redis.Server.Scripting;
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
-/// Replays the committed log on the oracle, and finds for every reply a point in it at which the oracle gives that reply.
-/// The point lies between the request's sending and its answer, and the points of a connection are in its order.
+/// Replays the committed log on the oracle, and finds for every reply a point in it at which the oracle gives that
+/// reply. The point lies between the request's sending and its answer, and the points of a connection are in its order.
 /// </summary>
-/// <remarks>A write's point is its entry. A read takes the earliest point that fits, which leaves most to later ones.</remarks>
+/// <remarks>
+/// A write's point is its entry. A read takes the earliest point that fits, which leaves most to later ones.
+/// </remarks>
 internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChanges changes)
 {
     // Milliseconds by which a node's estimate of the leader's clock may lag.
@@ -33,14 +35,16 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
     public void Run()
     {
         PriorityQueue<Cursor, long> cursors = new(history.Clients.Select(client => (new Cursor(client), 0L)));
-        Queue<(long Index, int Node, StateDigest Digest)> digests = new(history.Digests.OrderBy(sample => sample.Index));
+        Queue<(long Index, int Node, StateDigest Digest)> digests =
+            new(history.Digests.OrderBy(sample => sample.Index));
         Queue<(long Index, TimeSpan LeftBefore)> checkpoints = new(history.Checkpoints);
         foreach (LogEntry entry in history.Log)
         {
             engine.Apply(entry, Requests[entry.Index]);
             changes.OnApplied();
             StateDigest? digest = null;
-            while (digests.TryPeek(out (long Index, int Node, StateDigest Digest) sample) && sample.Index == entry.Index)
+            while (digests.TryPeek(out (long Index, int Node, StateDigest Digest) sample)
+                && sample.Index == entry.Index)
             {
                 if (digests.Dequeue().Digest != (digest ??= StateDigest.Of(engine.Context)))
                     throw new SimulationException("replicas differ", $"n{sample.Node} at entry {entry.Id}");
@@ -83,7 +87,9 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         return requests;
     }
 
-    /// <summary>Whether an entry of the request is its one execution. Those of reads only store what the read found.</summary>
+    /// <summary>
+    /// Whether an entry of the request is its one execution. Those of reads only store what the read found.
+    /// </summary>
     public static bool Writes(Operation operation) => operation.Queued is { } queued ? queued.Any(Writes)
         : operation.Command is ScriptCommand script
             ? !script.Has(CommandFlags.ReadOnly) && !Ascii.Equals(operation.Inner.Args[1], Workload.ReadingScript)
@@ -121,8 +127,11 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
     {
         Outcome? outcome = operation.Outcomes.Find(one => one.Index > after && one.RepliedAt == engine.Last.Index
             && one.Reply is { } expected && ReplyMatch.Matches(operation, expected));
-        if (outcome is not null && outcome.Index == engine.Last.Index && !operation.SharesEntries && !IsAllowed(operation))
+        if (outcome is not null && outcome.Index == engine.Last.Index && !operation.SharesEntries
+            && !IsAllowed(operation))
+        {
             throw new SimulationException("permission", $"{operation} ran in entry {outcome.Index} without the right");
+        }
 
         return outcome is not null;
     }
@@ -156,7 +165,8 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             return true;
 
         long left = IntegerOf(operation.Reply.Raw);
-        return left <= IntegerOf(expected) && left >= IntegerOf(engine.Read(operation, time, LatestTime(operation.Answered))!);
+        return left <= IntegerOf(expected)
+            && left >= IntegerOf(engine.Read(operation, time, LatestTime(operation.Answered))!);
     }
 
     private static long IntegerOf(byte[] reply) => long.Parse(reply.AsSpan(1..^2), CultureInfo.InvariantCulture);
@@ -184,7 +194,9 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             + $"{string.Join("; ", [.. outcomes, read])}; queued: {string.Join(" | ", operation.Queued?.Select(one => one.Request) ?? [])}";
     }
 
-    /// <summary>A waiter whose client has left, or has had its reply, would take an element that nobody receives.</summary>
+    /// <summary>
+    /// A waiter whose client has left, or has had its reply, would take an element that nobody receives.
+    /// </summary>
     private void CheckWaiters(TimeSpan leftBefore)
     {
         foreach (Operation waiter in engine.Blocked)

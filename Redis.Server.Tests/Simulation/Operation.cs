@@ -5,9 +5,10 @@ namespace Redis.Server.Tests.Simulation;
 /// <summary>A moment of a run.</summary>
 /// <param name="Time">Simulated time.</param>
 /// <param name="Committed">The highest index that any node knew to be committed.</param>
+/// <param name="Applied">The last index that the client's node had applied.</param>
 /// <param name="Snapshots">How many snapshots the client's node had installed; negative while it installed one.</param>
 /// <param name="Disturbed">For how long the cluster had been disturbed by faults or elections.</param>
-internal readonly record struct Moment(TimeSpan Time, long Committed, long Snapshots, TimeSpan Disturbed);
+internal readonly record struct Moment(TimeSpan Time, long Committed, long Applied, long Snapshots, TimeSpan Disturbed);
 
 /// <summary>What a committed entry did for the request that it carries, according to the oracle.</summary>
 internal sealed class Outcome(long index)
@@ -21,7 +22,9 @@ internal sealed class Outcome(long index)
     public long RepliedAt { get; set; } = index;
 }
 
-/// <summary>One request of a generated client, what the client saw of it, and what the checks derive from that.</summary>
+/// <summary>
+/// One request of a generated client, what the client saw of it, and what the checks derive from that.
+/// </summary>
 internal sealed class Operation(ClientHistory client, Request request, Command? command, byte[] frame, Moment sent)
 {
     public ClientHistory Client => client;

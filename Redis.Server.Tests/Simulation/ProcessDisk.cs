@@ -3,7 +3,9 @@ using Raft.Storage;
 
 namespace Redis.Server.Tests.Simulation;
 
-/// <summary>A node's disk as one process sees it: a power cut kills the process, and a killed one changes nothing.</summary>
+/// <summary>
+/// A node's disk as one process sees it: a power cut kills the process, and a killed one changes nothing.
+/// </summary>
 internal sealed class ProcessDisk(SimulatedProcess process, FaultyDisk disk) : IDisk
 {
     /// <summary>The size that the disk reports, which makes a node keep 1 MB in reserve. It limits nothing.</summary>

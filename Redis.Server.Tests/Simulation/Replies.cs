@@ -10,12 +10,15 @@ internal static class Replies
 
     private static readonly byte[][] Refusals = Prefixes(
         "CLUSTERDOWN", "LOADING", "TRYAGAIN Leader", "TRYAGAIN Too many", "TIMEOUT no quorum", "MISCONF", "OOM command",
-        "NOPERM", "NOAUTH", "NOSCRIPT", "BUSY ", "EXECABORT", "NOCLUSTER", "ERR the token belongs");
+        "NOPERM", "NOAUTH", "NOSCRIPT", "BUSY ", "EXECABORT", "NOCLUSTER", "NOTLEADER", "ERR the token belongs");
 
     private static readonly byte[][] Unknown = Prefixes("TIMEOUT not committed", "TIMEOUT no reply", "UNBLOCKED");
 
-    /// <summary>Whether it says that the request had no effect. The error of a command inside a script does not.</summary>
-    public static bool IsRefusal(ReadOnlySpan<byte> reply) => StartsWithAny(reply, Refusals) && reply.IndexOf(" script: "u8) < 0;
+    /// <summary>
+    /// Whether it says that the request had no effect. The error of a command inside a script does not.
+    /// </summary>
+    public static bool IsRefusal(ReadOnlySpan<byte> reply) =>
+        StartsWithAny(reply, Refusals) && reply.IndexOf(" script: "u8) < 0;
 
     /// <summary>Whether it says that the request may or may not take effect.</summary>
     public static bool IsUnknown(ReadOnlySpan<byte> reply) => StartsWithAny(reply, Unknown);
@@ -23,7 +26,8 @@ internal static class Replies
     /// <summary>Whether it blames the state of the cluster.</summary>
     public static bool IsUnavailable(ReadOnlySpan<byte> reply) => StartsWithAny(reply, Unavailable);
 
-    public static bool IsNullArray(ReadOnlySpan<byte> reply) => reply.SequenceEqual("*-1\r\n"u8) || reply is [(byte)'_', ..];
+    public static bool IsNullArray(ReadOnlySpan<byte> reply) =>
+        reply.SequenceEqual("*-1\r\n"u8) || reply is [(byte)'_', ..];
 
     private static byte[][] Prefixes(params string[] errors) =>
         [.. errors.Select(error => Encoding.ASCII.GetBytes($"-{error}"))];

@@ -2,7 +2,9 @@ using Redis.Server.Clients;
 
 namespace Redis.Server.Tests.Simulation;
 
-/// <summary>Compares a client's reply with the oracle's. They are equal byte for byte, with the exceptions here.</summary>
+/// <summary>
+/// Compares a client's reply with the oracle's. They are equal byte for byte, with the exceptions here.
+/// </summary>
 internal static class ReplyMatch
 {
     // What a read draws at random, counts from the node's clock, or finds in a representation that a snapshot changes.

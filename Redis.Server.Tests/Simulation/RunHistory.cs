@@ -17,9 +17,17 @@ internal sealed class RunHistory
     /// <summary>The committed log, from index 1.</summary>
     public List<LogEntry> Log { get; } = [];
 
+    /// <summary>When each entry of <see cref="Log"/> was first known to be committed.</summary>
+    public List<TimeSpan> CommitTimes { get; } = [];
+
+    /// <summary>The nodes whose apply loop was held up at some time.</summary>
+    public HashSet<SimulatedNode> EverStalled { get; } = [];
+
     public List<ClientHistory> Clients { get; } = [];
 
-    /// <summary>The requests that an entry may carry, by <see cref="EntryKeys"/>, in the order of their sending.</summary>
+    /// <summary>
+    /// The requests that an entry may carry, by <see cref="EntryKeys"/>, in the order of their sending.
+    /// </summary>
     public Dictionary<string, List<Operation>> ByEntryKey { get; } = [];
 
     /// <summary>Samples of the replicas' states.</summary>

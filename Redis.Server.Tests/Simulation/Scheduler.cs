@@ -7,9 +7,9 @@ namespace Redis.Server.Tests.Simulation;
 /// Simulated time, and the one thread of control on which all nodes run. Events run in the order of their times.
 /// </summary>
 /// <remarks>
-/// Some server code blocks: a script waits for the leader's verdict, a snapshot for the apply loop. An event that blocks
-/// keeps its stack, and the event loop continues on a spare one. The stacks are threads, of which exactly one runs at
-/// any moment, so the operating system decides nothing.
+/// Some server code blocks: a script waits for the leader's verdict, a snapshot for the apply loop. An event that
+/// blocks keeps its stack, and the event loop continues on a spare one. The stacks are threads, of which exactly one
+/// runs at any moment, so the operating system decides nothing.
 /// </remarks>
 internal sealed class Scheduler : IDisposable
 {

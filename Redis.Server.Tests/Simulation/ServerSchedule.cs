@@ -21,7 +21,8 @@ internal sealed record ServerStep(string Verb, params string[] Words)
 }
 
 /// <summary>
-/// Everything that clients and faults do in one generated run. As text it has one step a line, and tabs before requests.
+/// Everything that clients and faults do in one generated run. As text it has one step a line, and tabs before
+/// requests.
 /// </summary>
 /// <param name="Seed">Decides the cluster's settings and all latencies.</param>
 /// <param name="Steps">In their order.</param>
@@ -29,13 +30,16 @@ internal sealed record ServerSchedule(int Seed, IReadOnlyList<ServerStep> Steps)
 {
     public static ServerSchedule Parse(string text)
     {
-        ServerStep[] steps = [.. text.Split(['\r', '\n'], StringSplitOptions.RemoveEmptyEntries).Select(ServerStep.Parse)];
+        ServerStep[] steps =
+            [.. text.Split(['\r', '\n'], StringSplitOptions.RemoveEmptyEntries).Select(ServerStep.Parse)];
         return steps is [{ Verb: "seed", Words: [string seed] }, .. ServerStep[] rest]
             ? new ServerSchedule(int.Parse(seed, CultureInfo.InvariantCulture), rest)
             : throw new FormatException("A schedule begins with: seed NUMBER");
     }
 
-    /// <summary>A shorter schedule for which <paramref name="fails"/> still holds, by removing ever smaller parts.</summary>
+    /// <summary>
+    /// A shorter schedule for which <paramref name="fails"/> still holds, by removing ever smaller parts.
+    /// </summary>
     public ServerSchedule Shrink(Func<ServerSchedule, bool> fails, int maxRuns)
     {
         ServerSchedule best = this;
@@ -57,5 +61,6 @@ internal sealed record ServerSchedule(int Seed, IReadOnlyList<ServerStep> Steps)
 
     public override string ToString() => string.Join('\n', [$"seed {Seed}", .. Steps.Select(step => step.ToString())]);
 
-    private ServerSchedule Without(int start, int end) => this with { Steps = [.. Steps.Take(start), .. Steps.Skip(end)] };
+    private ServerSchedule Without(int start, int end) =>
+        this with { Steps = [.. Steps.Take(start), .. Steps.Skip(end)] };
 }

@@ -2,7 +2,9 @@ using Raft.Core.Tests.Harness;
 
 namespace Redis.Server.Tests.Simulation;
 
-/// <summary>Makes the schedule of a seed: traffic of clients at all nodes, through several episodes of faults.</summary>
+/// <summary>
+/// Makes the schedule of a seed: traffic of clients at all nodes, through several episodes of faults.
+/// </summary>
 internal sealed class ServerScheduleGenerator
 {
     private const int Millisecond = 1000;
@@ -73,7 +75,8 @@ internal sealed class ServerScheduleGenerator
 
     private string Victim() => _random.Next(2) == 0 ? "leader" : Follower();
 
-    private string Crash(string node) => $"crash {node} {Pick(CrashKind.Killed, CrashKind.Killed, CrashKind.Lost, CrashKind.Torn)}";
+    private string Crash(string node) =>
+        $"crash {node} {Pick(CrashKind.Killed, CrashKind.Killed, CrashKind.Lost, CrashKind.Torn)}";
 
     /// <summary>So many actions of clients over so many microseconds, in bursts.</summary>
     private void Traffic(int duration, int actions)
@@ -161,7 +164,8 @@ internal sealed class ServerScheduleGenerator
 
     private void Lag()
     {
-        Add(Pick($"withhold-entries {Follower()}", $"stall-apply {Victim()}", $"delay leader {Follower()} {Pick(10, 50, 150)}",
+        Add(Pick($"withhold-entries {Follower()}", $"stall-apply {Victim()}",
+            $"delay leader {Follower()} {Pick(10, 50, 150)}",
             $"slow-disk {Victim()} {Pick(10, 100, 500)}"));
         Traffic(_random.Next(3 * Election), 60);
     }
@@ -189,7 +193,8 @@ internal sealed class ServerScheduleGenerator
         for (int count = Pick(1, _nodes); count > 0; count--)
             Add($"fill-disk {AnyNode()} {free}");
 
-        Add(Pick($"fail-disk {Victim()} {_random.Next(1, 20)}", $"cut-power {Victim()} {_random.Next(1, 20)}", "isolate leader"));
+        Add(Pick($"fail-disk {Victim()} {_random.Next(1, 20)}", $"cut-power {Victim()} {_random.Next(1, 20)}",
+            "isolate leader"));
         Traffic(3 * Election, 50);
     }
 

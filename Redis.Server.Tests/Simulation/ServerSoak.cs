@@ -8,7 +8,9 @@ internal static class ServerSoak
 {
     private const int ShrinkRuns = 400;
 
-    /// <summary>Runs seeds on one thread until the time is up or so many have failed. Returns how many failed.</summary>
+    /// <summary>
+    /// Runs seeds on one thread until the time is up or so many have failed. Returns how many failed.
+    /// </summary>
     public static int Run(int firstSeed, TimeSpan duration, int mostFailures, TextWriter output)
     {
         Stopwatch watch = Stopwatch.StartNew();

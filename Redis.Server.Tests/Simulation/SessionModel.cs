@@ -5,7 +5,8 @@ using Redis.Server.Clients;
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>What a connection's earlier requests have set.</summary>
-internal sealed record SessionState(int Database = 0, int Protocol = 2, string User = "default", string? ClientName = null);
+internal sealed record SessionState(
+    int Database = 0, int Protocol = 2, string User = "default", string? ClientName = null);
 
 /// <summary>
 /// A model of one connection. It checks the replies that need no data, and gives every other request the session in
@@ -32,7 +33,8 @@ internal sealed class SessionModel
         client.Pending?.Session = model._session;
     }
 
-    private static string Word(Operation operation, int index) => Encoding.Latin1.GetString(operation.Inner.Args[index]);
+    private static string Word(Operation operation, int index) =>
+        Encoding.Latin1.GetString(operation.Inner.Args[index]);
 
     private static void Expect(Operation operation, Reply reply, string expected)
     {
@@ -135,7 +137,8 @@ internal sealed class SessionModel
                 Expect(operation, reply, Word(operation, 1));
                 break;
             case "select":
-                bool exists = int.TryParse(Word(operation, 1), NumberStyles.None, CultureInfo.InvariantCulture, out int number)
+                bool exists =
+                    int.TryParse(Word(operation, 1), NumberStyles.None, CultureInfo.InvariantCulture, out int number)
                     && number < Databases;
                 Expect(operation, reply, exists ? "OK" : "-ERR");
                 _session = exists && _session is not null ? _session with { Database = number } : _session;

@@ -65,7 +65,9 @@ internal sealed class SimulatedCluster : IDisposable
         return cluster;
     }
 
-    /// <summary>Starts all nodes, and lets time pass until they vote and have agreed on the newest group version.</summary>
+    /// <summary>
+    /// Starts all nodes, and lets time pass until they vote and have agreed on the newest group version.
+    /// </summary>
     public void Form()
     {
         _nodes.ForEach(node => node.Start());
@@ -110,7 +112,7 @@ internal sealed class SimulatedCluster : IDisposable
     public void Dispose()
     {
         Stepped = null;
-        _nodes.ForEach(node => node.Crash());
+        _nodes.ForEach(node => node.Dispose());
         Scheduler.Invoke(static () => { }); // after the clean-up of the processes
         Scheduler.Dispose();
     }

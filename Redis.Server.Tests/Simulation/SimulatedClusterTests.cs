@@ -116,7 +116,9 @@ public sealed class SimulatedClusterTests
     [Test]
     public void TheSameSeedGivesTheSameRun()
     {
-        Assert.That(TraceOf(seed: 5), Is.EqualTo(TraceOf(seed: 5)).And.Not.EqualTo(TraceOf(seed: 6)));
+        List<string> first = TraceOf(seed: 5);
+
+        Assert.That(TraceOf(seed: 5), Is.EqualTo(first).And.Not.EqualTo(TraceOf(seed: 6)));
 
         static List<string> TraceOf(int seed)
         {

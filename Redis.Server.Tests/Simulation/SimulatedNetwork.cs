@@ -110,7 +110,9 @@ internal sealed class SimulatedNetwork
         }
     }
 
-    /// <summary>A process has ended. The kernel closes its sockets, unless the whole machine has lost its power.</summary>
+    /// <summary>
+    /// A process has ended. The kernel closes its sockets, unless the whole machine has lost its power.
+    /// </summary>
     public void OnProcessEnded(SimulatedProcess process, bool hasPower)
     {
         foreach (SimulatedSocket socket in _sockets.Where(socket => socket.Process == process))

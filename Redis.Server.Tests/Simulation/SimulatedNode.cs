@@ -10,7 +10,7 @@ using Timeout = System.Threading.Timeout;
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>One machine: its disk, its wall clock, and the server process that runs on it.</summary>
-internal sealed class SimulatedNode(SimulatedCluster cluster, int id)
+internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposable
 {
     public const int Port = 6379;
 
@@ -114,6 +114,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id)
         cluster.Scheduler.After(TimeSpan.Zero, null, server.Context.Scripts.Dispose); // once its threads have unwound
     });
 
+    public void Dispose() => Crash();
+
     public void Restart(CrashKind kind = CrashKind.Killed)
     {
         Crash(kind);
@@ -143,7 +145,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id)
             cluster.Scheduler.After(TimeSpan.Zero, process, work);
     }
 
-    /// <summary>Blocks the apply loop as a slow command would, or ends that. Raft continues, nothing is answered.</summary>
+    /// <summary>
+    /// Blocks the apply loop as a slow command would, or ends that. Raft continues, nothing is answered.
+    /// </summary>
     public void StallApply(bool isStalled = true)
     {
         _isApplyStalled = isStalled;
@@ -155,7 +159,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id)
     }
 
     /// <summary>Lets committed entries wait, or ends that. The node still answers what needs no entry.</summary>
-    public void WithholdEntries(bool isWithheld = true) => Configure("raft.log-disable-apply", isWithheld ? "yes" : "no");
+    public void WithholdEntries(bool isWithheld = true) =>
+        Configure("raft.log-disable-apply", isWithheld ? "yes" : "no");
 
     /// <summary>Holds the loading of a leader's snapshot after the old data was dropped, or lets it continue.</summary>
     public void StallSnapshotLoading(bool isStalled = true)

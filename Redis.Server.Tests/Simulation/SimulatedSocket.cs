@@ -63,7 +63,8 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     public override long Handle => Peer._local.Port;
 
     /// <summary>Returns the end that dialed.</summary>
-    public static SimulatedSocket Connect(SimulatedCluster cluster, SimulatedProcess? from, int port, SimulatedProcess to)
+    public static SimulatedSocket Connect(
+        SimulatedCluster cluster, SimulatedProcess? from, int port, SimulatedProcess to)
     {
         SimulatedSocket near = new(cluster, from, port);
         near.Peer = new SimulatedSocket(cluster, to, SimulatedNode.Port) { Peer = near };
@@ -165,7 +166,9 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
             Peer.WakeLater();
     }
 
-    /// <summary>Ends the connection if the other machine has acknowledged nothing for too long (TCP_USER_TIMEOUT).</summary>
+    /// <summary>
+    /// Ends the connection if the other machine has acknowledged nothing for too long (TCP_USER_TIMEOUT).
+    /// </summary>
     public void CheckSilence()
     {
         if (_silenceLimit > TimeSpan.Zero && !_isBroken && !IsHeld

@@ -10,8 +10,8 @@ using Redis.Server.Tests.Oracle.Families;
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
-/// What generated clients send. Each run draws its own mix and leaves some kinds of requests out, because a kind that is
-/// always there hides the faults that need its absence (swarm testing).
+/// What generated clients send. Each run draws its own mix and leaves some kinds of requests out, because a kind that
+/// is always there hides the faults that need its absence (swarm testing).
 /// </summary>
 internal sealed class Workload
 {
@@ -27,13 +27,15 @@ internal sealed class Workload
     private const int PoolSize = 400;
 
     private const string Grant = $"ACL SETUSER {RestrictedUser} on >pw ~? ~?? ~txn:* ~unique &* +@all";
-    private const string Unique = "local t = redis.call('time') local u = 'unique' .. redis.call('incr', KEYS[1]) .. t[1] .. t[2] ";
+    private const string Unique =
+        "local t = redis.call('time') local u = 'unique' .. redis.call('incr', KEYS[1]) .. t[1] .. t[2] ";
 
     private const string CachedScript = "return redis.call('incrby', KEYS[1], ARGV[1])";
     private const string CachedScriptName = "65b45e1e1b8b36c8c3e885080b88ae484e64fde6";
 
     // It works for long enough to pause, between its writes, until the leader's verdict is committed.
-    private const string LongScript = "redis.call('incr', KEYS[1]) for i = 1, 5100000 do end return redis.call('incr', KEYS[1])";
+    private const string LongScript =
+        "redis.call('incr', KEYS[1]) for i = 1, 5100000 do end return redis.call('incr', KEYS[1])";
 
     /// <summary>All commands of the server.</summary>
     public static readonly CommandTable Table = new(Node.Commands);
@@ -66,7 +68,8 @@ internal sealed class Workload
             .Select(family => Pools.GetOrAdd((seed / SeedsPerPool, family.Name), key => Sample(family, key.Pool)))];
         Func<Request[]>[] kinds =
         [
-            () => [FromFamily()], () => [FromFamily()], Counters, Expiring, Cardinality, Transaction, Optimistic, Queues,
+            () => [FromFamily()], () => [FromFamily()],
+            Counters, Expiring, Cardinality, Transaction, Optimistic, Queues,
             Scripts, Functions, Tokens, Session, Mistakes, Publishing, AnyCommand, Introspection, ConsumerGroups,
         ];
         _mix = [Counters, .. kinds.SelectMany(kind => Enumerable.Repeat(kind, random.Next(2) * random.Next(1, 5)))];
@@ -89,17 +92,20 @@ internal sealed class Workload
     {
         Subscriber => [],
         Tracker => Lines($"GET {Key()}"),
-        Administrator => Lines(Pick(Grant, Grant, Grant, $"ACL SETUSER {RestrictedUser} -@write",
-            $"ACL SETUSER {RestrictedUser} -get -incr -blpop", $"ACL DELUSER {RestrictedUser}")),
+        Administrator => Lines(Pick(Grant, Grant, Grant, $"{Grant} -@write",
+            $"{Grant} -get -incr -blpop", $"ACL DELUSER {RestrictedUser}")),
         Restricted when _random.Next(20) == 0 => Lines(Pick(
-            "GEORADIUS gg 1 1 100 km STORE a STORE forbidden", "SORT q1 ALPHA STORE a STORE forbidden", "COPY n1 forbidden")),
+            "GEORADIUS gg 1 1 100 km STORE a STORE forbidden", "SORT q1 ALPHA STORE a STORE forbidden",
+            "COPY n1 forbidden")),
         _ => Pick(_mix)(),
     };
 
-    private static Request[] Lines(params string[] lines) => Array.ConvertAll(lines, line => new Request(line.Split(' ')));
+    private static Request[] Lines(params string[] lines) =>
+        Array.ConvertAll(lines, line => new Request(line.Split(' ')));
 
     private static Request[] Sample(CommandFamily family, int pool) =>
-        [.. Gen.ArrayOf(family.RequestsFor(OracleRelease.Redis88), PoolSize).Sample(1, new Rnd((ulong)pool + 1), 100)[0].Where(IsCheap)];
+        [.. Gen.ArrayOf(family.RequestsFor(OracleRelease.Redis88), PoolSize).Sample(1, new Rnd((ulong)pool + 1), 100)[0]
+            .Where(IsCheap)];
 
     /// <summary>Huge values and replies cost processor time, and are the subject of other tests.</summary>
     private static bool IsCheap(Request request) => request.Args.Sum(arg => arg.Length + 8) < 4000
@@ -131,7 +137,8 @@ internal sealed class Workload
         0 or 1 => $"SET {Pick("x1", "x2")} v{++_counter} PX {Pick(1, 3, 10, 40, 300, 3000)}",
         2 => $"PEXPIRE {Pick("a", "b", "c", "w1", "q1")} {_random.Next(1, 200)}",
         3 => $"PTTL {Pick("x1", "x2")}",
-        4 => Pick($"HSETEX hx PX {_random.Next(1, 50)} FIELDS 1 f{_random.Next(4)} v", "HPEXPIRE hx 20 FIELDS 2 f0 f1", "HGETALL hx", "HLEN hx"),
+        4 => Pick($"HSETEX hx PX {_random.Next(1, 50)} FIELDS 1 f{_random.Next(4)} v", "HPEXPIRE hx 20 FIELDS 2 f0 f1",
+            "HGETALL hx", "HLEN hx"),
         _ => $"GET {Pick("x1", "x2")}",
     });
 
@@ -140,18 +147,23 @@ internal sealed class Workload
         Command command = Pick(DataCommands);
         List<string> words = [.. command.FullName.ToUpperInvariant().Split('|')];
         for (int count = Math.Abs(command.Arity) + (command.Arity < 0 ? _random.Next(3) : 0); words.Count < count;)
-            words.Add(words.Count == 1 ? Pick("a", "b", "hx", "q1", "zq") : Pick("a", "b", "1", "1", "2", "-1", "FIELDS", "LEFT", "MIN"));
+        {
+            words.Add(words.Count == 1
+                ? Pick("a", "b", "hx", "q1", "zq") : Pick("a", "b", "1", "1", "2", "-1", "FIELDS", "LEFT", "MIN"));
+        }
 
         return [new([.. words])];
     }
 
     /// <summary>Commands about the node. Only their place among the replies is checked.</summary>
-    private Request[] Introspection() => Lines(Pick("CLIENT LIST", "CLIENT INFO", "CLIENT ID", "CONFIG GET maxmemory", "TIME", "ROLE",
+    private Request[] Introspection() => Lines(Pick(
+        "CLIENT LIST", "CLIENT INFO", "CLIENT ID", "CONFIG GET maxmemory", "TIME", "ROLE",
         "INFO keyspace", "SLOWLOG LEN", "PUBSUB CHANNELS", "ACL WHOAMI", "COMMAND COUNT", "LASTSAVE", "WAIT 1 10"));
 
     private Request[] ConsumerGroups() => Lines(Pick(
         "XGROUP CREATE xg g 0 MKSTREAM", $"XADD xg MAXLEN 20 * j {++_counter}", $"XADD xg MAXLEN 20 * j {_counter}",
-        $"XREADGROUP GROUP g c{_random.Next(3)} COUNT 2 BLOCK {_random.Next(1, 30)} STREAMS xg >", "XAUTOCLAIM xg g c0 10 0 COUNT 3"));
+        $"XREADGROUP GROUP g c{_random.Next(3)} COUNT 2 BLOCK {_random.Next(1, 30)} STREAMS xg >",
+        "XAUTOCLAIM xg g c0 10 0 COUNT 3"));
 
     private Request[] Cardinality() => Lines(Pick($"PFADD hl e{++_counter}", "PFCOUNT hl"));
 
@@ -178,7 +190,8 @@ internal sealed class Workload
         0 => [new("EVAL", ReadingScript, "1", Key())],
         1 => [new("EVAL_RO", Pick(ReadingScript, "return redis.call('gte')", "retur 1"), "1", Key())],
         2 => [new("EVAL", "return redis.call('rpush', ARGV[1], ARGV[2])", "0", Queue(), $"j{++_counter}")],
-        3 => [new("EVAL", "redis.call('incr', KEYS[1]) return redis.call('lpop', KEYS[1])", "1", "n2", $"{++_counter}")],
+        3 => [new(
+            "EVAL", "redis.call('incr', KEYS[1]) return redis.call('lpop', KEYS[1])", "1", "n2", $"{++_counter}")],
         4 => [new("EVAL", "return redis.call('set', ARGV[1], math.random(1000))", "0", Key(), $"{++_counter}")],
         _ => [new("EVAL", CachedScript, "1", "n1", $"{++_counter}")],
     };
@@ -205,7 +218,9 @@ internal sealed class Workload
         ? Multi(Lines(Pick("NOSUCH", "GET", "MULTI", "WATCH w1"), $"INCRBY n1 {++_counter}"))
         : Lines(Pick("EXEC", "DISCARD", "GET", "NOSUCH a", $"LPUSH n1 {++_counter}", $"RAFT INCRBY n2 {_counter}"));
 
-    private Request[] Transaction() => Multi([.. Enumerable.Range(0, _random.Next(1, 5)).SelectMany(_ => _random.Next(9) switch
+    private Request[] Transaction() => Multi([.. Enumerable.Range(0, _random.Next(1, 5)).SelectMany(_ => Queued())]);
+
+    private Request[] Queued() => _random.Next(9) switch
     {
         0 => Lines("CLIENT GETNAME", Local()),
         1 => Lines($"SELECT {Database()}"),
@@ -213,16 +228,18 @@ internal sealed class Workload
         3 => Pick(Scripts, Queues, Cardinality)(),
         4 or 5 => Expiring(),
         _ => Counters(),
-    })]);
+    };
 
     private Request[] Optimistic()
     {
         string key = Pick("w1", "w2", "x1", "n2", $"p{_random.Next(10)}", $"p{_random.Next(10)}");
-        return [.. Lines($"WATCH {key}", $"TYPE {key}"), .. Multi(Lines(Pick($"SET {key} v{++_counter}", $"TYPE {key}", $"INCRBY n1 {_counter}")))];
+        return [.. Lines($"WATCH {key}", $"TYPE {key}"),
+            .. Multi(Lines(Pick($"SET {key} v{++_counter}", $"TYPE {key}", $"INCRBY n1 {_counter}")))];
     }
 
     private Request[] Multi(Request[] queued) =>
-        [.. Lines("MULTI", $"EXISTS {EntryKeys.MarkerPrefix}{++_counter}"), .. queued, new(_random.Next(20) == 0 ? "DISCARD" : "EXEC")];
+        [.. Lines("MULTI", $"EXISTS {EntryKeys.MarkerPrefix}{++_counter}"), .. queued,
+            new(_random.Next(20) == 0 ? "DISCARD" : "EXEC")];
 
     /// <summary>A request with a new token, or the retry of a recent one, perhaps by another client.</summary>
     private Request[] Tokens()
@@ -237,7 +254,8 @@ internal sealed class Workload
             1 => Lines($"RAFT.ONCE {token} BLPOP {Queue()} {WaitTime()}"),
             2 => [new("RAFT.ONCE", token, "EVAL", Unique + "return u", "1", "unique")],
             3 => [new("RAFT.ONCE", token, "EVAL",
-                "redis.call('publish', 'side', 'm') return redis.error_reply('TRYAGAIN own ' .. redis.call('time')[2])", "0")],
+                "redis.call('publish', 'side', 'm') return redis.error_reply('TRYAGAIN own ' .. redis.call('time')[2])",
+                "0")],
             4 => Multi(Lines($"RAFT.ONCE {token}", $"SELECT {Pick("-1", "99", Database())}", "INCR n2")),
             _ => Multi(Lines($"RAFT.ONCE {token}", "INCR n1", $"RPUSH {Queue()} j{_counter}")),
         });
