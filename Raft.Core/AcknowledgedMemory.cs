@@ -1,8 +1,8 @@
 namespace Raft.Core;
 
 /// <summary>
-/// What other members' disks held when this server last led them. Only committed entries: no leader to come takes them
-/// back, so a disk that lacks one was given an older copy of its data.
+/// Remembers the last committed entry that each voter acknowledged while this server was the leader. A committed entry
+/// is never truncated, so a voter that later lacks it was restored from an older copy of its data.
 /// </summary>
 internal sealed class AcknowledgedMemory
 {
@@ -10,7 +10,7 @@ internal sealed class AcknowledgedMemory
 
     public EntryId Of(Member member) => _held.GetValueOrDefault((member.Id, member.StoreId));
 
-    /// <summary>This server's time as the leader ends.</summary>
+    /// <summary>Records the voters' acknowledgements, up to the commit index, when this leader steps down.</summary>
     public void Keep(IEnumerable<Peer> peers, EntryId committed)
     {
         foreach (Peer peer in peers)

@@ -1,7 +1,7 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Whether a proposal is taken, and if not, why: only a leader takes any, and no more than its limits allow.
+/// Decides whether a proposal is accepted: only a leader accepts proposals, and only within its size limits.
 /// </summary>
 internal sealed class Admission(RaftState state, Transfer transfer)
 {
@@ -15,7 +15,7 @@ internal sealed class Admission(RaftState state, Transfer transfer)
         if (payloadLength > state.Options.MaxEntryBytes)
             return ProposeResult.TooLarge;
 
-        // One entry is always let through, however large.
+        // With nothing pending, accept the entry even if it alone exceeds MaxUncommittedBytes.
         return leadership.WaitingBytes > 0
             && leadership.WaitingBytes + payloadLength > state.Options.MaxUncommittedBytes
             ? ProposeResult.Overloaded
@@ -23,7 +23,7 @@ internal sealed class Admission(RaftState state, Transfer transfer)
     }
 
     /// <summary>
-    /// A change of members is taken however much waits: it may be what removes the member that holds everything up.
+    /// A membership change is exempt from backpressure, because it may remove the member that causes the backlog.
     /// </summary>
     public ProposeResult JudgeChange()
     {

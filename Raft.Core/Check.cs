@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Core;
 
-/// <summary>Assertions that stay on in Release: a broken rule stops the server before it can spread.</summary>
+/// <summary>Assertions that stay enabled in Release builds, so that a bug stops the server before it spreads.</summary>
 internal static class Check
 {
     public static void That([DoesNotReturnIf(false)] bool holds, string rule)
@@ -16,8 +16,8 @@ internal static class Check
 }
 
 /// <summary>
-/// A rule of the algorithm, or of the contract with the host, was found broken. The server refuses every further input:
+/// An invariant of the algorithm, or the contract with the host, was violated. The server rejects all further input:
 /// stop the process and restart from what is on disk.
 /// </summary>
-/// <param name="message">The rule.</param>
+/// <param name="message">The invariant that was violated.</param>
 public sealed class RaftInvariantException(string message) : Exception(message);

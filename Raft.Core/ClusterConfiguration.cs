@@ -4,52 +4,55 @@ using System.Text;
 namespace Raft.Core;
 
 /// <summary>One member of the cluster.</summary>
-/// <param name="Id">Node id, 1 to 2^31-1; never used again once removed.</param>
-/// <param name="IsVoter">Whether it votes and counts for commitment.</param>
-/// <param name="Address">Where to reach it; means something to the transport only.</param>
+/// <param name="Id">Node id, 1 to 2^31-1; never reused after the member is removed.</param>
+/// <param name="IsVoter">Whether the member votes and counts towards the commit quorum.</param>
+/// <param name="Address">The member's address; only the transport interprets it.</param>
 /// <param name="StoreId">
-/// The <see cref="RaftRestart.StoreId"/> the member had when it was promoted to voter, 0 before. A voter whose disk was
-/// wiped has another: it neither votes nor counts until it is removed and added under a new id.
+/// The <see cref="RaftRestart.StoreId"/> that the member had when it was promoted to voter; 0 until then. A voter whose
+/// disk was wiped has a different one, and neither votes nor counts until it is removed and added under a new id.
 /// </param>
 public sealed record Member(int Id, bool IsVoter, string Address, long StoreId = 0)
 {
-    /// <summary>What it is to be: a voter-to-be has no vote before it has caught up.</summary>
+    /// <summary>The intended role. A member with the role of a voter has no vote until it has caught up.</summary>
     public MemberRole Role { get; init; } = MemberRole.Voter;
 
-    /// <summary>Where its vote counts while voters are being replaced; otherwise everywhere.</summary>
+    /// <summary>Which of the two quorums of a joint configuration the member counts in; otherwise Always.</summary>
     public MemberVote Vote { get; init; }
 
-    /// <summary>Whether it votes and could lead: it has the data.</summary>
+    /// <summary>Whether the member is a voter that stores the data, and so can become leader.</summary>
     internal bool HasDataAndVote => IsVoter && Role != MemberRole.Witness;
 }
 
-/// <summary>Where a voter counts while voters are being replaced (joint consensus; thesis, section 4.3).</summary>
+/// <summary>Which quorums of a joint configuration a voter counts in (thesis, section 4.3).</summary>
 public enum MemberVote
 {
-    /// <summary>Among the voters before and those after.</summary>
+    /// <summary>The voter counts in both the old and the new configuration.</summary>
     Always,
 
-    /// <summary>Among those after: it has just got its vote.</summary>
+    /// <summary>The voter counts only in the new configuration: it is being promoted.</summary>
     Incoming,
 
-    /// <summary>Among those before: it is about to be removed.</summary>
+    /// <summary>The voter counts only in the old configuration: it is being removed.</summary>
     Outgoing,
 }
 
-/// <summary>What a member is for, whoever leads.</summary>
+/// <summary>
+/// The intended role of a member. It is stored in the configuration, so it survives a change of leader.
+/// </summary>
 public enum MemberRole
 {
-    /// <summary>It votes as soon as it has caught up, and counts for commitment.</summary>
+    /// <summary>The member is promoted to voter as soon as it has caught up.</summary>
     Voter,
 
     /// <summary>
-    /// It gets and applies all entries and never votes: a copy to read from, or one far away that delays nothing.
+    /// The member receives and applies all entries but never votes: a read replica, or a remote copy that does not
+    /// delay commits.
     /// </summary>
     Learner,
 
     /// <summary>
-    /// It votes and counts, but gets only the positions of entries, not their payloads, and no snapshots: it never
-    /// leads and cannot be read from. It is one for as long as it is a member.
+    /// The member votes and counts towards quorums, but receives neither entry payloads nor snapshot data. It never
+    /// leads, serves no reads, and cannot change its role.
     /// </summary>
     Witness,
 }
@@ -61,7 +64,10 @@ public sealed class ClusterConfiguration
 {
     private const byte FormatVersion = 1;
 
-    /// <summary>A release that knows one majority only must not read two as one.</summary>
+    /// <summary>
+    /// A separate version, so that a release without joint consensus refuses a joint configuration instead of treating
+    /// it as a single quorum.
+    /// </summary>
     private const byte JointFormatVersion = 2;
 
     /// <summary>Id, voter flag, store id and address length.</summary>
@@ -80,11 +86,12 @@ public sealed class ClusterConfiguration
         IsJoint = members.Any(member => member.Vote != MemberVote.Always);
     }
 
-    /// <summary>No members: what a server knows before it joins.</summary>
+    /// <summary>The configuration without members, which a server has before it joins a cluster.</summary>
     public static ClusterConfiguration Empty { get; } = new([], []);
 
     /// <summary>
-    /// Voters are being replaced: whatever is decided needs a majority of those before and a majority of those after.
+    /// Whether this is a joint configuration, in which elections and commits need a majority of both the old and the
+    /// new voters.
     /// </summary>
     public bool IsJoint { get; }
 
@@ -106,15 +113,15 @@ public sealed class ClusterConfiguration
         return null;
     }
 
-    /// <summary>This configuration with one member added, or changed when its id is present.</summary>
+    /// <summary>Returns a copy with the member added, or replaced if its id is already present.</summary>
     public ClusterConfiguration With(Member member) => new(
         [.. _members.Where(m => m.Id != member.Id).Append(member).OrderBy(m => m.Id)],
         [.. _usedIds.Append(member.Id).Distinct().Order()]);
 
-    /// <summary>This configuration without one member; its id stays used.</summary>
+    /// <summary>Returns a copy without the member. Its id stays in <see cref="UsedIds"/>.</summary>
     public ClusterConfiguration Without(int id) => new([.. _members.Where(m => m.Id != id)], _usedIds);
 
-    /// <summary>The bytes of a configuration entry.</summary>
+    /// <summary>Encodes the configuration as the payload of a configuration entry.</summary>
     public byte[] Encode()
     {
         int length = 1 + 4 + 4 + (4 * _usedIds.Length) +
@@ -139,7 +146,7 @@ public sealed class ClusterConfiguration
             rest = rest[(13 + count)..];
         }
 
-        // Where releases that know no roles end to read. Without other roles the bytes are theirs.
+        // Roles are an optional trailer, which older releases ignore. It is omitted if all members have the default.
         if (others.Length > 0)
             rest = PutInt(rest, others.Length);
 

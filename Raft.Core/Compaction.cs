@@ -1,17 +1,17 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Forgets the part of the log that a snapshot replaces, except for a tail that followers may still need.
+/// Discards the log entries that a snapshot covers, except for a tail that lagging followers may still need.
 /// </summary>
 internal sealed class Compaction(RaftState state)
 {
     public void SnapshotTaken(SnapshotId id)
     {
-        // The same state saved again may be other bytes, and only those can be read from now on.
+        // A second snapshot of the same entry may differ in its bytes, and only the new one can still be read.
         if (state.Snapshot is { } latest && latest.Id.Last == id.Last)
             state.Snapshot = latest with { Id = id };
 
-        // A new member may take one before it has applied anything: that one replaces nothing.
+        // Nothing to compact. This includes the snapshot of a new member that has not applied any entry yet.
         if (id.Last.Index <= (state.Snapshot?.Id.Last.Index ?? 0))
             return;
 
@@ -43,7 +43,9 @@ internal sealed class Compaction(RaftState state)
         return through;
     }
 
-    /// <summary>What follows a snapshot that a peer is receiving is needed as soon as it has it.</summary>
+    /// <summary>
+    /// Limits compaction so that a peer that is receiving a snapshot can continue with the entries after it.
+    /// </summary>
     private long WithoutSnapshotsUnderWay(long through)
     {
         if (state.Leadership is { } leadership)

@@ -1,8 +1,8 @@
 namespace Raft.Core;
 
 /// <summary>
-/// The configurations that the log (and the snapshot below it) holds. The latest is in effect as soon as its entry is
-/// appended, committed or not (thesis, section 4.1); truncating the log brings back the one before, to any depth.
+/// The configurations in the snapshot and the log. The latest takes effect as soon as its entry is appended, committed
+/// or not (thesis, section 4.1), so truncating the log must restore an earlier one.
 /// </summary>
 internal sealed class ConfigurationHistory(long baseIndex, ClusterConfiguration configuration)
 {
@@ -11,13 +11,15 @@ internal sealed class ConfigurationHistory(long baseIndex, ClusterConfiguration 
     /// <summary>The configuration in effect.</summary>
     public ClusterConfiguration Latest => _entries[^1].Configuration;
 
-    /// <summary>The configuration before <see cref="Latest"/>, as far as it is known.</summary>
+    /// <summary>
+    /// The configuration before <see cref="Latest"/>, or the latest itself if no earlier one is kept.
+    /// </summary>
     public ClusterConfiguration Previous => _entries[^Math.Min(2, _entries.Count)].Configuration;
 
-    /// <summary>Index of the entry that brought <see cref="Latest"/>.</summary>
+    /// <summary>Index of the entry that holds <see cref="Latest"/>.</summary>
     public long LatestIndex => _entries[^1].Index;
 
-    /// <summary>The oldest index that can be asked about.</summary>
+    /// <summary>The lowest index that <see cref="At"/> accepts.</summary>
     public long BaseIndex => _entries[0].Index;
 
     public void Append(long index, ClusterConfiguration configuration)
@@ -26,7 +28,8 @@ internal sealed class ConfigurationHistory(long baseIndex, ClusterConfiguration 
         _entries.Add((index, configuration));
     }
 
-    /// <summary>Forgets the configurations from an index on. Whether that changed <see cref="Latest"/>.</summary>
+    /// <summary>Discards the configurations at and after an index.</summary>
+    /// <returns>Whether <see cref="Latest"/> changed.</returns>
     public bool TruncateFrom(long index)
     {
         Check.That(index > BaseIndex, "what a snapshot covers is never truncated");
@@ -40,7 +43,7 @@ internal sealed class ConfigurationHistory(long baseIndex, ClusterConfiguration 
         return _entries.FindLast(entry => entry.Index <= index).Configuration;
     }
 
-    /// <summary>The entries up to an index were compacted; the configuration at the index stays known.</summary>
+    /// <summary>Discards the history before an index, keeping the configuration in effect at that index.</summary>
     public void CompactThrough(long index)
     {
         ClusterConfiguration atIndex = At(index);
@@ -49,8 +52,8 @@ internal sealed class ConfigurationHistory(long baseIndex, ClusterConfiguration 
     }
 
     /// <summary>
-    /// A snapshot replaced the log up to an index; what follows it in the log is kept when
-    /// <paramref name="keepLater"/>.
+    /// Restarts the history from an installed snapshot. Later configurations are kept if <paramref name="keepLater"/>
+    /// is true.
     /// </summary>
     public void RestartFrom(long index, ClusterConfiguration atIndex, bool keepLater)
     {

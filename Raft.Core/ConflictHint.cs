@@ -1,14 +1,14 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Finds where two logs part in one round trip a term instead of one an entry (Raft paper, end of section 5.3): both
-/// sides skip what cannot match because terms never fall along a log.
+/// Finds where two logs diverge with one round trip per term instead of one per entry (Raft paper, end of section 5.3).
+/// Terms never decrease along a log, so both sides can skip entries that cannot match.
 /// </summary>
 internal static class ConflictHint
 {
     /// <summary>
-    /// The follower's side: its last entry that may equal the leader's at that place, when it refused
-    /// <paramref name="previous"/>. The leader's entries before it have at most its term.
+    /// On the follower, after rejecting <paramref name="previous"/>: returns the last entry that may still match the
+    /// leader's log. The leader's earlier entries have at most the term of the rejected one.
     /// </summary>
     public static EntryId ForRefusal(IRaftLog log, EntryId previous)
     {
@@ -20,9 +20,9 @@ internal static class ConflictHint
     }
 
     /// <summary>
-    /// The leader's side: the index to send next. The follower's entries up to the hint have at most its term, so
-    /// entries of the leader with a greater term cannot be among them. May be at or below the log's base: then only a
-    /// snapshot helps.
+    /// On the leader: returns the index to send next. The follower's entries up to the hint have at most the hint's
+    /// term, so the leader's entries of later terms cannot match. A result at or below the log's base means that the
+    /// follower needs a snapshot.
     /// </summary>
     public static long NextToSend(IRaftLog log, EntryId hint)
     {

@@ -1,19 +1,21 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Wins and grants leadership: elections (Raft paper, section 5.2 and 5.4.1), with a pre-vote before each one
-/// (thesis, section 9.6) and voters that stay with a leader they hear (thesis, section 4.2.3).
+/// Leader election, for both candidates and voters (Raft paper, sections 5.2 and 5.4.1). Two rules keep a partitioned
+/// or removed server from disrupting the cluster: an election is preceded by a pre-vote (thesis, section 9.6), and a
+/// voter grants no votes while it is in contact with a leader (leader stickiness; thesis, section 4.2.3).
 /// </summary>
 internal sealed class Election
 {
     /// <summary>
-    /// An election that cannot be won any more, or in which a rival got a vote, is tried again within this part of the
-    /// election timeout, and within twice as much after each further loss, until rivals that keep step are apart.
+    /// A lost or contested election is retried within this fraction of the election timeout. The fraction doubles with
+    /// each further failure, so that candidates that keep splitting the vote drift apart.
     /// </summary>
     private const double RetryFraction = 0.2;
 
     /// <summary>
-    /// After the leader's connection closed, followers spread their pre-votes over this part of the election timeout.
+    /// When the connection to the leader closes, followers start a pre-vote at a random time within this fraction of
+    /// the election timeout.
     /// </summary>
     private const double HintFraction = 0.03;
 
@@ -28,8 +30,9 @@ internal sealed class Election
         _state = state;
         bool isAlone = state.IsVoter && state.Configuration.Members.Count(member => member.IsVoter) == 1;
 
-        // Before the restart this server may have promised a leader not to elect another one. That leader may since
-        // have removed itself and left this server alone, so only one that never had company is free at once.
+        // With lease reads, a leader may hold a lease that this server granted before it restarted, so wait one
+        // election timeout. A sole voter must wait too, unless it never had a peer: that leader may have removed
+        // itself.
         bool hadCompany = state.Configuration.UsedIds.Count > 1;
         _refuseUntil = state.Options.LeaseReads && (!isAlone || hadCompany)
             ? state.Options.ElectionTimeout : TimeSpan.Zero;
@@ -37,7 +40,8 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Whether this server hears a leader, or may have promised one before it was restarted not to elect another.
+    /// Whether this server must refuse votes: it is in contact with a leader, or a lease that it granted before a
+    /// restart may still be valid.
     /// </summary>
     private bool IsLoyal => _state.HearsLeader || _state.Now < _refuseUntil;
 
@@ -59,8 +63,8 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// The leader's connection closed: pre-vote soon. With lease reads followers promised to wait for an election
-    /// timeout, though not for more.
+    /// Schedules an early pre-vote because the connection to the leader closed. With lease reads the follower must
+    /// still wait one election timeout, so only the longer timeout for an idle leader is cancelled.
     /// </summary>
     public void SuspectLeader()
     {
@@ -76,14 +80,16 @@ internal sealed class Election
         }
     }
 
-    /// <summary>The same as a voter is asked for: who hears a leader supports no other, not even itself.</summary>
+    /// <summary>
+    /// Starts a pre-vote unless leader stickiness forbids it: the rule covers a server's own vote too.
+    /// </summary>
     public void PreVoteUnlessPromised(string reason)
     {
         if (!IsLoyal)
             PreVote(reason);
     }
 
-    /// <summary>Asks whether an election could be won; nobody's term changes.</summary>
+    /// <summary>Starts a pre-vote, which tests whether an election could be won without changing any term.</summary>
     public void PreVote(string reason)
     {
         bool suspected = _state.LeaderSuspected;
@@ -92,14 +98,16 @@ internal sealed class Election
         Ask(new VoteRequest(_state.Term + 1, _state.NodeId, _state.Log.Last, IsPreVote: true, IsTransfer: false));
     }
 
-    /// <summary>Starts an election. A transfer's election does not wait for voters to miss their leader.</summary>
+    /// <summary>Starts an election. In a leadership transfer, voters grant votes despite a live leader.</summary>
     public void Campaign(bool isTransfer, string reason)
     {
         _state.BecomeCandidate(reason);
         Ask(new VoteRequest(_state.Term, _state.NodeId, _state.Log.Last, IsPreVote: false, isTransfer));
     }
 
-    /// <summary>The leader hands over to this server. A request of an earlier term or leader comes too late.</summary>
+    /// <summary>
+    /// Campaigns at once at the leader's request. A request from an earlier term is stale and ignored.
+    /// </summary>
     public void Receive(int from, in TimeoutNow message)
     {
         if (message.Term == _state.Term && _state.Role == RaftRole.Follower && _state.Leader == from
@@ -110,17 +118,18 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// The candidate need not be a member here: its configuration may be newer than this one's (thesis, section 4.2.2).
+    /// Handles RequestVote. The candidate need not be a member of this server's configuration, because its own may be
+    /// newer (thesis, section 4.2.2).
     /// </summary>
     public void Receive(int from, in VoteRequest request)
     {
-        // A leader hands over to voters only: a removed server that claims so does not depose it.
+        // Leadership is transferred only to voters, so a removed server cannot depose the leader with that flag.
         bool isVoter = _state.Configuration.Find(request.Candidate) is { IsVoter: true };
         bool isHandedOver = request.IsTransfer && isVoter;
         if (isVoter)
             MissLeader(request.Candidate);
 
-        // Nor does a leader that asks for a vote insist on its office: it has lost it.
+        // Stickiness also ends when the leader itself requests votes, because it has evidently stepped down.
         bool isReleased = isHandedOver || (request.Candidate == _state.Leader && _state.Now >= _refuseUntil);
         bool hasPromise = IsLoyal && !isReleased;
         bool isUpToDate = request.LastEntry >= _state.Log.Last && request.LastEntry >= _state.Forgotten;
@@ -135,7 +144,7 @@ internal sealed class Election
             else if (wouldGrant && _state.Role == RaftRole.PreCandidate)
                 StandBackFor(request);
             else if (!IsLoyal && HasRefused(from) && request.LastEntry < _state.Log.Last && _state.MayCampaign)
-                PreVote("a voter that was loyal misses the leader, too"); // and cannot win this server's vote
+                PreVote("a voter that was loyal misses the leader, too"); // its log is too old to get our vote
 
             return;
         }
@@ -147,7 +156,7 @@ internal sealed class Election
             granted = isUpToDate && (isNewTerm || _state.VotedFor == 0 || _state.VotedFor == request.Candidate);
             if (granted || isNewTerm)
             {
-                // Term and vote in one durable step, before the reply.
+                // Persist the term and the vote atomically, before replying.
                 _state.AdoptTerm(request.Term, granted ? request.Candidate : 0);
             }
 
@@ -163,7 +172,10 @@ internal sealed class Election
         _state.Callbacks.Send(from, new VoteReply(_state.Term, IsPreVote: false, granted, _state.StoreId));
     }
 
-    /// <summary>A voter misses the leader: that may be quiet, but then it has to speak now.</summary>
+    /// <summary>
+    /// A voter has lost contact with the leader. A leader resumes normal heartbeats to it; a follower stops granting an
+    /// idle leader the longer timeout.
+    /// </summary>
     private void MissLeader(int voter)
     {
         if (_state.Leadership is { } leadership)
@@ -179,7 +191,8 @@ internal sealed class Election
 
         if (!reply.Granted && reply.Term > _state.Term)
         {
-            // An answer to a campaign that is over may come late: who hears a leader again keeps what it promised it.
+            // The reply may belong to a campaign that has ended. A follower that is in contact with a leader again
+            // ignores it, because that leader may hold a lease.
             if (_state.Role != RaftRole.Follower || !_state.HearsLeader)
                 _state.BecomeFollower(reply.Term, 0, "a voter is in a later term");
 
@@ -197,7 +210,7 @@ internal sealed class Election
         else if (_state.Role == RaftRole.Candidate && !reply.IsPreVote && !reply.Granted
             && _answers.TryAdd(from, false))
         {
-            // A voter that is loyal to its leader refuses in that one's term.
+            // A voter that sticks to its leader rejects with that leader's term, which is lower than ours.
             Count();
         }
     }
@@ -237,8 +250,8 @@ internal sealed class Election
                 break;
             case VoteOutcome.Open when _state.Role == RaftRole.Candidate && !_isContested
                 && _answers.ContainsValue(false):
-                // Often two rivals split the votes of those that live, and what is missing is the vote of the leader
-                // that died.
+                // Probably a split vote in which the deciding vote is that of the failed leader. Retry early instead of
+                // waiting for it.
                 _isContested = true;
                 RetryWithin(_retryFraction);
                 _retryFraction = Math.Min(1, 2 * _retryFraction);
@@ -248,7 +261,7 @@ internal sealed class Election
         }
     }
 
-    /// <summary>While voters are being replaced both sides have to elect (thesis, section 4.3).</summary>
+    /// <summary>Tallies the votes. A joint configuration needs both majorities (thesis, section 4.3).</summary>
     private VoteOutcome OutcomeNow()
     {
         VoteOutcome outcome = OutcomeWithout(MemberVote.Outgoing);
@@ -283,8 +296,8 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Nobody leads, and who asks for votes may lack entries that this server has, so that it never wins: this server
-    /// gives it the time that an election takes, and then campaigns itself.
+    /// Campaigns early if the candidate's log is less up to date than this server's, since it may be unable to win. The
+    /// candidate is first given enough time to finish its election.
     /// </summary>
     private void StandAgainst(in VoteRequest request)
     {
@@ -297,8 +310,8 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Two servers ask at the same time whether they could win. One goes on: else each votes for itself, and without the
-    /// vote of the leader that died neither wins.
+    /// Breaks the tie between two simultaneous pre-candidates: the more up-to-date log continues, or else the lower id.
+    /// Otherwise each would vote for itself, and without the failed leader's vote neither would win.
     /// </summary>
     private void StandBackFor(in VoteRequest request)
     {
@@ -311,7 +324,7 @@ internal sealed class Election
         LeaveTimeToOthers();
     }
 
-    /// <summary>Campaigns later than an election takes.</summary>
+    /// <summary>Schedules the next campaign late enough for another server's election to finish first.</summary>
     private void LeaveTimeToOthers()
     {
         RetryWithin(RetryFraction / 2);
@@ -319,7 +332,8 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Sooner than by the election timeout, but not before a promise that may stand from before a restart has run out.
+    /// Schedules a campaign within a fraction of the election timeout, but not before a lease granted before a restart
+    /// has expired.
     /// </summary>
     private void RetryWithin(double fraction)
     {

@@ -1,12 +1,13 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Names one log entry: the term of the leader that made it and its place in the log.
-/// By Log Matching (Raft paper, section 5.3) two entries with equal ids are the same entry in every log.
+/// Identifies a log entry by term and index. By the Log Matching property (Raft paper, section 5.3), entries with equal
+/// ids are identical in every log.
 /// </summary>
-/// <param name="Term">Term of the leader that created the entry; 0 only for the position before the first
-/// entry.</param>
-/// <param name="Index">1-based place in the log; 0 only for the position before the first entry.</param>
+/// <param name="Term">
+/// Term of the leader that created the entry; 0 only for the position before the first entry.
+/// </param>
+/// <param name="Index">1-based position in the log; 0 only for the position before the first entry.</param>
 public readonly record struct EntryId(long Term, long Index) : IComparable<EntryId>
 {
     /// <summary>The position before the first entry of every log.</summary>

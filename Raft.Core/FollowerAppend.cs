@@ -1,8 +1,8 @@
 namespace Raft.Core;
 
 /// <summary>
-/// The follower's side of AppendEntries (Raft paper, figure 2). An entry is acknowledged only when it is on disk; the
-/// leader's commit index counts only as far as this log is verified to equal the leader's.
+/// The follower's side of AppendEntries (Raft paper, figure 2). An entry is acknowledged only once it is durable. The
+/// leader's commit index is adopted only as far as this log is verified to match the leader's.
 /// </summary>
 internal sealed class FollowerAppend(RaftState state)
 {
@@ -12,7 +12,7 @@ internal sealed class FollowerAppend(RaftState state)
     private long _round;
     private bool _owesReply;
 
-    /// <summary>Up to here this log is known to equal the log of the current term's leader.</summary>
+    /// <summary>The index up to which this log is known to match the log of the current leader.</summary>
     public long Verified => _term == state.Term ? _verified : 0;
 
     public void Receive(int from, in AppendRequest request)
@@ -25,7 +25,7 @@ internal sealed class FollowerAppend(RaftState state)
 
         bool isNewRound = NoteRound(request.Round);
         if (request.Round == _round)
-            state.QuietFor = request.QuietFor; // what was overtaken says nothing of the leader's next heartbeat
+            state.QuietFor = request.QuietFor; // a reordered request must not change the timeout
 
         state.Remind(request.Acknowledged);
         EntryId previous = request.Previous;
@@ -44,7 +44,10 @@ internal sealed class FollowerAppend(RaftState state)
             Acknowledge(from);
     }
 
-    /// <summary>A snapshot request of the term's leader carries its round too.</summary>
+    /// <summary>
+    /// Records the round of an AppendEntries or InstallSnapshot request, and resets the state in a new term.
+    /// </summary>
+    /// <returns>Whether the round is new.</returns>
     public bool NoteRound(long round)
     {
         if (_term != state.Term)
@@ -61,12 +64,10 @@ internal sealed class FollowerAppend(RaftState state)
         return isNew;
     }
 
-    /// <summary>The highest round heard from the current term's leader.</summary>
+    /// <summary>The highest round received from the current leader.</summary>
     public long Round => _term == state.Term ? _round : 0;
 
-    /// <summary>
-    /// More of the log is on disk: one reply for all appends that waited for it. The leader is that of the noted term.
-    /// </summary>
+    /// <summary>Sends one acknowledgement for all the appends that a sync has made durable.</summary>
     public void Synced()
     {
         if (_owesReply && state.Leader != 0 && state.Leader != state.NodeId)
@@ -79,8 +80,8 @@ internal sealed class FollowerAppend(RaftState state)
     }
 
     /// <summary>
-    /// Appends what this log lacks. Truncates only where an entry conflicts: the message may be old and shorter than
-    /// the log. Places below the log's base are committed, so they match.
+    /// Appends the entries that this log lacks. The log is truncated only at a conflicting entry, because the request
+    /// may be stale and shorter than the log. Entries at or below the base are committed and therefore match.
     /// </summary>
     private bool Store(EntryId previous, ReadOnlySpan<LogEntry> entries)
     {

@@ -1,16 +1,17 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Linearizable reads on a follower: the leader is asked for a read index, one question at a time, and the reads that
-/// gather meanwhile share the next one (thesis, section 6.4).
+/// Linearizable reads on a follower (thesis, section 6.4). The follower requests a read index from the leader and
+/// releases the reads once the state machine has been given that entry. One request is outstanding at a time, and reads
+/// that arrive meanwhile share the next one.
 /// </summary>
 internal sealed class FollowerReads(RaftState state)
 {
     private readonly Ring<(long ReadId, long Index)> _confirmed = new();
 
     /// <summary>
-    /// Number of the latest question. Begins at random: an answer to a question from before a restart must not be taken
-    /// for one to a new question.
+    /// Id of the latest request. It starts at a random value, so that a reply to a request from before a restart is not
+    /// mistaken for a current one.
     /// </summary>
     private long _question = state.Random.NextInt64(long.MaxValue / 2);
 
@@ -20,32 +21,33 @@ internal sealed class FollowerReads(RaftState state)
     private TimeSpan _askedAt;
     private bool _isInVain;
 
-    /// <summary>A question waits for its answer.</summary>
+    /// <summary>Whether a request is outstanding.</summary>
     public bool IsAsking => _asked > _answered;
 
     private bool HasPending => _requested > _answered || _confirmed.Count > 0;
 
     public void Register(long readId) => _requested = readId;
 
-    /// <summary>Asks the leader for the reads that wait, unless a question is open.</summary>
+    /// <summary>Requests a read index for the waiting reads, unless a request is outstanding.</summary>
     public void Ask()
     {
         if (!IsAsking && _requested > _answered)
         {
             _asked = _requested;
             _question++;
-            state.DoubtQuietLeader(); // who wants something of it finds out soon whether it lives
+            state.DoubtQuietLeader(); // a read must not wait out the idle timeout of a dead leader
             Send();
         }
     }
 
     /// <summary>
-    /// Time passed: the question or its answer may be lost. A leader that is in doubt is asked too: it speaks to all
-    /// voters before it answers. So is one whose entries do not come: it may have found out since that it will send none.
+    /// Resends the request, since it or its reply may be lost. The request also probes an idle leader that is in doubt,
+    /// which makes it contact the voters. It is repeated too while confirmed reads wait for entries, because the leader
+    /// may since have found this server's disk wiped and will send none.
     /// </summary>
     public void Periodic()
     {
-        // Not with the answer: a host that asks again at once would do nothing else.
+        // Fail the reads on a tick rather than on the reply, or a host that retries at once would busy-loop.
         if (_isInVain && Fail())
             state.Callbacks.ReadsFailed();
 
@@ -74,7 +76,8 @@ internal sealed class FollowerReads(RaftState state)
             state.Callbacks.ReadReady(_confirmed.Take().ReadId);
     }
 
-    /// <summary>The leader changed, or will send no entries. Whether reads were lost.</summary>
+    /// <summary>Drops all pending reads, because the leader changed or will send no entries.</summary>
+    /// <returns>Whether there were any.</returns>
     public bool Fail()
     {
         bool any = HasPending;

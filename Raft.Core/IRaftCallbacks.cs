@@ -1,22 +1,22 @@
 namespace Raft.Core;
 
 /// <summary>
-/// What the server asks of its host while it handles an input. Callbacks only note or enqueue: calling the server from
-/// inside one throws <see cref="InvalidOperationException"/>.
+/// The host's side of a <see cref="RaftServer"/>, called while the server handles an input. A callback must not call
+/// the server: that throws <see cref="InvalidOperationException"/>.
 /// </summary>
 /// <remarks>
-/// <see cref="Apply"/>, <see cref="ReadReady"/> and <see cref="InstallSnapshot"/> are one ordered stream to the state
-/// machine. A host that runs the state machine elsewhere must keep their order; then every read that is released sees
-/// what it must see.
+/// <see cref="Apply"/>, <see cref="ReadReady"/> and <see cref="InstallSnapshot"/> form one ordered stream to the state
+/// machine. A host that runs the state machine on another thread must preserve that order, or reads are not
+/// linearizable.
 /// </remarks>
 public interface IRaftCallbacks
 {
-    /// <summary>Makes the term and vote durable, together, before it returns.</summary>
+    /// <summary>Makes the term and the vote durable, atomically, before returning.</summary>
     /// <param name="term">The current term.</param>
     /// <param name="votedFor">Node voted for in the term, or 0.</param>
     void PersistTermAndVote(long term, int votedFor);
 
-    /// <summary>Sends a message, at most once; it may be lost, delayed, repeated or overtaken.</summary>
+    /// <summary>Sends a message without retrying. It may be lost, delayed, duplicated or reordered.</summary>
     void Send(int to, in VoteRequest message);
 
     /// <inheritdoc cref="Send(int, in VoteRequest)"/>
@@ -44,37 +44,40 @@ public interface IRaftCallbacks
     void Send(int to, in ReadIndexReply message);
 
     /// <summary>
-    /// The next committed entry, each exactly once an incarnation, in index order. All types are handed over: the state
-    /// machine advances its index and time even for entries without a payload.
+    /// Delivers the next committed entry, in index order and exactly once per server instance. Entries of every type
+    /// are delivered, so that the state machine's index and time advance even without a payload.
     /// </summary>
     void Apply(in LogEntry entry);
 
     /// <summary>
-    /// Every read requested so far with a number up to <paramref name="readId"/> may now be answered from the state
-    /// that the entries handed to <see cref="Apply"/> so far produce. A read is released before any entry proposed
-    /// after it is applied.
+    /// Releases all reads with ids up to <paramref name="readId"/>. They may be answered from the state that results
+    /// from the entries passed to <see cref="Apply"/> so far. A read is released before any entry proposed after it is
+    /// applied.
     /// </summary>
     void ReadReady(long readId);
 
     /// <summary>
-    /// Every read requested and not released was refused: leadership ended, the leader is unknown, or it sends this
-    /// server no entries, because that has lost its disk.
+    /// Fails all reads that have not been released: this server stepped down, the leader changed or is unknown, or the
+    /// leader sends no entries because this server's disk was wiped.
     /// </summary>
     void ReadsFailed();
 
-    /// <summary>Role, term or known leader changed. Called last in an input, with the new state in place.</summary>
+    /// <summary>
+    /// The role, term or known leader changed. Called at the end of an input, with the new state set.
+    /// </summary>
     void StateChanged(in RaftChange change);
 
     /// <summary>
-    /// The members changed: an entry was appended, truncated, or a snapshot came. The transport adjusts its links.
+    /// The configuration changed through an append, a truncation or a snapshot. The transport should update its
+    /// connections.
     /// </summary>
     void ConfigurationChanged(ClusterConfiguration configuration);
 
-    /// <summary>
-    /// Bytes of the latest durable snapshot, for a follower that needs it.
-    /// </summary>
-    /// <returns>At most <paramref name="maxBytes"/> bytes from <paramref name="offset"/>; valid during the call.
-    /// Empty when the snapshot named is no longer the latest.</returns>
+    /// <summary>Reads a chunk of the latest durable snapshot, to send it to a follower.</summary>
+    /// <returns>
+    /// At most <paramref name="maxBytes"/> bytes from <paramref name="offset"/>, valid during the current input. Empty
+    /// if the snapshot is no longer the latest.
+    /// </returns>
     ReadOnlyMemory<byte> ReadSnapshot(SnapshotId snapshot, long offset, int maxBytes);
 
     /// <summary>
@@ -84,10 +87,10 @@ public interface IRaftCallbacks
     void StoreSnapshotChunk(SnapshotId snapshot, long offset, ReadOnlyMemory<byte> chunk);
 
     /// <summary>
-    /// All chunks are stored: make the received snapshot durable and the state machine's state, then answer with
-    /// <see cref="RaftServer.SnapshotInstalled"/>, or with <see cref="RaftServer.SnapshotRejected"/> when its bytes are
-    /// damaged. The server has not changed its log yet and applies nothing until the answer.
+    /// All chunks are stored. The host must make the snapshot durable, load it into the state machine and call
+    /// <see cref="RaftServer.SnapshotInstalled"/>, or <see cref="RaftServer.SnapshotRejected"/> if it is corrupt. The
+    /// server has not changed its log yet, and applies nothing until then.
     /// </summary>
-    /// <param name="snapshot">What to keep beside the bytes for the next <see cref="RaftRestart"/>.</param>
+    /// <param name="snapshot">The metadata to store with the snapshot for the next <see cref="RaftRestart"/>.</param>
     void InstallSnapshot(RaftSnapshot snapshot);
 }

@@ -1,17 +1,17 @@
 namespace Raft.Core;
 
 /// <summary>
-/// The log as Raft sees it: appended entries are visible at once and durable later. The host tells the server how far
-/// the log is on disk with <see cref="RaftServer.LogSynced"/>; no method here waits for the disk.
+/// The Raft log. Appended entries are readable at once and become durable later; the host reports that with
+/// <see cref="RaftServer.LogSynced"/>. No method here waits for a sync.
 /// </summary>
 public interface IRaftLog
 {
     /// <summary>
-    /// The entry before the first one held: what the latest snapshot (or compaction) covers, or none.
+    /// The last compacted entry, which precedes the first entry in the log, or <see cref="EntryId.None"/>.
     /// </summary>
     EntryId Base { get; }
 
-    /// <summary>The last entry held, or <see cref="Base"/> when none is.</summary>
+    /// <summary>The last entry in the log, or <see cref="Base"/> if the log is empty.</summary>
     EntryId Last { get; }
 
     /// <summary>Term of the entry at an index from Base.Index to Last.Index.</summary>
@@ -26,15 +26,14 @@ public interface IRaftLog
     ReadOnlyMemory<LogEntry> Slice(long first, int maxCount, long maxBytes);
 
     /// <summary>
-    /// Bytes that the payload of an entry takes, or somewhat more: what a compaction leaves is bounded by it. Asked for
-    /// thousands of entries one after another, going back, so a log that would have to read them from a file answers
-    /// from its index.
+    /// Returns the payload size of an entry, or a slight overestimate. Compaction calls this for thousands of entries
+    /// in descending order, so a log on disk should answer from its index.
     /// </summary>
     long SizeOf(long index) => Slice(index, 1, long.MaxValue).Span[0].Payload.Length;
 
     /// <summary>
-    /// Time of an entry held. Asked for the last entry of each snapshot, which may be a large one and in memory no
-    /// more.
+    /// Returns the timestamp of an entry. Called for the last entry of each snapshot, which may be large and no longer
+    /// cached.
     /// </summary>
     long TimeAt(long index) => Slice(index, 1, long.MaxValue).Span[0].Time;
 
@@ -42,15 +41,16 @@ public interface IRaftLog
     void Append(in LogEntry entry);
 
     /// <summary>
-    /// Removes the entries from <paramref name="index"/> on. Durable no later than the next entry appended.
+    /// Removes the entries from <paramref name="index"/> on. The removal must be durable no later than the next entry
+    /// appended.
     /// </summary>
     void TruncateFrom(long index);
 
     /// <summary>
-    /// Forgets the entries up to and including <paramref name="through"/>, which becomes <see cref="Base"/>.
+    /// Discards the entries up to and including <paramref name="through"/>, which becomes <see cref="Base"/>.
     /// </summary>
     void CompactThrough(EntryId through);
 
-    /// <summary>Forgets everything; the log goes on after <paramref name="snapshot"/>.</summary>
+    /// <summary>Discards all entries. The log continues after <paramref name="snapshot"/>.</summary>
     void ResetTo(EntryId snapshot);
 }

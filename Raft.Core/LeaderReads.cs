@@ -1,8 +1,9 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Linearizable reads without log entries (ReadIndex; thesis, section 6.4). A read waits until a confirmation round
-/// that began after it shows that this server still led, and until the state machine has what was committed before it.
+/// Linearizable reads without log entries (ReadIndex; thesis, section 6.4). A deposed leader must not serve stale data,
+/// so a read waits for two things: a majority has answered a heartbeat round that began after the read, and the state
+/// machine has been given everything that was committed before it.
 /// </summary>
 internal sealed class LeaderReads(RaftState state)
 {
@@ -11,10 +12,10 @@ internal sealed class LeaderReads(RaftState state)
     private readonly Ring<Batch> _own = new();
     private readonly Ring<Batch> _asked = new();
 
-    /// <summary>Reads wait for a round, and none is under way that they could have missed: begin one.</summary>
+    /// <summary>Whether to begin a round now: reads are waiting for one and no round is in progress.</summary>
     public bool NeedsRound => state.Leadership is { IsRoundUnderWay: false } && (IsWaiting(_own) || IsWaiting(_asked));
 
-    /// <summary>Own reads numbered up to <paramref name="readId"/>.</summary>
+    /// <summary>Registers this server's own reads, with ids up to <paramref name="readId"/>.</summary>
     public void Register(long readId)
     {
         Leadership leadership = state.Leadership!;
@@ -35,7 +36,7 @@ internal sealed class LeaderReads(RaftState state)
         _own.Add(batch);
     }
 
-    /// <summary>Reads of a follower.</summary>
+    /// <summary>Handles a follower's request for a read index.</summary>
     public void Receive(int from, in ReadIndexRequest request)
     {
         if (state.Leadership is not { } leadership || request.Term != state.Term || leadership.Find(from) is not { } peer)
@@ -54,7 +55,8 @@ internal sealed class LeaderReads(RaftState state)
         Batch batch = New(from, request.ReadId);
         if (leadership.IsMajorityWith(peer))
         {
-            // It followed this leader after its clients had asked. Whatever was committed by then, one of the two knows.
+            // The follower was in this term after its reads arrived, and the two servers form a majority. So no later
+            // leader had committed anything by then, and no round is needed.
             Answer(batch);
         }
         else
@@ -63,7 +65,7 @@ internal sealed class LeaderReads(RaftState state)
         }
     }
 
-    /// <summary>What waits shares the round that is about to begin, whose number is the next one.</summary>
+    /// <summary>Assigns the waiting reads to the round that is about to begin.</summary>
     public void JoinRound(long round)
     {
         Join(_own, round);
@@ -77,7 +79,9 @@ internal sealed class LeaderReads(RaftState state)
             Answer(_asked.Take());
     }
 
-    /// <summary>Releases own reads that are confirmed and whose entries were handed over.</summary>
+    /// <summary>
+    /// Releases the local reads that are confirmed and whose read index the state machine has reached.
+    /// </summary>
     public void Release()
     {
         while (_own.Count > 0 && _own[0].Round <= state.Leadership!.ConfirmedRound && _own[0].Index <= state.Handed)
@@ -85,8 +89,8 @@ internal sealed class LeaderReads(RaftState state)
     }
 
     /// <summary>
-    /// An entry is about to be handed over. If it was proposed after a read, the majority that committed it followed
-    /// this leader after the read was requested: that is as good as a round.
+    /// Releases the reads that were requested before the entry at <paramref name="index"/> was proposed. The majority
+    /// that committed the entry followed this leader after those reads, which confirms them as a round would.
     /// </summary>
     public void ReleaseBefore(long index)
     {
@@ -97,7 +101,8 @@ internal sealed class LeaderReads(RaftState state)
         }
     }
 
-    /// <summary>Leadership ended. Whether own reads were lost with it.</summary>
+    /// <summary>Drops all pending reads when leadership ends.</summary>
+    /// <returns>Whether any of them were local.</returns>
     public bool Fail()
     {
         bool any = _own.Count > 0;
@@ -122,7 +127,8 @@ internal sealed class LeaderReads(RaftState state)
     }
 
     /// <summary>
-    /// The commit index is known to be complete only once an entry of this term is committed: wait for that.
+    /// Creates a batch. Its read index is at least the first entry of this term, because a new leader's commit index
+    /// may be stale until that entry is committed.
     /// </summary>
     private Batch New(int nodeId, long readId)
     {
@@ -133,8 +139,8 @@ internal sealed class LeaderReads(RaftState state)
     }
 
     /// <summary>
-    /// Voters that answered a round elect nobody else for an election timeout after it began, unless this leader itself
-    /// asked another server to campaign.
+    /// Whether the lease is valid (thesis, section 6.4.1). Voters that answered a round grant no vote for an election
+    /// timeout after it began, unless this leader has started a leadership transfer.
     /// </summary>
     private bool HasLease(Leadership leadership) =>
         state.Options.LeaseReads
@@ -142,9 +148,9 @@ internal sealed class LeaderReads(RaftState state)
         && leadership.ConfirmedRoundBegan is { } began
         && state.Now - began < state.Options.ElectionTimeout - state.Options.LeaseMargin;
 
-    /// <summary>Reads that wait for the same things.</summary>
-    /// <param name="NodeId">Who asked.</param>
-    /// <param name="ReadId">The asker's number for its newest read among them.</param>
+    /// <summary>Reads that share a read index and a round.</summary>
+    /// <param name="NodeId">The server that requested them.</param>
+    /// <param name="ReadId">The requester's id of the newest read in the batch.</param>
     /// <param name="Index">The read index.</param>
     /// <param name="LastProposed">The last entry of the log when they were requested.</param>
     /// <param name="Round">The round that confirms them.</param>

@@ -1,15 +1,16 @@
 namespace Raft.Core;
 
 /// <summary>
-/// The leader's side of AppendEntries: brings every log in line with its own, commits what a majority has on disk, and
-/// steps down when it has no majority (Raft paper, section 5.3 and 5.4.2; thesis, section 6.2).
+/// The leader's side of AppendEntries: replicates the log, commits the entries that are durable on a majority, and
+/// steps down when it loses contact with the majority (Raft paper, sections 5.3 and 5.4.2; thesis, section 6.2).
 /// </summary>
 internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshots, Witnesses witnesses)
 {
     private Leadership Leadership => state.Leadership!;
 
     /// <summary>
-    /// The term begins with an entry of its own: only that shows what is committed (Raft paper, section 8).
+    /// Starts the term with a no-op entry. Committing it tells the leader which earlier entries are committed (Raft
+    /// paper, section 8).
     /// </summary>
     public void Begin()
     {
@@ -23,14 +24,14 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         SendToAll();
     }
 
-    /// <summary>Sends what waits to every peer whose window allows it.</summary>
+    /// <summary>Sends pending entries to every peer whose window allows it.</summary>
     public void SendToAll()
     {
         foreach (Peer peer in Leadership.Peers)
             SendTo(peer);
     }
 
-    /// <summary>Begins a confirmation round: every voter gets a message with its number.</summary>
+    /// <summary>Begins a confirmation round: every voter is sent a message with the new round number.</summary>
     public void BeginRound()
     {
         Leadership.BeginRound(state.Now);
@@ -41,7 +42,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         }
     }
 
-    /// <summary>Time passed: sends heartbeats to peers that got nothing else; steps down without a majority.</summary>
+    /// <summary>Sends the heartbeats that are due, and steps down if no majority has responded in time.</summary>
     public void Periodic()
     {
         foreach (Peer peer in Leadership.Peers)
@@ -67,7 +68,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Time until a peer is due for a heartbeat, if none needs to be looked after at the usual intervals.
+    /// Returns the time until the next heartbeat is due, or at most <paramref name="usual"/> unless the leader is idle
+    /// and all peers are quiescent.
     /// </summary>
     public TimeSpan UntilDue(TimeSpan usual)
     {
@@ -109,8 +111,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Commits what a majority has on disk, if it is of this term: an earlier term's entry can still be overwritten
-    /// although a majority holds it (Raft paper, section 5.4.2 and figure 8).
+    /// Commits the highest entry that is durable on a majority, provided it is from the current term. An entry of an
+    /// earlier term can be overwritten even though a majority stores it (Raft paper, section 5.4.2 and figure 8).
     /// </summary>
     public void AdvanceCommit()
     {
@@ -120,7 +122,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Asks witnesses to agree to what no majority of the others has; the rest they get with their heartbeats.
+    /// Sends witnesses the entries that need their acknowledgement to commit. Other entries wait for a heartbeat.
     /// </summary>
     public void SendToWitnesses()
     {
@@ -134,7 +136,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         }
     }
 
-    /// <summary>The connection to a peer was lost, and what was in flight with it.</summary>
+    /// <summary>Handles a closed connection. Messages in flight are lost, so the peer is probed again.</summary>
     public void Disconnected(int id)
     {
         if (Leadership.Find(id) is not { } peer)
@@ -148,9 +150,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         }
     }
 
-    /// <summary>
-    /// Sends a member the latest snapshot, whether it needs it or not; false when there is none, or no such member.
-    /// </summary>
+    /// <summary>Sends a member the latest snapshot even if it does not need one.</summary>
+    /// <returns>False if there is no snapshot or no such member.</returns>
     public bool SendSnapshot(int id)
     {
         if (state.Snapshot is null || Leadership.Find(id) is not { } peer)
@@ -160,14 +161,14 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         return true;
     }
 
-    /// <summary>Tells a member what is committed of what it has got, if it was not told yet.</summary>
+    /// <summary>Sends a member the commit index, unless it already has the latest.</summary>
     public void TellCommitted(int id)
     {
         if (Leadership.Find(id) is { } peer)
             TellCommitted(peer);
     }
 
-    /// <summary>Tells those whose reads wait for it what is committed: the next heartbeat may be far off.</summary>
+    /// <summary>Sends the commit index to followers whose reads wait for it, ahead of the next heartbeat.</summary>
     public void TellReaders()
     {
         foreach (Peer peer in Leadership.Peers)
@@ -186,8 +187,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Sends a peer all that it may lack, whatever is under way to it, and as much as a window holds in any case: there
-    /// will be no other chance.
+    /// Before stepping down, sends a peer every entry that it may lack, up to the bytes of a full window. Messages in
+    /// flight are disregarded, because there will be no chance to retransmit.
     /// </summary>
     public void SendRest(Peer peer)
     {
@@ -206,12 +207,12 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             }
         }
 
-        // It tells what is committed.
+        // The heartbeat carries the commit index.
         if (peer.Next > end)
             SendHeartbeat(peer);
     }
 
-    /// <summary>Whether nobody has used the cluster for a while, and this leader may then be quiet.</summary>
+    /// <summary>Whether idle heartbeats are enabled and nothing was read or written for an election timeout.</summary>
     private bool IsIdle => state.Options.IdleHeartbeatInterval > state.Options.HeartbeatInterval
         && state.Committed == state.Log.Last.Index
         && Leadership.IsUnused(state.Log.Last.Index, state.Now, state.Options.ElectionTimeout);
@@ -221,8 +222,10 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             ? state.Options.IdleHeartbeatInterval : state.Options.HeartbeatInterval;
 
     /// <summary>
-    /// Asks a peer that has everything to agree to a longer silence. Until it has answered it gets heartbeats as ever.
+    /// Asks a fully replicated peer of an idle leader to accept the longer heartbeat interval. The peer gets normal
+    /// heartbeats until it agrees.
     /// </summary>
+    /// <returns>The interval to request, or zero.</returns>
     private TimeSpan AskForQuiet(Peer peer)
     {
         bool isAsked = IsIdle && peer is { State: PeerState.Replicate, IsToVote: false, IsDisconnected: false }
@@ -265,7 +268,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         _ => false,
     };
 
-    /// <summary>The last entry that a peer may be sent.</summary>
+    /// <summary>The last index that may be sent to the peer now.</summary>
     private long EndFor(Peer peer)
     {
         if (!peer.IsWitness)
@@ -279,9 +282,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Behind a message under way only twice as many entries as it has, or more, get one of their own: every message
-    /// costs the peer a sync, and a trickle of small ones would keep its disk busy with almost nothing (as Nagle's
-    /// algorithm, RFC 896).
+    /// While entries are in flight, sends another message only if at least twice as many are waiting. Every message
+    /// costs the peer a sync, so many small ones would saturate its disk (compare Nagle's algorithm, RFC 896).
     /// </summary>
     private bool IsWorthAMessage(Peer peer) => state.Log.Last.Index + 1 - peer.Next >= 2 * (peer.Next - 1 - peer.Match);
 
@@ -327,10 +329,12 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         state.Callbacks.Send(peer.Id, request);
     }
 
-    /// <summary>Whether an answer counts: of this term, and from the disk that the configuration names.</summary>
+    /// <summary>
+    /// Validates a reply's term and store id and records the contact. A later term makes this leader step down.
+    /// </summary>
     private bool Accepts(Peer peer, long term, long round, long storeId)
     {
-        // What is so late says nothing of the disk that the member has today either.
+        // Check the term first: a stale reply says nothing about the member's current disk.
         if (term < state.Term)
             return false;
 
@@ -363,7 +367,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         long next = Math.Min(ConflictHint.NextToSend(state.Log, reply.Hint), previous);
         if (previous <= peer.Match)
         {
-            // Late, or the follower has lost what it had acknowledged. Only a round that began since then can tell.
+            // Either the rejection is stale, or the follower lost entries that it had acknowledged. Only a reply to a
+            // round that began after the acknowledgement proves the loss.
             if (reply.Round > peer.MatchRound)
                 peer.Forget(next);
             else if (previous == peer.Next - 1 && Leadership.Round <= peer.MatchRound)

@@ -1,8 +1,11 @@
 namespace Raft.Core;
 
-/// <summary>
-/// What only a leader knows; begins empty with every term it leads (Raft paper, figure 2, volatile state on leaders).
-/// </summary>
+/// <summary>The leader's volatile state, created anew for each term that it leads (Raft paper, figure 2).</summary>
+/// <remarks>
+/// Every AppendEntries and InstallSnapshot request carries the current round number, which the reply echoes. A reply
+/// with round N therefore proves that the peer followed this leader after round N began. Reads, leases, flow control
+/// and quiescence all rely on this.
+/// </remarks>
 internal sealed class Leadership
 {
     private const int RememberedRounds = 64;
@@ -25,10 +28,10 @@ internal sealed class Leadership
     /// <summary>The other members.</summary>
     public List<Peer> Peers => _peers;
 
-    /// <summary>Index of the first entry of the term: until it is committed the leader does not know what is.</summary>
+    /// <summary>Index of the term's no-op entry. The commit index may be stale until it is committed.</summary>
     public long FirstIndex { get; set; }
 
-    /// <summary>Payload bytes from the first entry that was not yet handed to the state machine to the last.</summary>
+    /// <summary>Payload bytes of the entries that have not yet been passed to the state machine.</summary>
     public long WaitingBytes { get; set; }
 
     /// <summary>Number of the latest confirmation round.</summary>
@@ -37,25 +40,25 @@ internal sealed class Leadership
     /// <summary>The latest round that a majority answered.</summary>
     public long ConfirmedRound { get; private set; }
 
-    /// <summary>Whether all voters were asked to confirm a round and a majority has not yet.</summary>
+    /// <summary>Whether a round was sent to all voters and a majority has not answered it yet.</summary>
     public bool IsRoundUnderWay => _askedRound > ConfirmedRound;
 
     /// <summary>
-    /// A transfer asked another server to campaign in spite of this leader: for the rest of the term its voters may
-    /// elect another one at any time.
+    /// Whether TimeoutNow was sent in this term. If so, another leader may be elected at any time, and no lease is
+    /// valid for the rest of the term.
     /// </summary>
     public bool LeaseRevoked { get; set; }
 
-    /// <summary>There are members that get a vote when they have caught up.</summary>
+    /// <summary>Whether any non-voter is to be promoted once it has caught up.</summary>
     public bool HasNewcomers { get; private set; }
 
-    /// <summary>There are members that get no data.</summary>
+    /// <summary>Whether the configuration contains a witness.</summary>
     public bool HasWitnesses { get; private set; }
 
-    /// <summary>Members whose vote an operator took: not promoted, however well they keep up.</summary>
+    /// <summary>Members that an operator demoted. They are not promoted automatically.</summary>
     public HashSet<int> HeldBack { get; } = [];
 
-    /// <summary>This server is the only voter: it need not ask anyone.</summary>
+    /// <summary>Whether this server is the only voter, and so is a majority by itself.</summary>
     public bool IsSoleVoter => _ownVote && _reached.Length == 1;
 
     /// <summary>Whether this server and another one are a majority.</summary>
@@ -63,8 +66,8 @@ internal sealed class Leadership
         _ownVote && peer.IsVoter && !_isJoint && Quorum.MajorityOf(_reached.Length) <= 2;
 
     /// <summary>
-    /// The last entry that a voter was sent: syncing the own log further helps to commit nothing yet. Witnesses are
-    /// sent only what is synced.
+    /// The last index sent to any voter. Syncing the leader's log beyond it cannot advance the commit index yet. With
+    /// witnesses this is the last index of the log, because they are sent only synced entries.
     /// </summary>
     public long SentToVoter(long last)
     {
@@ -92,7 +95,7 @@ internal sealed class Leadership
         return null;
     }
 
-    /// <summary>The configuration changed: keeps what is known of members that stay.</summary>
+    /// <summary>Adopts a new configuration, keeping the progress of the members that remain.</summary>
     public void Reconfigure(RaftState state)
     {
         ClusterConfiguration configuration = state.Configuration;
@@ -114,7 +117,7 @@ internal sealed class Leadership
                 Add(member, state);
         }
 
-        // A leader that its own configuration does not name leads on without counting itself (thesis, section 4.2.2).
+        // A leader that is being removed keeps leading but does not count itself (thesis, section 4.2.2).
         Member? self = configuration.Find(state.NodeId);
         _ownVote = self is { IsVoter: true };
         _reached = new long[voters];
@@ -139,8 +142,8 @@ internal sealed class Leadership
     }
 
     /// <summary>
-    /// A new number for what is sent from here on. Nobody needs to confirm it: a peer that repeats it has received what
-    /// it was sent before.
+    /// Advances the round number without asking the voters to confirm it. The number marks a point in the message
+    /// stream: a peer that echoes it has received a message sent after this call.
     /// </summary>
     public long MarkRound(TimeSpan now)
     {
@@ -149,21 +152,22 @@ internal sealed class Leadership
         return Round;
     }
 
-    /// <summary>When something was last written or read.</summary>
+    /// <summary>Time of the last read or write.</summary>
     public TimeSpan LastUsed { get; set; }
 
-    /// <summary>The log ends here: it is in use when that has changed.</summary>
+    /// <summary>Updates <see cref="LastUsed"/> if the log has grown since the last call.</summary>
     public void NoteEnd(long lastIndex, TimeSpan now)
     {
         if (lastIndex != _notedEnd)
             (_notedEnd, LastUsed) = (lastIndex, now);
     }
 
-    /// <summary>Whether nothing was read or written for so long, up to now.</summary>
+    /// <summary>Whether nothing was read or written during the last <paramref name="time"/>.</summary>
     public bool IsUnused(long lastIndex, TimeSpan now, TimeSpan time) =>
         lastIndex == _notedEnd && now - LastUsed >= time;
 
-    /// <summary>Whether a round was confirmed that was not before.</summary>
+    /// <summary>Advances <see cref="ConfirmedRound"/> from the voters' replies.</summary>
+    /// <returns>Whether it advanced.</returns>
     public bool ConfirmRounds()
     {
         long agreed = Round > ConfirmedRound ? Agreed(Round, static peer => peer.AnsweredRound) : ConfirmedRound;
@@ -176,22 +180,23 @@ internal sealed class Leadership
     public TimeSpan LastAsked { get; private set; }
 
     /// <summary>
-    /// Whether a number more can be spent: when so many are not confirmed that it is forgotten when they began, no
-    /// lease holds.
+    /// Whether <see cref="MarkRound"/> may be used for an optional purpose. Only a limited number of start times are
+    /// kept, and the lease is lost if that of the confirmed round is overwritten.
     /// </summary>
     public bool MayMarkRound => Round - ConfirmedRound < RememberedRounds / 2;
 
     /// <summary>
-    /// When the latest confirmed round began, which every voter that answered it heard no earlier; null when forgotten.
+    /// The start time of the latest confirmed round, or null if it is no longer kept. The lease counts from here,
+    /// because no voter can have received the round earlier.
     /// </summary>
     public TimeSpan? ConfirmedRoundBegan =>
         ConfirmedRound > 0 && Round - ConfirmedRound < RememberedRounds
             ? _roundBegan[ConfirmedRound % RememberedRounds] : null;
 
-    /// <summary>The highest index on the disks of a majority, the leader's own disk being one among them.</summary>
+    /// <summary>The highest index that is durable on a majority of the voters, which may include the leader.</summary>
     public long AgreedMatch(long ownSynced) => Agreed(ownSynced, static peer => peer.Match);
 
-    /// <summary>The highest index on the disks of all members that are not disconnected, non-voters included.</summary>
+    /// <summary>The highest index that is durable on all connected members, non-voters included.</summary>
     public long LeastMatch(long ownSynced)
     {
         long least = ownSynced;
@@ -204,10 +209,12 @@ internal sealed class Leadership
         return least;
     }
 
-    /// <summary>Since when a majority has been heard.</summary>
+    /// <summary>The latest time since which a majority of the voters has responded.</summary>
     public TimeSpan AgreedContact(TimeSpan now) => new(Agreed(now.Ticks, static peer => peer.Contact.Ticks));
 
-    /// <summary>While voters are being replaced a majority of both sides has to agree (thesis, section 4.3).</summary>
+    /// <summary>
+    /// The highest value that a quorum has reached. A joint configuration needs both majorities (thesis, section 4.3).
+    /// </summary>
     private long Agreed(long own, Func<Peer, long> reached)
     {
         long agreed = AgreedWithout(MemberVote.Outgoing, own, reached);

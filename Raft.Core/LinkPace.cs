@@ -1,13 +1,13 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Learns how much may be on its way to a peer at a time. What waits in front of a slow link delays heartbeats and
-/// answers, and so costs a leader its office; so the amount begins small, doubles while the peer hears of it at once,
-/// and halves when it does not (as TCP's slow start, RFC 5681, by delay in place of loss).
+/// Limits the bytes in flight to a peer. Data queued on a slow link delays heartbeats and replies, which can make the
+/// leader step down. The window starts small, doubles while the queueing delay is low and halves when it is high (like
+/// TCP slow start, RFC 5681, but driven by delay instead of loss).
 /// </summary>
 /// <remarks>
-/// The delay is that of a round's number, which a peer repeats as soon as it has the message: a slow disk is no slow
-/// link.
+/// The delay is measured with a round number, which a peer echoes on receipt without waiting for a sync. A slow disk is
+/// therefore not mistaken for a slow link.
 /// </remarks>
 internal sealed class LinkPace
 {
@@ -19,22 +19,24 @@ internal sealed class LinkPace
     private long _round;
     private TimeSpan _sent;
 
-    /// <summary>Bytes that may be on their way.</summary>
+    /// <summary>The window size in bytes.</summary>
     public long Bytes { get; private set; } = First;
 
-    /// <summary>No message is on its way whose delay will tell.</summary>
+    /// <summary>Whether no measurement is in progress.</summary>
     public bool IsIdle => _round == 0;
 
-    /// <summary>A message leaves that is the first with this round, while there is more to send.</summary>
+    /// <summary>
+    /// Starts a measurement with the first message of a round. Called only when more data is waiting.
+    /// </summary>
     public void Sent(long round, TimeSpan now) => (_round, _sent) = (round, now);
 
-    /// <summary>The peer has heard of a round.</summary>
+    /// <summary>Completes the measurement if the peer has echoed its round, and adjusts the window.</summary>
     public void Answered(long round, TimeSpan now, TimeSpan electionTimeout)
     {
         if (IsIdle || round < _round)
             return;
 
-        // The least amount waits for nothing but itself: what it takes is the way, which may have become a longer one.
+        // At the minimum window nothing queues, so the delay is the link's base latency, which may have increased.
         TimeSpan delay = now - _sent;
         _latency = delay < _latency || Bytes == Least ? delay : _latency;
         TimeSpan queued = delay - _latency;
@@ -46,6 +48,6 @@ internal sealed class LinkPace
         _round = 0;
     }
 
-    /// <summary>What was on its way may be lost: its delay tells nothing.</summary>
+    /// <summary>Abandons the measurement, because its message may have been lost.</summary>
     public void Forget() => _round = 0;
 }

@@ -1,13 +1,13 @@
 namespace Raft.Core;
 
-/// <summary>What an entry means to Raft itself. Written to disk and to the wire: the numbers never change.</summary>
+/// <summary>The kind of a log entry. The values are stored on disk and sent on the wire; never change them.</summary>
 public enum EntryType : byte
 {
-    /// <summary>Bytes of the state machine; Raft never looks into them.</summary>
+    /// <summary>A command for the state machine, opaque to Raft.</summary>
     Application = 0,
 
     /// <summary>
-    /// The first entry of a leader's term; commits what earlier terms left behind (Raft paper, section 8).
+    /// The first entry of a leader's term. Committing it commits the entries of earlier terms (Raft paper, section 8).
     /// </summary>
     Noop = 1,
 
@@ -17,10 +17,10 @@ public enum EntryType : byte
 
 /// <summary>One entry of the log. The payload is referenced, never copied, by Raft.Core.</summary>
 /// <param name="Id">Term and index.</param>
-/// <param name="Type">What the entry means to Raft.</param>
+/// <param name="Type">The kind of entry.</param>
 /// <param name="Time">
-/// The leader's clock when it made the entry, in milliseconds since the Unix epoch. Never falls from one entry to the
-/// next: a leader whose clock is behind its log repeats the last entry's time.
+/// The leader's wall clock when it created the entry, in milliseconds since the Unix epoch. It never decreases along
+/// the log: a leader whose clock is slow repeats the time of the previous entry.
 /// </param>
 /// <param name="Payload">The state machine's bytes, or an encoded configuration.</param>
 public readonly record struct LogEntry(EntryId Id, EntryType Type, long Time, ReadOnlyMemory<byte> Payload)
@@ -28,6 +28,6 @@ public readonly record struct LogEntry(EntryId Id, EntryType Type, long Time, Re
     /// <summary>Term of the leader that created the entry.</summary>
     public long Term => Id.Term;
 
-    /// <summary>Place in the log.</summary>
+    /// <summary>The 1-based position in the log.</summary>
     public long Index => Id.Index;
 }

@@ -1,22 +1,22 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Changes the members: one voter at a time, so that majorities of neighbouring configurations overlap (thesis, sections
-/// 4.1 and 4.2), or several through a joint configuration (section 4.3). A change takes effect when it is appended; the
-/// next one may follow when it is committed.
+/// Membership changes: one voter at a time, so that the majorities of consecutive configurations overlap (thesis,
+/// sections 4.1 and 4.2), or several through joint consensus (section 4.3). A change takes effect when it is appended,
+/// and the next one may begin once it is committed.
 /// </summary>
 internal sealed class Membership(RaftState state)
 {
     /// <summary>
-    /// Whether a change may be appended: the one before is committed, and so is an entry of this term. Without the
-    /// latter two leaders could each commit a change that the other one's majority does not overlap.
+    /// Whether both the latest configuration and an entry of this term are committed. Without the second condition, two
+    /// leaders could each commit a change with majorities that do not overlap.
     /// </summary>
     private bool IsSettled =>
         state.Leadership is { } leadership
         && state.Committed >= leadership.FirstIndex
         && state.Committed >= state.Configurations.LatestIndex;
 
-    /// <summary>A joint configuration ends by itself, before anything else is changed.</summary>
+    /// <summary>Whether a new change may begin. A joint configuration must be completed first.</summary>
     private bool IsChangeAllowed => IsSettled && !state.Configuration.IsJoint;
 
     /// <summary>Makes this server the only member of a new cluster.</summary>
@@ -28,8 +28,8 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
-    /// Makes this server one of several that begin a cluster: the log of each begins with the same entry, and whoever of
-    /// them wins an election commits it. One of them may have been quicker.
+    /// Bootstraps a cluster of several servers. Each writes the same first entry, and the first leader commits it. Does
+    /// nothing if that entry has already been replicated to this server.
     /// </summary>
     public void BootstrapTogether(ClusterConfiguration founders)
     {
@@ -50,7 +50,7 @@ internal sealed class Membership(RaftState state)
 
     private void CheckNew()
     {
-        // A leader that is known, or whose snapshot is being installed, has this server in its cluster already.
+        // A server that knows a leader, or is installing a snapshot, has already been added to a cluster.
         if (state.Log.Last != EntryId.None || state.Configuration.UsedIds.Count > 0 || state.Leader != 0
             || state.Installing is not null)
         {
@@ -58,7 +58,7 @@ internal sealed class Membership(RaftState state)
         }
     }
 
-    /// <summary>The only member from now on is this server, with this disk, whatever the others may say.</summary>
+    /// <summary>Forces a configuration with this server as its only member, without a quorum.</summary>
     public void RecoverAlone()
     {
         if (state.Configuration.UsedIds.Count == 0)
@@ -95,7 +95,7 @@ internal sealed class Membership(RaftState state)
         return ProposeResult.Accepted;
     }
 
-    /// <summary>Another address for a member: no majority changes by it.</summary>
+    /// <summary>Changes a member's address. Quorums are unaffected.</summary>
     public ProposeResult Move(int nodeId, string address, out EntryId id)
     {
         id = default;
@@ -124,7 +124,7 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
-    /// A voter becomes a non-voter: majorities of both configurations overlap, as they do when it is removed.
+    /// Makes a voter a non-voter. For quorums this is the same as removing it, so the majorities overlap.
     /// </summary>
     public ProposeResult Demote(int nodeId, out EntryId id)
     {
@@ -144,7 +144,8 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
-    /// A learner has no vote from this entry on; a voter-to-be gets its vote by another one, when it has caught up.
+    /// Changes a member's role. A new learner loses its vote with this entry; a new voter is promoted by a later entry,
+    /// once it has caught up.
     /// </summary>
     public ProposeResult ChangeRole(int nodeId, MemberRole role, out EntryId id)
     {
@@ -152,7 +153,7 @@ internal sealed class Membership(RaftState state)
         if (!IsChangeAllowed)
             return ProposeResult.ChangeInProgress;
 
-        // Nobody becomes a witness, or the other way round: its data would have to go, or to come from nowhere.
+        // A member cannot become or stop being a witness, because it would have to discard or acquire all the data.
         if (state.Configuration.Find(nodeId) is not { } member
             || (role == MemberRole.Witness) != (member.Role == MemberRole.Witness))
         {
@@ -174,8 +175,8 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
-    /// Members get votes and voters leave, all in one step: from this entry on whatever is decided needs a majority of
-    /// the voters before and one of those after, until that is committed and <see cref="FinishReplacement"/> ends it.
+    /// Appends a joint configuration that promotes some members and removes some voters. Both the old and the new
+    /// majority are required until it is committed and <see cref="FinishReplacement"/> appends the final configuration.
     /// </summary>
     public ProposeResult ReplaceVoters(
         IReadOnlyCollection<int> incoming, IReadOnlyCollection<int> outgoing, out EntryId id)
@@ -219,9 +220,9 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
-    /// The joint configuration is committed, so only the voters after it count from here on. Whether an entry was
-    /// appended for that, by this leader or one that found it begun.
+    /// Appends the final configuration once the joint one is committed, even if an earlier leader began the change.
     /// </summary>
+    /// <returns>Whether an entry was appended.</returns>
     public bool FinishReplacement()
     {
         if (!IsSettled || !state.Configuration.IsJoint)
@@ -242,7 +243,10 @@ internal sealed class Membership(RaftState state)
         return true;
     }
 
-    /// <summary>It is there, has on disk what the log held when it came, and was sent all that is committed.</summary>
+    /// <summary>
+    /// Whether a peer can be promoted: it responds, has reached its catch-up target, and has been sent all committed
+    /// entries.
+    /// </summary>
     private bool IsReady(Peer peer) =>
         peer is { State: PeerState.Replicate, IsDisconnected: false }
         && peer.Answers(state.Now, state.Options.ElectionTimeout)
@@ -252,17 +256,17 @@ internal sealed class Membership(RaftState state)
     public bool IsMember => state.Configuration.Find(state.NodeId) is not null;
 
     /// <summary>
-    /// Whether this leader's own removal, or the loss of its vote, is committed: its work is done (thesis, section
-    /// 4.2.2).
+    /// Whether this leader's own removal or demotion is committed, so that it must step down (thesis, section 4.2.2).
     /// </summary>
     public bool IsLeaderRemoved =>
         !state.IsVoter && state.Leadership is not null && state.Committed >= state.Configurations.LatestIndex;
 
     /// <summary>
-    /// Makes a non-voter a voter once it is caught up: it reached the end that the log had when a round of catching up
-    /// began, within an election timeout (thesis, section 4.2.1), and is there: it was heard just now. Otherwise its vote
-    /// could cost the others their majority. Whether an entry was appended for that.
+    /// Promotes a non-voter that has caught up: it completed a catch-up round within an election timeout (thesis,
+    /// section 4.2.1) and responded in this tick. Promoting a lagging or dead member could cost the cluster its
+    /// majority.
     /// </summary>
+    /// <returns>Whether an entry was appended.</returns>
     public bool PromoteCaughtUp()
     {
         if (state.Leadership is not { HasNewcomers: true } leadership)
@@ -291,7 +295,7 @@ internal sealed class Membership(RaftState state)
         return false;
     }
 
-    /// <summary>Somebody is left that has the data, as far as this leader knows.</summary>
+    /// <summary>Whether the configuration has a voter that stores the data and is not known to be wiped.</summary>
     private bool CanLead(ClusterConfiguration configuration) => configuration.Members.Any(
         member => member.HasDataAndVote && state.Leadership!.Find(member.Id) is not { IsWiped: true });
 

@@ -1,8 +1,8 @@
 namespace Raft.Core;
 
 /// <summary>
-/// A log in memory: for tests, simulations and experiments. Nothing survives the process, so a server on it must never
-/// be restarted under its id.
+/// An in-memory log for tests, simulations and experiments. Nothing survives the process, so a server that uses it must
+/// never be restarted under the same id.
 /// </summary>
 public sealed class MemoryLog : IRaftLog
 {
@@ -80,7 +80,7 @@ public sealed class MemoryLog : IRaftLog
         return _first + (int)(index - Base.Index - 1);
     }
 
-    /// <summary>Moves the entries to the front, of a larger array when they fill more than half of this one.</summary>
+    /// <summary>Moves the entries to the front of the array, doubling the array if it is more than half full.</summary>
     private void MakeRoom()
     {
         LogEntry[] target = _count > _entries.Length / 2 ? new LogEntry[_entries.Length * 2] : _entries;

@@ -4,27 +4,29 @@ namespace Raft.Core;
 /// <param name="Term">The candidate's term; for a pre-vote the term it would campaign in.</param>
 /// <param name="Candidate">Node id of the candidate.</param>
 /// <param name="LastEntry">Last entry of the candidate's log.</param>
-/// <param name="IsPreVote">A pre-vote changes nothing at the voter.</param>
-/// <param name="IsTransfer">The old leader asked for this election: the voter does not insist on the leader it
-/// hears.</param>
+/// <param name="IsPreVote">Whether this is a pre-vote, which changes neither the voter's term nor its vote.</param>
+/// <param name="IsTransfer">
+/// Whether this is a leadership transfer, in which voters grant votes despite a live leader.
+/// </param>
 public readonly record struct VoteRequest(long Term, int Candidate, EntryId LastEntry, bool IsPreVote, bool IsTransfer);
 
-/// <summary>Answer to a <see cref="VoteRequest"/>.</summary>
+/// <summary>Reply to a <see cref="VoteRequest"/>.</summary>
 /// <param name="Term">The voter's term; for a granted pre-vote the term that was asked for.</param>
-/// <param name="IsPreVote">Which of the two questions is answered.</param>
-/// <param name="Granted">Whether the candidate has this vote.</param>
-/// <param name="StoreId">The voter's <see cref="RaftRestart.StoreId"/>: only the disk that was promoted to voter may
-/// vote.</param>
+/// <param name="IsPreVote">Whether the request was a pre-vote.</param>
+/// <param name="Granted">Whether the vote was granted.</param>
+/// <param name="StoreId">
+/// The voter's <see cref="RaftRestart.StoreId"/>. The vote counts only if it matches the configuration.
+/// </param>
 public readonly record struct VoteReply(long Term, bool IsPreVote, bool Granted, long StoreId);
 
 /// <summary>AppendEntries; without entries a heartbeat (Raft paper, figure 2).</summary>
 /// <param name="Term">The leader's term.</param>
 /// <param name="Leader">Node id of the leader.</param>
 /// <param name="Previous">The entry that precedes <paramref name="Entries"/>.</param>
-/// <param name="Committed">The leader's commit index, never beyond what it knows this follower to hold after this
-/// message.</param>
-/// <param name="Round">Number of the leader's latest confirmation round; the reply repeats it (ReadIndex, thesis
-/// section 6.4).</param>
+/// <param name="Committed">The leader's commit index, capped at the last entry of this request.</param>
+/// <param name="Round">
+/// The leader's current confirmation round, which the reply echoes (ReadIndex; thesis, section 6.4).
+/// </param>
 /// <param name="Entries">
 /// Consecutive entries. Valid only during the call that carries the message: a transport that queues it copies them.
 /// </param>
@@ -32,37 +34,37 @@ public readonly record struct AppendRequest(
     long Term, int Leader, EntryId Previous, long Committed, long Round, ReadOnlyMemory<LogEntry> Entries)
 {
     /// <summary>
-    /// The last entry that the follower's disk is known to have held: one that lacks it was given an older copy of its
-    /// data. <see cref="EntryId.None"/> when the leader does not know, or does not tell.
+    /// The last entry that the follower is known to have acknowledged, or <see cref="EntryId.None"/> if unknown. A
+    /// follower that lacks it was restored from an older copy of its data.
     /// </summary>
     public EntryId Acknowledged { get; init; }
 
     /// <summary>
-    /// The leader is idle and would like to be silent for so long (<see cref="RaftOptions.IdleHeartbeatInterval"/>).
-    /// Zero: its next heartbeat comes in the usual time.
+    /// The heartbeat interval that an idle leader asks the follower to accept
+    /// (<see cref="RaftOptions.IdleHeartbeatInterval"/>), or zero for the normal interval.
     /// </summary>
     public TimeSpan QuietFor { get; init; }
 }
 
-/// <summary>Answer to an <see cref="AppendRequest"/>, sent only once what it claims is on disk.</summary>
+/// <summary>Reply to an <see cref="AppendRequest"/>. It acknowledges only entries that are durable.</summary>
 /// <param name="Term">The follower's term.</param>
 /// <param name="Success">Whether the follower's log held the request's previous entry.</param>
 /// <param name="Match">
-/// On success: index up to which the follower's synced log is known to equal the leader's.
-/// On failure: the index of the previous entry that was refused, so that late refusals can be told apart.
+/// On success, the index up to which the follower's durable log matches the leader's. On failure, the index of the
+/// rejected previous entry, by which the leader recognizes stale rejections.
 /// </param>
 /// <param name="Hint">
-/// On failure: the last entry of the follower's log that may still match, a term skipped at a time; on success unused.
+/// On failure, the follower's last entry that may still match the leader's log. Unused on success.
 /// </param>
 /// <param name="Round">The highest round received from this leader in its term.</param>
 /// <param name="StoreId">The follower's <see cref="RaftRestart.StoreId"/>.</param>
 public readonly record struct AppendReply(long Term, bool Success, long Match, EntryId Hint, long Round, long StoreId)
 {
-    /// <summary>The follower agrees to <see cref="AppendRequest.QuietFor"/>; only ever with success.</summary>
+    /// <summary>Whether the follower accepts <see cref="AppendRequest.QuietFor"/>. Set only on success.</summary>
     public bool IsQuiet { get; init; }
 }
 
-/// <summary>Names the content of a snapshot: two with equal names hold the same bytes, whoever sends them.</summary>
+/// <summary>Identifies a snapshot by content: equal ids mean equal bytes, whichever server sends them.</summary>
 /// <param name="Last">The last entry that the snapshot covers.</param>
 /// <param name="Size">Length in bytes.</param>
 /// <param name="Checksum">Checksum of all its bytes, by a function of the host's choice that all nodes share.</param>
@@ -71,8 +73,8 @@ public readonly record struct SnapshotId(EntryId Last, long Size, ulong Checksum
 /// <summary>InstallSnapshot, one chunk of it (Raft paper, section 7).</summary>
 /// <param name="Term">The leader's term.</param>
 /// <param name="Leader">Node id of the leader.</param>
-/// <param name="Snapshot">Which snapshot.</param>
-/// <param name="Offset">Where the chunk belongs.</param>
+/// <param name="Snapshot">The snapshot that the chunk belongs to.</param>
+/// <param name="Offset">Byte offset of the chunk in the snapshot.</param>
 /// <param name="Round">As in <see cref="AppendRequest"/>.</param>
 /// <param name="Time">Time of the last entry that the snapshot covers.</param>
 /// <param name="Configuration">The members as of the snapshot, encoded.</param>
@@ -81,11 +83,11 @@ public readonly record struct SnapshotRequest(
     long Term, int Leader, SnapshotId Snapshot, long Offset, long Round, long Time,
     ReadOnlyMemory<byte> Configuration, ReadOnlyMemory<byte> Chunk);
 
-/// <summary>Answer to a <see cref="SnapshotRequest"/>.</summary>
+/// <summary>Reply to a <see cref="SnapshotRequest"/>.</summary>
 /// <param name="Term">The follower's term.</param>
-/// <param name="Snapshot">The snapshot that is answered.</param>
-/// <param name="Received">Bytes held without a gap: where the leader goes on.</param>
-/// <param name="Installed">The follower's durable state covers all that the snapshot does.</param>
+/// <param name="Snapshot">The snapshot of the request.</param>
+/// <param name="Received">Contiguous bytes received, which is the offset at which the leader continues.</param>
+/// <param name="Installed">Whether the follower durably stores everything that the snapshot covers.</param>
 /// <param name="Round">The highest round received from this leader in its term.</param>
 /// <param name="StoreId">The follower's <see cref="RaftRestart.StoreId"/>.</param>
 public readonly record struct SnapshotReply(
@@ -101,17 +103,15 @@ public readonly record struct TimeoutNow(long Term, int Leader);
 /// <param name="ReadId">The follower's own number for its batch of reads.</param>
 public readonly record struct ReadIndexRequest(long Term, long ReadId);
 
-/// <summary>
-/// Answer to a <see cref="ReadIndexRequest"/>, sent once the leader has confirmed that it still leads.
-/// </summary>
+/// <summary>Reply to a <see cref="ReadIndexRequest"/>, sent once the leader has confirmed its leadership.</summary>
 /// <param name="Term">The leader's term.</param>
 /// <param name="ReadId">The request's number.</param>
 /// <param name="Index">The read index; negative when there is none.</param>
 public readonly record struct ReadIndexReply(long Term, long ReadId, long Index)
 {
     /// <summary>
-    /// The index for a member that has lost its disk: it gets no entries, so its reads fail. After -1 they are asked
-    /// again, as releases that do not know this value do after any.
+    /// The index sent to a member whose disk was wiped. It is sent no entries, so it must fail its reads. After -1 a
+    /// follower retries instead, as older releases do for every negative index.
     /// </summary>
     internal const long Wiped = -2;
 }

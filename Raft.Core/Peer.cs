@@ -1,110 +1,111 @@
 namespace Raft.Core;
 
-/// <summary>How a leader sends to a peer.</summary>
+/// <summary>The replication state of a peer, as seen by the leader.</summary>
 public enum PeerState
 {
-    /// <summary>Looks for the place where the logs agree, one message at a time.</summary>
+    /// <summary>The leader searches for the last matching entry, one request at a time.</summary>
     Probe,
 
-    /// <summary>Sends ahead of the acknowledgements, as far as the window allows.</summary>
+    /// <summary>The leader pipelines entries, up to the limit of requests in flight.</summary>
     Replicate,
 
-    /// <summary>Sends a snapshot: the entries it needs are compacted.</summary>
+    /// <summary>The leader sends a snapshot, because the entries that the peer needs are compacted.</summary>
     Snapshot,
 }
 
-/// <summary>What the leader knows of one member.</summary>
-/// <param name="member">Who it is.</param>
-/// <param name="next">The entry to begin with.</param>
-/// <param name="now">The time.</param>
-/// <param name="acknowledged">What is remembered of an earlier term.</param>
+/// <summary>The leader's view of another member: its replication progress and liveness.</summary>
+/// <param name="member">The member in the configuration.</param>
+/// <param name="next">The initial next index.</param>
+/// <param name="now">The current monotonic time.</param>
+/// <param name="acknowledged">The last entry that the member acknowledged to this server in an earlier term.</param>
 internal sealed class Peer(Member member, long next, TimeSpan now, EntryId acknowledged)
 {
     private readonly Ring<long> _inFlight = new();
-    private bool _heard = true; // a new leader gives everyone a chance
+    private bool _heard = true; // a new peer counts as in contact for its first election timeout
     private long _quietRound;
 
     public int Id { get; } = member.Id;
 
     public bool IsVoter { get; private set; } = member.IsVoter;
 
-    /// <summary>Where its vote counts.</summary>
+    /// <summary>Which quorums of a joint configuration the peer counts in.</summary>
     public MemberVote Vote { get; private set; } = member.Vote;
 
-    /// <summary>It gets no data (<see cref="MemberRole.Witness"/>).</summary>
+    /// <summary>Whether the peer is a <see cref="MemberRole.Witness"/>, which is sent no payloads.</summary>
     public bool IsWitness { get; } = member.Role == MemberRole.Witness;
 
-    /// <summary>It has no vote yet, and is to get one.</summary>
+    /// <summary>Whether the peer is a non-voter that is to be promoted once it has caught up.</summary>
     public bool IsToVote { get; private set; } = IsToBeVoter(member);
 
-    /// <summary>The disk whose acknowledgements count; 0 until a non-voter's first answer tells.</summary>
+    /// <summary>The store id that replies must carry to count. For a non-voter it is 0 until the first reply.</summary>
     public long StoreId { get; private set; } = member.StoreId;
 
     /// <summary>
-    /// A voter answered from another disk than the one that was promoted: it has forgotten what it acknowledged.
+    /// Whether a voter replied with a store id other than the configured one, and so has lost what it acknowledged.
     /// </summary>
     public bool IsWiped { get; private set; }
 
     public PeerState State { get; private set; } = PeerState.Probe;
 
-    /// <summary>The peer's disk is known to hold the leader's log up to here.</summary>
+    /// <summary>The highest index known to be durable on the peer (matchIndex).</summary>
     public long Match { get; private set; }
 
-    /// <summary>The last entry that the disk that counts is known to have held, whatever it says since.</summary>
+    /// <summary>The last entry that the peer's disk ever acknowledged. It is kept if the peer loses entries.</summary>
     public EntryId Acknowledged { get; private set; } = acknowledged;
 
-    /// <summary>The latest round that it had heard of when it confirmed <see cref="Match"/>.</summary>
+    /// <summary>The latest round in which the peer acknowledged <see cref="Match"/>.</summary>
     public long MatchRound { get; private set; }
 
-    /// <summary>It came back without a part of what it had acknowledged, and has not got all of that again.</summary>
+    /// <summary>Whether the peer lost entries that it had acknowledged and has not yet received them again.</summary>
     public bool HasForgotten { get; private set; }
 
-    /// <summary>The entry to send next.</summary>
+    /// <summary>The index of the next entry to send (nextIndex).</summary>
     public long Next { get; private set; } = next;
 
-    /// <summary>A witness is to get the positions up to here at once, and later ones with the next heartbeat.</summary>
+    /// <summary>For a witness, the last index to send at once. Later entries wait for the next heartbeat.</summary>
     public long DueThrough { get; set; }
 
-    /// <summary>A probe with entries was sent and not answered; heartbeats repeat it without.</summary>
+    /// <summary>Whether a probe is outstanding. Heartbeats repeat it without entries.</summary>
     public bool IsProbeSent { get; set; }
 
-    /// <summary>When something was last sent.</summary>
+    /// <summary>Time of the last message sent to the peer.</summary>
     public TimeSpan Sent { get; set; } = now;
 
-    /// <summary>When it was last heard; counts from the end of the tick in which it was.</summary>
+    /// <summary>Time of the last reply, rounded up to the end of the tick in which it arrived.</summary>
     public TimeSpan Contact { get; private set; } = now;
 
     /// <summary>
-    /// It agreed to hear less of an idle leader, and has answered whatever it was sent: its silence is none.
+    /// Whether the peer accepted the idle heartbeat interval and has answered the last heartbeat. Its silence until the
+    /// next one does not count as lost contact.
     /// </summary>
     public bool IsQuiet { get; private set; }
 
-    /// <summary>The connection to it closed, and nothing was heard since.</summary>
+    /// <summary>Whether the connection closed and the peer has not replied since.</summary>
     public bool IsDisconnected { get; private set; }
 
     public long AnsweredRound { get; private set; }
 
-    /// <summary>What it was last told to be committed; 0 when that may be lost.</summary>
+    /// <summary>The commit index last sent to the peer; 0 if that message may have been lost.</summary>
     public long ToldCommitted { get; set; }
 
-    /// <summary>It is to be told what is committed as soon as it is known what it has.</summary>
+    /// <summary>Whether to send the peer the commit index as soon as it is in the Replicate state.</summary>
     public bool AwaitsCommitted { get; set; }
 
-    /// <summary>The last index that its reads were given: they wait until it knows that this is committed.</summary>
+    /// <summary>The last read index given to the peer. Its reads wait until it learns that this is committed.</summary>
     public long ReadIndex { get; set; }
 
-    /// <summary>Messages with entries that were not acknowledged.</summary>
+    /// <summary>The number of unacknowledged requests that carry entries.</summary>
     public int InFlight => _inFlight.Count;
 
-    /// <summary>How much may be on its way to it.</summary>
+    /// <summary>The limit on bytes in flight to the peer.</summary>
     public LinkPace Pace { get; } = new();
 
-    /// <summary>The snapshot on its way, in state Snapshot only.</summary>
+    /// <summary>The snapshot transfer in progress; non-null only in the Snapshot state.</summary>
     public SnapshotProgress? Snapshot { get; private set; }
 
     /// <summary>
-    /// A non-voter is caught up when it reaches this index soon enough (thesis, section 4.2.1); a voter is in step with
-    /// its leader as long as it does.
+    /// The index that ends the current catch-up round (thesis, section 4.2.1). A non-voter that reaches it within an
+    /// election timeout is promoted. For a voter, <see cref="Witnesses"/> uses it to detect lag.
     /// </summary>
     public long CatchUpTarget { get; private set; } = next - 1;
 
@@ -120,8 +121,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     }
 
     /// <summary>
-    /// Whether an answer comes from the disk that counts. A voter's disk is in the configuration. A non-voter's is
-    /// learnt; when it changes, nothing that the old one acknowledged is worth anything.
+    /// Checks the store id of a reply. A voter's must match the configuration. A non-voter's is learned from its
+    /// replies, and its progress is reset when it changes.
     /// </summary>
     public bool Recognises(long storeId)
     {
@@ -156,26 +157,27 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     }
 
     /// <summary>
-    /// It is asked to agree to a longer silence. Whether by a new message, whose answer has to name a round of its own,
-    /// or by one that repeats what it has not answered.
+    /// Whether asking the peer to quiesce is a new request, which needs its own round number, rather than the
+    /// repetition of an unanswered one.
     /// </summary>
     public bool IsQuietNews => _quietRound == 0 || IsQuiet;
 
-    /// <summary>It is quiet, and its last answer has been noted by a tick.</summary>
+    /// <summary>Whether the peer is quiescent and a tick has recorded its last reply, so it needs no timer.</summary>
     public bool IsSettled => IsQuiet && !_heard;
 
     public void AskForQuiet(long round) => (_quietRound, IsQuiet) = (round, false);
 
-    /// <summary>It hears of the leader in the usual time from here on.</summary>
+    /// <summary>Returns the peer to the normal heartbeat interval.</summary>
     public void EndQuiet() => (_quietRound, IsQuiet) = (0, false);
 
     public void AgreeToQuiet(long round) => IsQuiet |= _quietRound > 0 && round >= _quietRound;
 
-    /// <summary>Whether it was heard within a time, be it in this tick.</summary>
+    /// <summary>Whether the peer replied in the current tick or within the given time.</summary>
     public bool Answers(TimeSpan now, TimeSpan within) => _heard || now - Contact < within;
 
-    /// <param name="time">The time.</param>
-    /// <param name="quietFor">How long it may be silent without being missed, if it agreed to be quiet.</param>
+    /// <summary>Advances <see cref="Contact"/> at the end of a tick.</summary>
+    /// <param name="time">The current monotonic time.</param>
+    /// <param name="quietFor">How long a quiescent peer counts as in contact after the last message sent to it.</param>
     public void Tick(TimeSpan time, TimeSpan quietFor)
     {
         if (_heard)
@@ -184,10 +186,10 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
             Contact = time < Sent + quietFor ? time : Sent + quietFor;
     }
 
-    /// <summary>Its disk holds the log up to an index.</summary>
-    /// <param name="match">The index.</param>
-    /// <param name="last">The entry there; none when that is compacted and its term not known any more.</param>
-    /// <param name="round">The latest round that it had heard of when it said so.</param>
+    /// <summary>Records that the peer's log is durable up to an index.</summary>
+    /// <param name="match">The acknowledged index.</param>
+    /// <param name="last">The id of that entry, or none if it is compacted and its term is unknown.</param>
+    /// <param name="round">The round that the acknowledgement echoed.</param>
     public void Acknowledge(long match, EntryId last, long round)
     {
         if (match >= Match)
@@ -215,7 +217,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         IsProbeSent = false;
     }
 
-    /// <summary>It says that it does not hold what it had acknowledged: everything has to be found out anew.</summary>
+    /// <summary>Resets the progress of a peer that has lost entries it had acknowledged, and probes it again.</summary>
     public void Forget(long next)
     {
         Match = 0;

@@ -1,34 +1,36 @@
 namespace Raft.Core;
 
-/// <summary>What became of a proposal.</summary>
+/// <summary>The outcome of a proposal.</summary>
 public enum ProposalFate
 {
     /// <summary>The entry is committed and applied.</summary>
     Committed,
 
-    /// <summary>The entry can never be committed: another one took its place.</summary>
+    /// <summary>The entry can never be committed, because another entry replaced it.</summary>
     Overwritten,
 
-    /// <summary>It may be committed, now or later, or not: who asked must not be told that it failed.</summary>
+    /// <summary>The entry may or may not be committed, now or later. Do not report it as failed.</summary>
     Unknown,
 }
 
 /// <summary>
-/// Finds out what became of proposed entries, by id and never by index alone: an entry of another leader may be applied
-/// at the same index. Allocates nothing once it has grown to what waits at a time. Not thread-safe.
+/// Tracks proposals until their outcome is known. They are matched by term and index, because another leader's entry
+/// may be applied at the same index. Does not allocate in the steady state. Not thread-safe.
 /// </summary>
-/// <typeparam name="T">What the host keeps for a proposal, such as whom to answer.</typeparam>
+/// <typeparam name="T">The host's state for a proposal, such as the client to reply to.</typeparam>
 public sealed class PendingProposals<T>
 {
     private readonly Ring<(EntryId Id, T Item)> _pending = new();
 
-    /// <summary>Proposals that wait.</summary>
+    /// <summary>The number of pending proposals.</summary>
     public int Count => _pending.Count;
 
-    /// <summary>Notes an accepted proposal; in the order in which they were proposed.</summary>
-    /// <param name="id">What <see cref="RaftServer.Propose"/> gave.</param>
-    /// <param name="item">What to give back.</param>
-    /// <exception cref="ArgumentOutOfRangeException">The id is not greater than the last one noted.</exception>
+    /// <summary>Adds an accepted proposal. Proposals must be added in the order they were made.</summary>
+    /// <param name="id">The id returned by <see cref="RaftServer.Propose"/>.</param>
+    /// <param name="item">The state to return when the proposal is resolved.</param>
+    /// <exception cref="ArgumentOutOfRangeException">
+    /// The id is not greater than that of the last pending proposal.
+    /// </exception>
     public void Add(EntryId id, T item)
     {
         if (_pending.Count > 0)
@@ -38,13 +40,11 @@ public sealed class PendingProposals<T>
     }
 
     /// <summary>
-    /// An entry is applied: gives the oldest proposal whose fate that decides. Call until it answers false.
+    /// Removes the oldest proposal if the applied entry decides its outcome. Call it until it returns false.
     /// </summary>
     /// <param name="applied">Id of the applied entry, or of a snapshot's last entry.</param>
-    /// <param name="item">What was kept for the proposal.</param>
-    /// <param name="fate">
-    /// Unknown only for a proposal that a snapshot passed over.
-    /// </param>
+    /// <param name="item">The state that was added with the proposal.</param>
+    /// <param name="fate">The outcome; unknown only if a snapshot skipped the proposal's entry.</param>
     public bool TryResolve(EntryId applied, out T item, out ProposalFate fate)
     {
         item = default!;
@@ -62,8 +62,8 @@ public sealed class PendingProposals<T>
             if (oldest.Index > applied.Index && oldest.Term >= applied.Term)
                 return false;
 
-            // Terms never fall along a log: behind an entry of a later term, no entry of an earlier one can be
-            // committed.
+            // Another entry has the proposal's index, or an entry of a later term precedes it. Terms never decrease
+            // along a log, so the proposal can no longer be committed.
             fate = ProposalFate.Overwritten;
         }
 
@@ -72,7 +72,7 @@ public sealed class PendingProposals<T>
     }
 
     /// <summary>
-    /// Gives up the oldest proposal; its fate stays unknown. For a host that answers when leadership ends.
+    /// Removes the oldest proposal with its outcome unknown, for a host that replies to clients when leadership ends.
     /// </summary>
     public bool TryAbandon(out T item) => TryAbandon(out _, out item);
 

@@ -1,14 +1,14 @@
 namespace Raft.Core;
 
-/// <summary>Arithmetic of majorities. Pure, so that it can be compared with an obvious version.</summary>
+/// <summary>Majority arithmetic. The functions are pure, so that tests can compare them with a naive version.</summary>
 internal static class Quorum
 {
-    /// <summary>The fewest of <paramref name="voters"/> that are a majority.</summary>
+    /// <summary>The size of the smallest majority of <paramref name="voters"/>.</summary>
     public static int MajorityOf(int voters) => (voters / 2) + 1;
 
     /// <summary>
-    /// The highest value that a majority has reached, when each voter has reached one of <paramref name="reached"/>;
-    /// reorders the span. At least one voter.
+    /// Returns the highest value that a majority has reached, given one value per voter. Reorders the span, which must
+    /// not be empty.
     /// </summary>
     public static long Agreed(Span<long> reached)
     {
@@ -30,9 +30,7 @@ internal static class Quorum
         return reached[MajorityOf(reached.Length) - 1];
     }
 
-    /// <summary>
-    /// How a vote stands when <paramref name="granted"/> and <paramref name="refused"/> of the voters have answered.
-    /// </summary>
+    /// <summary>Returns the outcome of an election from the votes granted and refused so far.</summary>
     public static VoteOutcome Outcome(int voters, int granted, int refused)
     {
         if (granted >= MajorityOf(voters))
@@ -42,15 +40,15 @@ internal static class Quorum
     }
 }
 
-/// <summary>How a vote stands.</summary>
+/// <summary>The state of an election's tally.</summary>
 internal enum VoteOutcome
 {
-    /// <summary>Answers are missing.</summary>
+    /// <summary>The outcome depends on replies that have not arrived.</summary>
     Open,
 
-    /// <summary>A majority granted.</summary>
+    /// <summary>A majority granted the vote.</summary>
     Won,
 
-    /// <summary>So many refused that no majority can grant any more.</summary>
+    /// <summary>So many voters refused that a majority is no longer possible.</summary>
     Lost,
 }

@@ -1,8 +1,8 @@
 namespace Raft.Core;
 
 /// <summary>
-/// What holds of one server after every input, checked against its own past since it started. What holds between
-/// servers needs a view of all of them and is checked by the simulator.
+/// Checks the invariants of a single server after an input, including those that relate to its earlier states. The
+/// simulator checks the invariants that span servers.
 /// </summary>
 internal sealed class RaftInvariants(RaftServer server)
 {
@@ -12,7 +12,7 @@ internal sealed class RaftInvariants(RaftServer server)
     private (long Committed, long Handed, long Applied) _progress;
     private Leadership? _leadership;
 
-    /// <exception cref="RaftInvariantException">One does not hold.</exception>
+    /// <exception cref="RaftInvariantException">An invariant is violated.</exception>
     public void Verify()
     {
         VerifyVote();

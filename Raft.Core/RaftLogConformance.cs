@@ -1,9 +1,8 @@
 namespace Raft.Core;
 
 /// <summary>
-/// What <see cref="IRaftLog"/> demands, as a check for the tests of those who write a log of their own; it needs no
-/// test framework. It drives a log through random appends, truncations, compactions and resets and compares all that
-/// can be read with a plain list.
+/// A conformance test for implementations of <see cref="IRaftLog"/> that needs no test framework. It runs random
+/// appends, truncations, compactions and resets, and compares everything readable with a plain list.
 /// </summary>
 public static class RaftLogConformance
 {
@@ -11,13 +10,12 @@ public static class RaftLogConformance
 
     /// <summary>Verifies a log.</summary>
     /// <param name="log">An empty log.</param>
-    /// <param name="random">Decides what is done; the same seed does the same.</param>
-    /// <param name="steps">Changes to make, 1 or more.</param>
+    /// <param name="random">Chooses the operations; the same seed gives the same sequence.</param>
+    /// <param name="steps">The number of operations, 1 or more.</param>
     /// <param name="reopen">
-    /// Makes durable what the log holds, closes it and opens it again: what comes back must be the same. Null for a log
-    /// that survives nothing.
+    /// Syncs, closes and reopens the log, which must then have the same content. Null for a log that is not persistent.
     /// </param>
-    /// <exception cref="RaftInvariantException">The log breaks its contract; the message says where.</exception>
+    /// <exception cref="RaftInvariantException">The log violates its contract; the message says how.</exception>
     public static void Verify(IRaftLog log, Random random, int steps = 1000, Func<IRaftLog, IRaftLog>? reopen = null)
     {
         ArgumentNullException.ThrowIfNull(log);
@@ -29,7 +27,7 @@ public static class RaftLogConformance
             comparison.Compare($"{comparison.Change(reopen)} (step {step})");
     }
 
-    /// <summary>The log and the list that it must equal.</summary>
+    /// <summary>The log under test and the list that models it.</summary>
     private sealed class Comparison(IRaftLog log, Random random)
     {
         private readonly List<LogEntry> _expected = [];
@@ -40,7 +38,7 @@ public static class RaftLogConformance
 
         private EntryId Last => _expected.Count == 0 ? _base : _expected[^1].Id;
 
-        /// <summary>Changes both alike. What was done.</summary>
+        /// <summary>Applies one random operation to the log and the model, and returns its description.</summary>
         public string Change(Func<IRaftLog, IRaftLog>? reopen)
         {
             int kind = random.Next(20);
@@ -149,7 +147,7 @@ public static class RaftLogConformance
         }
 
         /// <summary>
-        /// Reads on until the end of the log: slices may be shorter than asked for, never empty or longer.
+        /// Reads slices to the end of the log. A slice may be shorter than requested, but never empty or longer.
         /// </summary>
         private void CompareSlices(long first, int maxCount, long maxBytes, string when)
         {

@@ -1,13 +1,12 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Settings of one server. Times are simulated or real alike: the server knows only what it is told elapsed. A value
-/// out of its range is refused with <see cref="ArgumentOutOfRangeException"/> when the options are given to
-/// <see cref="RaftServer"/>.
+/// Settings of one server. Durations refer to the time passed to <see cref="RaftServer.Periodic"/>, real or simulated.
+/// <see cref="RaftServer"/> rejects a value that is out of range with <see cref="ArgumentOutOfRangeException"/>.
 /// </summary>
 /// <remarks>
-/// Heartbeats several times shorter than the election timeout, and both well above a round trip and a sync of the disk,
-/// keep a busy leader in office; the server does not enforce that.
+/// For stable leadership, make the heartbeat interval several times shorter than the election timeout, and both well
+/// above a round trip plus a disk sync. The server does not enforce this.
 /// </remarks>
 public sealed record RaftOptions
 {
@@ -17,8 +16,8 @@ public sealed record RaftOptions
     private readonly long? _maxEntryBytes;
 
     /// <summary>
-    /// Silence from the leader after which a follower campaigns; randomised from here up to twice this. More than 0,
-    /// default 1000 ms.
+    /// How long a follower waits without hearing from the leader before it campaigns. The actual timeout is random,
+    /// between this and twice this. More than 0, default 1000 ms.
     /// </summary>
     public TimeSpan ElectionTimeout { get; init; } = TimeSpan.FromMilliseconds(1000);
 
@@ -26,21 +25,20 @@ public sealed record RaftOptions
     public TimeSpan HeartbeatInterval { get; init; } = TimeSpan.FromMilliseconds(200);
 
     /// <summary>
-    /// How often a leader sends heartbeats when for an election timeout nobody has written or read anything. Followers
-    /// agree to it, so it may be far longer than their election timeout, and differ between servers; one that does not
-    /// know the option hears of the leader as ever. A leader that dies is missed at once where
-    /// <see cref="RaftServer.PeerDisconnected"/> tells, and otherwise within this time and a few election timeouts, or
-    /// as soon as a follower wants to read. Default 0: no less often than always.
+    /// The heartbeat interval after nothing has been read or written for an election timeout (quiescence). Each
+    /// follower agrees to it first, so it may far exceed the election timeout and may differ between servers; a
+    /// follower of a release without this option keeps getting normal heartbeats. A failed leader is detected at once
+    /// if the host calls <see cref="RaftServer.PeerDisconnected"/>, and otherwise within this interval plus a few
+    /// election timeouts, or when a follower has a read. Default 0, which disables quiescence.
     /// </summary>
     public TimeSpan IdleHeartbeatInterval { get; init; }
 
     /// <summary>
-    /// How long a transfer of leadership may take before the leader takes proposals again. More than 0, default 1000
-    /// ms.
+    /// How long a leadership transfer may take before the leader accepts proposals again. More than 0, default 1000 ms.
     /// </summary>
     public TimeSpan TransferTimeout { get; init; } = TimeSpan.FromMilliseconds(1000);
 
-    /// <summary>AppendEntries with entries in flight to one peer. 1 or more, default 2.</summary>
+    /// <summary>The most non-empty AppendEntries requests in flight to one peer. 1 or more, default 2.</summary>
     public int MaxAppendsInFlight { get; init; } = 2;
 
     /// <summary>Payload bytes in one AppendEntries, unless its only entry has more. 1 or more, default 2 MiB.</summary>
@@ -56,9 +54,9 @@ public sealed record RaftOptions
     public int MaxSnapshotChunkBytes { get; init; } = 65536;
 
     /// <summary>
-    /// Payload bytes that may wait at the leader to be committed and handed to the state machine; beyond it proposals
-    /// are refused as <see cref="ProposeResult.Overloaded"/>, except that one is always taken. 0 or more, default 1
-    /// GiB.
+    /// The most payload bytes that may wait at the leader to be committed and passed to the state machine. Beyond it,
+    /// proposals are rejected as <see cref="ProposeResult.Overloaded"/>, but one is always accepted when nothing is
+    /// waiting. 0 or more, default 1 GiB.
     /// </summary>
     public long MaxUncommittedBytes
     {
@@ -77,37 +75,38 @@ public sealed record RaftOptions
     }
 
     /// <summary>
-    /// Payload bytes, and 64 for each entry, that may be handed to <see cref="IRaftCallbacks.Apply"/> ahead of
-    /// <see cref="RaftServer.EntriesApplied"/>. 0, which hands nothing over, or more; default 64 MiB.
+    /// How far <see cref="IRaftCallbacks.Apply"/> may run ahead of <see cref="RaftServer.EntriesApplied"/>, in payload
+    /// bytes plus 64 per entry. 0 or more, where 0 pauses applying; default 64 MiB.
     /// </summary>
     public long MaxUnappliedBytes { get; init; } = 64 * 1024 * 1024;
 
     /// <summary>
-    /// Entries that stay in the log behind a snapshot, so that a follower a little behind needs no snapshot. 0 or more,
-    /// default 10000.
+    /// How many entries that a snapshot covers are kept in the log, so that a slightly lagging follower needs no
+    /// snapshot. 0 or more, default 10000.
     /// </summary>
     public int KeptEntries { get; init; } = 10_000;
 
-    /// <summary>Payload bytes that stay in the log behind a snapshot at most. 0 or more, default 16 MiB.</summary>
+    /// <summary>The most payload bytes of those <see cref="KeptEntries"/>. 0 or more, default 16 MiB.</summary>
     public long KeptBytes { get; init; } = 16 * 1024 * 1024;
 
     /// <summary>
-    /// 0 to <see cref="HighestPriority"/>, the default: who campaigns first when a leader is lost. The lowest waits one
-    /// election timeout longer than the highest.
+    /// Election priority, from 0 to <see cref="HighestPriority"/>, the default. A server with a higher priority
+    /// campaigns sooner; the lowest waits one election timeout longer than the highest.
     /// </summary>
     public int Priority { get; init; } = HighestPriority;
 
     /// <summary>
-    /// Lets a leader answer reads without asking, as long as a majority heard it within the election timeout less
-    /// <see cref="LeaseMargin"/> (thesis, section 6.4.1). All servers must agree on this option and on the election
-    /// timeout, and the host must call <see cref="RaftServer.Periodic"/> between taking a read from its client and
-    /// requesting it here. Where the clocks run apart by more than the margin reads can be stale. Default false.
+    /// Lets the leader serve reads without a heartbeat round while it holds a lease: a majority has answered a round
+    /// that began less than the election timeout minus <see cref="LeaseMargin"/> ago (thesis, section 6.4.1). All
+    /// servers must agree on this option and on the election timeout, and the host must call
+    /// <see cref="RaftServer.Periodic"/> between receiving a read and requesting it. Reads can be stale if clocks drift
+    /// by more than the margin. Default false.
     /// </summary>
     public bool LeaseReads { get; init; }
 
     /// <summary>
-    /// The most that two servers' clocks are assumed to run apart within one election timeout. 0 or more, default 250
-    /// ms. Nothing is answered by lease when it is as long as <see cref="ElectionTimeout"/>.
+    /// The assumed maximum drift between two servers' clocks over one election timeout. 0 or more, default 250 ms. A
+    /// value of <see cref="ElectionTimeout"/> or more disables the lease.
     /// </summary>
     public TimeSpan LeaseMargin { get; init; } = TimeSpan.FromMilliseconds(250);
 

@@ -1,18 +1,18 @@
 namespace Raft.Core;
 
-/// <summary>What a server does at the moment (Raft paper, figure 4; pre-candidate: thesis, section 9.6).</summary>
+/// <summary>The role of a server (Raft paper, figure 4; pre-candidate: thesis, section 9.6).</summary>
 public enum RaftRole
 {
     /// <summary>Follows a leader, or waits for one.</summary>
     Follower,
 
-    /// <summary>Asks whether it could win before it starts an election.</summary>
+    /// <summary>Runs a pre-vote to find out whether it could win an election.</summary>
     PreCandidate,
 
     /// <summary>Asks for votes.</summary>
     Candidate,
 
-    /// <summary>Takes proposals and replicates them.</summary>
+    /// <summary>Accepts proposals and replicates them.</summary>
     Leader,
 }
 
@@ -20,19 +20,19 @@ public enum RaftRole
 /// <param name="Role">The role now.</param>
 /// <param name="Term">The term now.</param>
 /// <param name="Leader">The leader known now, or 0.</param>
-/// <param name="Reason">Why, in a few words, for the operator's log.</param>
+/// <param name="Reason">A short description of the cause, for logging.</param>
 public readonly record struct RaftChange(RaftRole Role, long Term, int Leader, string Reason);
 
-/// <summary>What became of a call to propose an entry.</summary>
+/// <summary>Whether a proposal was appended to the log, or why not.</summary>
 public enum ProposeResult
 {
-    /// <summary>The entry is in the leader's log; its fate is known when an entry with its index is applied.</summary>
+    /// <summary>The entry was appended. Its outcome is known once an entry with its index is applied.</summary>
     Accepted,
 
-    /// <summary>This server does not lead; nothing was appended.</summary>
+    /// <summary>This server is not the leader; nothing was appended.</summary>
     NotLeader,
 
-    /// <summary>Leadership is being handed over; nothing was appended.</summary>
+    /// <summary>A leadership transfer is in progress; nothing was appended.</summary>
     Transferring,
 
     /// <summary>
@@ -49,16 +49,16 @@ public enum ProposeResult
     ChangeInProgress,
 
     /// <summary>
-    /// The change asks for something impossible: an id that was used before, a member that does not exist.
+    /// The membership change is invalid, for example because it reuses an id or names an unknown member.
     /// </summary>
     InvalidChange,
 
     /// <summary>
-    /// The disks have no room for the entry; nothing was appended. Said by hosts, as <see cref="RaftServer"/> knows no
-    /// disk.
+    /// There is not enough free disk space; nothing was appended. Only hosts return this, since
+    /// <see cref="RaftServer"/> has no access to the disk.
     /// </summary>
     NoRoom,
 
-    /// <summary>A member that is to vote lacks entries or does not answer; nothing was appended.</summary>
+    /// <summary>A member that is to be promoted is lagging or unresponsive; nothing was appended.</summary>
     NotCaughtUp,
 }

@@ -1,14 +1,14 @@
 namespace Raft.Core;
 
 /// <summary>
-/// The local participant of a Raft cluster: a deterministic object that is driven by inputs and answers through
-/// <see cref="IRaftCallbacks"/>. It knows no clock, thread, file or socket.
+/// One server of a Raft cluster, as a deterministic state machine: the host calls it with inputs, and it responds
+/// through <see cref="IRaftCallbacks"/>. It uses no clock, thread, file or socket.
 /// </summary>
 /// <remarks>
-/// Not thread-safe: the host gives it one input at a time. An exception out of an input means that a rule was broken,
-/// or that a callback failed: the server then refuses every further input with <see cref="InvalidOperationException"/>,
-/// and only a restart from what is on disk is safe. Inputs of one batch are best given in this order:
-/// <see cref="Time"/>, <see cref="Periodic"/>, messages and reports, proposals and reads, and last
+/// Not thread-safe: the host passes one input at a time. An exception from an input means that an invariant was
+/// violated or a callback failed. The server then rejects all further input with
+/// <see cref="InvalidOperationException"/>, and must be restarted from disk. The best order for a batch of inputs is
+/// <see cref="Time"/>, <see cref="Periodic"/>, messages and reports, proposals and reads, and finally
 /// <see cref="Replicate"/>.
 /// </remarks>
 public sealed class RaftServer
@@ -29,15 +29,15 @@ public sealed class RaftServer
 
     private bool _isBusy;
 
-    /// <summary>Starts from what the disk holds. No callback is called.</summary>
-    /// <param name="nodeId">Own id, 1 or more.</param>
-    /// <param name="options">Settings.</param>
-    /// <param name="log">The log; all that it holds counts as synced.</param>
-    /// <param name="callbacks">The host.</param>
+    /// <summary>Creates a server from its persistent state. No callback is invoked.</summary>
+    /// <param name="nodeId">This server's id, 1 or more.</param>
+    /// <param name="options">Timeouts and limits.</param>
+    /// <param name="log">The log. All entries in it must be durable.</param>
+    /// <param name="callbacks">The host's transport, storage and state machine.</param>
     /// <param name="random">Source of the election timeouts; each server needs its own seed.</param>
-    /// <param name="restart">What else was kept.</param>
+    /// <param name="restart">The store id, term, vote and snapshot.</param>
     /// <exception cref="ArgumentOutOfRangeException">An id or an option is out of its range.</exception>
-    /// <exception cref="RaftInvariantException">Log, snapshot and term do not fit together.</exception>
+    /// <exception cref="RaftInvariantException">The log, snapshot and term are inconsistent.</exception>
     public RaftServer(
         int nodeId, RaftOptions options, IRaftLog log, IRaftCallbacks callbacks, Random random, RaftRestart restart)
     {
@@ -66,10 +66,10 @@ public sealed class RaftServer
             _state, _replication, _membership, _transfer, _leaderReads, _followerReads, _feed);
     }
 
-    /// <summary>Own id.</summary>
+    /// <summary>This server's id.</summary>
     public int NodeId => _state.NodeId;
 
-    /// <summary>What this server does at the moment.</summary>
+    /// <summary>The current role.</summary>
     public RaftRole Role => _state.Role;
 
     /// <summary>The current term.</summary>
@@ -81,32 +81,32 @@ public sealed class RaftServer
     /// <summary>The known leader of this term, or 0.</summary>
     public int Leader => _state.Leader;
 
-    /// <summary>How far the log is.</summary>
+    /// <summary>The last, synced, committed and applied indexes.</summary>
     public LogCursors Cursors => _state.Cursors;
 
     /// <summary>
-    /// The last entry whose sync can help anyone by now; entries behind it may share the next one. On a leader they
-    /// still wait to be sent. A host may just as well sync all that is appended.
+    /// The last index that is worth syncing now. On a leader, later entries have not been sent yet and can share the
+    /// next sync. This is only an optimization: a host may sync everything that is appended.
     /// </summary>
     public long SyncTarget => _state.Leadership is { IsSoleVoter: false } leadership
         ? leadership.SentToVoter(_state.Log.Last.Index) : _state.Log.Last.Index;
 
     /// <summary>
-    /// Payload bytes that wait at this leader to be committed and handed to the state machine; 0 on others. A host that
-    /// stops taking requests in time never sees <see cref="ProposeResult.Overloaded"/>.
+    /// Payload bytes that wait at this leader to be committed and passed to the state machine; 0 on other servers. A
+    /// host can use it for backpressure, to avoid <see cref="ProposeResult.Overloaded"/>.
     /// </summary>
     public long WaitingBytes => _state.Leadership?.WaitingBytes ?? 0;
 
     /// <summary>
-    /// The last entry that this server will hardly be asked for again: on a leader what every member's disk holds, on
-    /// others what is committed. A host need not keep such entries in memory. A member that was not heard since
-    /// <see cref="PeerDisconnected"/> does not count: it may be away for long, and can be served from the disk then.
+    /// The index up to which entries are unlikely to be sent again, so that the host need not cache them. On a leader
+    /// it is the highest index that is durable on all members, and elsewhere the commit index. A member that has not
+    /// replied since <see cref="PeerDisconnected"/> is left out: it may be down for long, and can catch up from disk.
     /// </summary>
     public long HeldByAll => _state.Leadership?.LeastMatch(_state.Synced) ?? _state.Committed;
 
     /// <summary>
-    /// Whether a member that answers is receiving the latest snapshot. It would have to begin anew with the next one,
-    /// so a host had better take that later.
+    /// Whether a responsive member is receiving a snapshot. A new snapshot would restart that transfer, so the host
+    /// should defer taking one.
     /// </summary>
     public bool IsSendingSnapshot =>
         Status().Peers.Any(peer => peer.SnapshotSize is not null && peer.Silence < Options.ElectionTimeout);
@@ -138,22 +138,22 @@ public sealed class RaftServer
         set => _state.Time = value;
     }
 
-    /// <summary>The time that an entry proposed in this step is stamped with.</summary>
+    /// <summary>The timestamp that an entry proposed now would get.</summary>
     public long NextEntryTime => Math.Max(_state.Time, _state.LastEntryTime);
 
     /// <summary>
-    /// Time until <see cref="Periodic"/> lets this server ask for votes, unless it hears a leader;
-    /// <see cref="TimeSpan.MaxValue"/> on a leader. A host that calls it then, and not only at its own interval, keeps
-    /// rivals apart.
+    /// Time until the election timeout expires; <see cref="TimeSpan.MaxValue"/> on a leader. A host that calls
+    /// <see cref="Periodic"/> at that moment, and not only at a fixed interval, preserves the randomization that
+    /// prevents split votes.
     /// </summary>
     public TimeSpan UntilCampaign => _state.Role == RaftRole.Leader ? TimeSpan.MaxValue
         : _state.ElectionDeadline > _state.Now ? _state.ElectionDeadline - _state.Now
         : TimeSpan.Zero;
 
     /// <summary>
-    /// Time until <see cref="Periodic"/> has something to do if no other input comes before. A host of many servers,
-    /// most of them idle (<see cref="RaftOptions.IdleHeartbeatInterval"/>), may wait for so long, if it then calls
-    /// <see cref="Periodic"/> also right before any other input.
+    /// Time until <see cref="Periodic"/> has work to do, unless another input arrives first. A host with many idle
+    /// servers (<see cref="RaftOptions.IdleHeartbeatInterval"/>) may sleep this long, provided that it also calls
+    /// <see cref="Periodic"/> just before any other input.
     /// </summary>
     public TimeSpan UntilDue
     {
@@ -168,22 +168,26 @@ public sealed class RaftServer
         }
     }
 
-    /// <summary>The parts' common state, for invariants and tests.</summary>
+    /// <summary>The shared internal state, exposed for invariant checks and tests.</summary>
     internal RaftState State => _state;
 
-    /// <summary>A copy of what an operator wants to know.</summary>
+    /// <summary>Returns a copy of the server's state for monitoring.</summary>
     public RaftStatus Status() => StatusReport.Of(_state, _transfer.IsUnderWay);
 
     /// <summary>
-    /// The members as of an index from the latest snapshot's to the last: what a snapshot of that index keeps.
+    /// Returns the configuration in effect at an index, to store with a snapshot taken at that index.
     /// </summary>
     /// <exception cref="ArgumentOutOfRangeException">The index is before the latest snapshot.</exception>
     public ClusterConfiguration ConfigurationAt(long index) => _state.Configurations.At(index);
 
-    /// <summary>Time passed. Call at least a few times in each heartbeat interval.</summary>
-    /// <param name="elapsed"> Since the last call, by a clock that never goes back and, for
-    /// <see cref="RaftOptions.LeaseReads"/>, goes on while the machine sleeps; 0 or more. </param>
-    /// <exception cref="ArgumentOutOfRangeException">Less than 0.</exception>
+    /// <summary>
+    /// Advances the server's clock and runs its timers. Call it several times per heartbeat interval.
+    /// </summary>
+    /// <param name="elapsed">
+    /// The time since the last call, 0 or more, by a monotonic clock. For <see cref="RaftOptions.LeaseReads"/> the
+    /// clock must keep running while the machine is suspended.
+    /// </param>
+    /// <exception cref="ArgumentOutOfRangeException">The elapsed time is negative.</exception>
     public void Periodic(TimeSpan elapsed)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(elapsed, TimeSpan.Zero);
@@ -202,11 +206,12 @@ public sealed class RaftServer
         Settle();
     }
 
-    /// <summary>A message came from a node.</summary>
-    /// <param name="from">The sender, as the transport knows it.</param>
-    /// <param name="message">The message; what it refers to need not outlive the call.</param>
-    /// <exception cref="RaftInvariantException">It contradicts what is known, such as a second leader of one
-    /// term.</exception>
+    /// <summary>Handles a message from another server.</summary>
+    /// <param name="from">The sender's id, as identified by the transport.</param>
+    /// <param name="message">The message. Its buffers need not outlive the call.</param>
+    /// <exception cref="RaftInvariantException">
+    /// The message violates an invariant, for example by revealing a second leader in one term.
+    /// </exception>
     public void Receive(int from, in VoteRequest message)
     {
         Enter(from);
@@ -286,10 +291,11 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Appends an entry of the state machine (Raft paper, section 5.3); nothing is sent before <see cref="Replicate"/>.
+    /// Appends a command to the log (Raft paper, section 5.3). Nothing is sent until <see cref="Replicate"/>.
     /// </summary>
-    /// <param name="payload">The bytes, <see cref="RaftOptions.MaxEntryBytes"/> at most; must not change any
-    /// more.</param>
+    /// <param name="payload">
+    /// The command, at most <see cref="RaftOptions.MaxEntryBytes"/> long. It must not be modified afterwards.
+    /// </param>
     /// <param name="id">The entry's id. It is committed if and only if an entry with this id is applied.</param>
     /// <returns>Whether it was appended, or why not.</returns>
     public ProposeResult Propose(ReadOnlyMemory<byte> payload, out EntryId id)
@@ -305,8 +311,8 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Sends what was proposed and asks for what was requested to read since the last call, as far as windows allow.
-    /// Call once a batch, after the last input.
+    /// Sends the entries proposed and starts confirming the reads requested since the last call, as far as flow control
+    /// allows. Call it once after each batch of inputs.
     /// </summary>
     public void Replicate()
     {
@@ -322,11 +328,11 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Tells a member at once what is committed, where it would learn it only with the next append or heartbeat: for a
-    /// host at which that member has proposed something. Nothing happens when it knows, or on a server that does not
-    /// lead.
+    /// Sends a member the commit index now instead of with the next append or heartbeat, for example because it
+    /// forwarded a proposal and is waiting for it. Does nothing if the member already has it or this server is not the
+    /// leader.
     /// </summary>
-    /// <param name="nodeId">The member.</param>
+    /// <param name="nodeId">The member's id.</param>
     public void TellCommitted(int nodeId)
     {
         Enter();
@@ -356,8 +362,8 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Asks all voters for a sign of life: whoever has answered this, and not something before it, has an
-    /// <see cref="PeerStatus.AnsweredRound"/> of at least the returned number.
+    /// Begins a heartbeat round to check which voters are alive. A voter has responded after this call if its
+    /// <see cref="PeerStatus.AnsweredRound"/> is at least the returned number.
     /// </summary>
     /// <returns>The number of the round; 0 when this server does not lead.</returns>
     public long BeginRound()
@@ -371,10 +377,10 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// The log is on disk up to this entry. Reports must not overtake or outlive a change of the log: once the log was
-    /// truncated, what was written before at the removed places is never reported.
+    /// Reports that the log is durable up to an entry. After a truncation, the host must not report a write that was
+    /// made to the removed indexes before it.
     /// </summary>
-    /// <param name="synced">An entry; one that the log does not hold any more is ignored.</param>
+    /// <param name="synced">The last durable entry. It is ignored if the log no longer contains it.</param>
     public void LogSynced(EntryId synced)
     {
         Enter();
@@ -385,8 +391,10 @@ public sealed class RaftServer
         Settle();
     }
 
-    /// <summary>The state machine has finished all entries up to this index.</summary>
-    /// <exception cref="RaftInvariantException">More than was handed to <see cref="IRaftCallbacks.Apply"/>.</exception>
+    /// <summary>Reports that the state machine has applied all entries up to an index.</summary>
+    /// <exception cref="RaftInvariantException">
+    /// The entry was not passed to <see cref="IRaftCallbacks.Apply"/>.
+    /// </exception>
     public void EntriesApplied(long index)
     {
         Enter();
@@ -395,11 +403,11 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// The disk does not keep up or failed. A leader hands over to another voter and steps down, if there is one that
-    /// answers. This server does not campaign until the next <see cref="LogSynced"/>, but for two election timeouts at
-    /// most: report again while it lasts.
+    /// Reports that the disk has stalled or failed. A leader transfers leadership and steps down if another voter is
+    /// responsive. This server does not campaign until the next <see cref="LogSynced"/> or for two election timeouts,
+    /// whichever comes first, so repeat the call while the stall lasts.
     /// </summary>
-    /// <param name="reason">For the operator's log.</param>
+    /// <param name="reason">A short description of the cause, for logging.</param>
     public void DiskStalled(string reason)
     {
         Enter();
@@ -413,8 +421,9 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// The connection to a node closed: a hint that it may be gone. If it led, this server pre-votes soon instead of
-    /// waiting for the election timeout, and grants pre-votes to others; not with lease reads.
+    /// Reports that the connection to a node closed, which suggests that it has failed. If it was the leader, this
+    /// server starts a pre-vote without waiting for the election timeout and grants pre-votes to others, unless lease
+    /// reads are enabled.
     /// </summary>
     public void PeerDisconnected(int nodeId)
     {
@@ -428,10 +437,11 @@ public sealed class RaftServer
         Settle();
     }
 
-    /// <summary>Begins a new cluster of this one node.</summary>
-    /// <param name="address">Where others will reach it.</param>
-    /// <exception cref="InvalidOperationException">This server belongs, or belonged, to a cluster, or a leader has
-    /// begun to take it in.</exception>
+    /// <summary>Bootstraps a new cluster with this server as its only member.</summary>
+    /// <param name="address">The address at which other members reach this server.</param>
+    /// <exception cref="InvalidOperationException">
+    /// This server is or was a member of a cluster, or a leader has started to add it.
+    /// </exception>
     public void Bootstrap(string address)
     {
         ArgumentNullException.ThrowIfNull(address);
@@ -441,14 +451,20 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Begins a new cluster of several nodes: each founder is told the same, once, in any order, and they elect a leader
-    /// as soon as a majority is there. Nothing happens if this server has heard it from another founder.
+    /// Bootstraps a new cluster of several servers. Call it once on each of them with the same members, in any order;
+    /// they elect a leader as soon as a majority is up. Does nothing if another founder has already replicated the same
+    /// configuration to this server.
     /// </summary>
-    /// <param name="founders">All of them, this server included, with the <see cref="RaftRestart.StoreId"/> of each.</param>
-    /// <exception cref="ArgumentException">They are not voters with different ids and known disks, or this server, with
-    /// its disk, is not among them, or none of them has data.</exception>
-    /// <exception cref="InvalidOperationException">This server belongs, or belonged, to a cluster, or a leader has
-    /// begun to take it in.</exception>
+    /// <param name="founders">
+    /// The initial members, including this server, each with its <see cref="RaftRestart.StoreId"/>.
+    /// </param>
+    /// <exception cref="ArgumentException">
+    /// The founders are not voters with distinct ids and non-zero store ids, do not include this server with its store
+    /// id, or are all witnesses.
+    /// </exception>
+    /// <exception cref="InvalidOperationException">
+    /// This server is or was a member of a cluster, or a leader has started to add it.
+    /// </exception>
     public void BootstrapTogether(IReadOnlyCollection<Member> founders)
     {
         ArgumentNullException.ThrowIfNull(founders);
@@ -468,12 +484,13 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Makes this server the only member, by force: for an operator who knows that the other voters are lost for good.
-    /// What only they held is lost, and what was never committed may be from now on. They must never meet this server
-    /// again.
+    /// Forces this server to become the only member, for disaster recovery when the other voters are permanently lost.
+    /// Entries that only they stored are lost, and uncommitted entries may become committed. The other members must
+    /// never contact this server again.
     /// </summary>
-    /// <exception cref="InvalidOperationException">This server belongs to no cluster, or has not answered yet for a
-    /// snapshot.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// This server belongs to no cluster, is a witness, or is installing a snapshot.
+    /// </exception>
     public void RecoverAlone()
     {
         EnterWith(() => _membership.RecoverAlone());
@@ -483,7 +500,7 @@ public sealed class RaftServer
 
     /// <summary>Adds a non-voting member, which is promoted when it has caught up (thesis, section 4.2.1).</summary>
     /// <param name="nodeId">An id that was never a member's, 1 or more.</param>
-    /// <param name="address">Where to reach it.</param>
+    /// <param name="address">The member's address.</param>
     /// <param name="id">The configuration entry's id.</param>
     /// <returns>Whether the change was appended, or why not.</returns>
     public ProposeResult AddMember(int nodeId, string address, out EntryId id)
@@ -492,10 +509,10 @@ public sealed class RaftServer
         return AddMember(nodeId, address, MemberRole.Voter, out id);
     }
 
-    /// <summary>Adds a member for a role: a learner stays one, whoever leads, until its role is changed.</summary>
+    /// <summary>Adds a member with a role. A learner is never promoted unless its role is changed.</summary>
     /// <param name="nodeId">An id that was never a member's, 1 or more.</param>
-    /// <param name="address">Where to reach it.</param>
-    /// <param name="role">What it is to be.</param>
+    /// <param name="address">The member's address.</param>
+    /// <param name="role">The member's intended role.</param>
     /// <param name="id">The configuration entry's id.</param>
     /// <returns>Whether the change was appended, or why not.</returns>
     /// <exception cref="ArgumentOutOfRangeException">There is no such role.</exception>
@@ -511,8 +528,8 @@ public sealed class RaftServer
     /// Gives a member another role. A voter that becomes a learner loses its vote at once; a learner that becomes a
     /// voter gets one when it has caught up.
     /// </summary>
-    /// <param name="nodeId">A member's id; that of the only voter cannot become a learner.</param>
-    /// <param name="role">What it is to be.</param>
+    /// <param name="nodeId">A member's id. The only voter cannot become a learner.</param>
+    /// <param name="role">The new role.</param>
     /// <param name="id">The configuration entry's id.</param>
     /// <returns>Whether the change was appended, or why not.</returns>
     /// <exception cref="ArgumentOutOfRangeException">There is no such role.</exception>
@@ -524,13 +541,13 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Replaces voters in one step, never with fewer votes than before or after (joint consensus; thesis, section 4.3):
-    /// until it is done whatever is decided needs a majority of both. It ends by itself, whoever leads by then; the
-    /// members are final when <see cref="RaftStatus.IsConfigurationCommitted"/> says so.
+    /// Replaces several voters at once through joint consensus (thesis, section 4.3). Until the change completes,
+    /// elections and commits need a majority of both the old and the new voters. It completes automatically, even under
+    /// another leader, and is final once <see cref="RaftStatus.IsConfigurationCommitted"/> is true.
     /// </summary>
-    /// <param name="incoming">Members that get a vote, and have caught up without one: best added as learners.</param>
-    /// <param name="outgoing">Voters that leave the cluster, be it this server.</param>
-    /// <param name="id">The id of the entry that begins it.</param>
+    /// <param name="incoming">Non-voters to promote. They must have caught up, so add them as learners first.</param>
+    /// <param name="outgoing">Voters to remove, which may include this server.</param>
+    /// <param name="id">The id of the joint configuration's entry.</param>
     /// <returns>Whether the change was appended, or why not.</returns>
     public ProposeResult ReplaceVoters(
         IReadOnlyCollection<int> incoming, IReadOnlyCollection<int> outgoing, out EntryId id)
@@ -541,8 +558,8 @@ public sealed class RaftServer
             (Membership members, out EntryId entry) => members.ReplaceVoters(incoming, outgoing, out entry), out id);
     }
 
-    /// <summary>Changes where a member is reached.</summary>
-    /// <param name="nodeId">A member's id, be it this server's.</param>
+    /// <summary>Changes a member's address.</summary>
+    /// <param name="nodeId">A member's id, which may be this server's.</param>
     /// <param name="address">Its new address.</param>
     /// <param name="id">The configuration entry's id.</param>
     /// <returns>Whether the change was appended, or why not.</returns>
@@ -559,17 +576,16 @@ public sealed class RaftServer
         Change((Membership membership, out EntryId entry) => membership.Remove(nodeId, out entry), out id);
 
     /// <summary>
-    /// Takes a member's vote; it stays a member and gets it back by <see cref="AllowPromotion"/>, or when another
-    /// server leads.
+    /// Demotes a voter to a non-voter. It is promoted again after <see cref="AllowPromotion"/> or a change of leader.
     /// </summary>
-    /// <param name="nodeId">A voter's id, not that of the only one.</param>
+    /// <param name="nodeId">The id of a voter other than the only one.</param>
     /// <param name="id">The configuration entry's id.</param>
     /// <returns>Whether the change was appended, or why not.</returns>
     public ProposeResult DemoteMember(int nodeId, out EntryId id) =>
         Change((Membership membership, out EntryId entry) => membership.Demote(nodeId, out entry), out id);
 
-    /// <summary>Lets a member whose vote was taken be promoted again, as soon as it is caught up.</summary>
-    /// <param name="nodeId">The member.</param>
+    /// <summary>Allows a demoted member to be promoted again once it has caught up.</summary>
+    /// <param name="nodeId">The member's id.</param>
     public void AllowPromotion(int nodeId)
     {
         Enter();
@@ -589,13 +605,14 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Begins to hand leadership to another voter (thesis, section 3.10). It has succeeded when that voter leads;
-    /// proposals are refused until then, or until the target falls silent or <see cref="RaftOptions.TransferTimeout"/>
-    /// has passed since the first order. <see cref="RaftStatus.IsTransferring"/> tells whether it goes on.
+    /// Starts a leadership transfer (thesis, section 3.10). Proposals are rejected until the target becomes leader, the
+    /// target stops responding, or <see cref="RaftOptions.TransferTimeout"/> has passed since the first call.
+    /// <see cref="RaftStatus.IsTransferring"/> shows whether the transfer is in progress.
     /// </summary>
     /// <param name="target">The voter, or 0 for the most up to date.</param>
-    /// <returns>False when this server does not lead, or the target cannot, for it is no voter or does not
-    /// answer.</returns>
+    /// <returns>
+    /// False if this server is not the leader, or the target is not a responsive voter that stores the data.
+    /// </returns>
     public bool TransferLeadership(int target)
     {
         Enter();
@@ -605,8 +622,8 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Campaigns at once, although a leader may be well. With lease reads it does so only when it hears none, since the
-    /// leader counts on that, and asks by a pre-vote first. Does nothing on a leader or a server that is not a voter.
+    /// Starts an election at once, even if there is a healthy leader. With lease reads it starts a pre-vote instead,
+    /// and only if no leader is in contact, because the lease depends on that. Does nothing on a leader or a non-voter.
     /// </summary>
     public void Campaign()
     {
@@ -623,12 +640,14 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// A snapshot of the state as of <c>snapshot.Last</c>, an entry that was applied, is durable. The log behind it is
+    /// Reports that a snapshot up to the applied entry <c>snapshot.Last</c> is durable. The entries that it covers are
     /// compacted, except for <see cref="RaftOptions.KeptEntries"/> (Raft paper, section 7).
     /// </summary>
-    /// <param name="snapshot">Its name; its size is 1 or more, or 0 on a witness. One as of the same entry as the
-    /// latest takes its place; an older one changes nothing.</param>
-    /// <exception cref="ArgumentOutOfRangeException">It has no bytes.</exception>
+    /// <param name="snapshot">
+    /// The snapshot's id. Its size must be at least 1, except on a witness. A snapshot of the same entry as the latest
+    /// replaces it; an older one is ignored.
+    /// </param>
+    /// <exception cref="ArgumentOutOfRangeException">The snapshot is empty.</exception>
     /// <exception cref="RaftInvariantException">Its last entry was not handed to the state machine.</exception>
     public void SnapshotTaken(SnapshotId snapshot)
     {
@@ -637,7 +656,7 @@ public sealed class RaftServer
         _compaction.SnapshotTaken(snapshot);
         if (_state.Sync(snapshot.Last))
         {
-            // The disk was slower than the cluster: now the snapshot keeps what it had not yet written.
+            // The local sync lagged behind the commit index, and the snapshot has now made those entries durable.
             _append.Synced();
         }
 
@@ -645,9 +664,10 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// What <see cref="IRaftCallbacks.InstallSnapshot"/> asked for is durable and is the state machine's state.
+    /// Reports that the snapshot passed to <see cref="IRaftCallbacks.InstallSnapshot"/> is durable and loaded into the
+    /// state machine.
     /// </summary>
-    /// <exception cref="InvalidOperationException">It was not asked for.</exception>
+    /// <exception cref="InvalidOperationException">This snapshot is not being installed.</exception>
     public void SnapshotInstalled(SnapshotId snapshot)
     {
         Enter();
@@ -657,9 +677,10 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// What <see cref="IRaftCallbacks.InstallSnapshot"/> was given is damaged: it must be sent again from the start.
+    /// Reports that the snapshot passed to <see cref="IRaftCallbacks.InstallSnapshot"/> is corrupt, so that the leader
+    /// sends it again from the start.
     /// </summary>
-    /// <exception cref="InvalidOperationException">It was not asked for.</exception>
+    /// <exception cref="InvalidOperationException">This snapshot is not being installed.</exception>
     public void SnapshotRejected(SnapshotId snapshot)
     {
         Enter();
@@ -685,7 +706,10 @@ public sealed class RaftServer
         return result;
     }
 
-    /// <summary>A callback must not call back; and after a failed input only a restart is safe.</summary>
+    /// <summary>
+    /// Begins an input. The busy flag rejects reentrant calls, and it stays set after an exception because the state
+    /// may then be inconsistent.
+    /// </summary>
     private void Enter(int heard = 0)
     {
         if (_isBusy)
@@ -700,7 +724,10 @@ public sealed class RaftServer
         _isBusy = true;
     }
 
-    /// <summary>The same with a change that may be refused: then nothing was done, and the next input can come.</summary>
+    /// <summary>
+    /// Begins an input whose action may reject the call before changing any state, in which case the server stays
+    /// usable.
+    /// </summary>
     private void EnterWith(Action change)
     {
         Enter();

@@ -1,8 +1,8 @@
 namespace Raft.Core;
 
 /// <summary>
-/// What the parts of one server share: term and vote, role, cursors, configuration, time. Its methods keep the rules
-/// that tie these together; everything else is the business of the parts.
+/// The state that the components of a server share: term, vote, role, log indexes, configuration and time. Its methods
+/// maintain the invariants between these.
 /// </summary>
 internal sealed class RaftState
 {
@@ -47,31 +47,31 @@ internal sealed class RaftState
     /// <summary>The leader of <see cref="Term"/>, or 0 while it is not known.</summary>
     public int Leader { get; private set; }
 
-    /// <summary>What only a leader knows; null on every other server.</summary>
+    /// <summary>The leader's volatile state; null unless this server is the leader.</summary>
     public Leadership? Leadership { get; private set; }
 
-    /// <summary>What others had acknowledged while this server led.</summary>
+    /// <summary>The entries that voters acknowledged while this server was the leader.</summary>
     public AcknowledgedMemory Memory { get; } = new();
 
     /// <summary>
-    /// An entry that this server's disk has held, and does not any more: an older copy of its data was put back. Until
-    /// it has caught up with a leader it votes as if its log ended here (Raft paper, section 5.4.1), and does not
-    /// campaign.
+    /// An entry that this server acknowledged but no longer has, because it was restored from an older copy of its
+    /// data. Until it has caught up, it does not campaign and votes as if its log ended here (Raft paper, section
+    /// 5.4.1). Otherwise it could elect a leader that lacks a committed entry.
     /// </summary>
     public EntryId Forgotten { get; private set; }
 
-    /// <summary>The same, and still known when it has caught up.</summary>
+    /// <summary>The last value of <see cref="Forgotten"/>, kept for status reports after catching up.</summary>
     public EntryId LastForgotten { get; private set; }
 
-    /// <summary>Last entry known to be on this server's disk.</summary>
+    /// <summary>Index of the last entry known to be durable on this server.</summary>
     public long Synced { get; private set; }
 
     public long Committed { get; private set; }
 
-    /// <summary>Last entry handed to the state machine.</summary>
+    /// <summary>Index of the last entry passed to <see cref="IRaftCallbacks.Apply"/>.</summary>
     public long Handed { get; set; }
 
-    /// <summary>Last entry that the state machine reported done.</summary>
+    /// <summary>Index of the last entry that the state machine reported as applied.</summary>
     public long Applied { get; set; }
 
     public LogCursors Cursors => new(Log.Last.Index, Synced, Committed, Applied);
@@ -79,57 +79,55 @@ internal sealed class RaftState
     /// <summary>The newest durable snapshot.</summary>
     public RaftSnapshot? Snapshot { get; set; }
 
-    /// <summary>
-    /// A received snapshot that the host is installing: nothing is handed to the state machine meanwhile.
-    /// </summary>
+    /// <summary>The received snapshot that the host is installing. No entries are applied meanwhile.</summary>
     public RaftSnapshot? Installing { get; set; }
 
     public ConfigurationHistory Configurations { get; private set; } = null!;
 
     public ClusterConfiguration Configuration => Configurations.Latest;
 
-    /// <summary>Whether this server, with this disk, is a voter of the configuration in effect.</summary>
+    /// <summary>Whether the current configuration lists this server as a voter with its present store id.</summary>
     public bool IsVoter { get; private set; }
 
-    /// <summary>Whether this server gets no data, and so neither leads nor answers reads.</summary>
+    /// <summary>Whether this server is a witness, which stores no data and so neither leads nor serves reads.</summary>
     public bool IsWitness { get; private set; }
 
-    /// <summary>The host's clock, milliseconds since the epoch: only ever copied into entries.</summary>
+    /// <summary>The host's wall clock in milliseconds since the Unix epoch, used only to stamp entries.</summary>
     public long Time { get; set; }
 
-    /// <summary>No entry is ever stamped with less.</summary>
+    /// <summary>The highest entry timestamp seen, which is the lower bound for new entries.</summary>
     public long LastEntryTime { get; private set; }
 
-    /// <summary>Time that passed since the start, by <see cref="RaftServer.Periodic"/>.</summary>
+    /// <summary>Monotonic time since the start, advanced by <see cref="RaftServer.Periodic"/>.</summary>
     public TimeSpan Now { get; set; }
 
-    /// <summary>When a server that hears no leader campaigns.</summary>
+    /// <summary>The time at which the election timeout expires.</summary>
     public TimeSpan ElectionDeadline { get; set; }
 
-    /// <summary>When the leader was last heard; counts from the end of the tick in which it was.</summary>
+    /// <summary>Time of the leader's last message, rounded up to the end of the tick in which it arrived.</summary>
     public TimeSpan LeaderContact { get; private set; }
 
-    /// <summary>The leader was heard since the last tick.</summary>
+    /// <summary>Whether a message from the leader arrived since the last tick.</summary>
     public bool HeardLeader { get; private set; }
 
-    /// <summary>How long the leader, being idle, said it would be silent; followers miss it later by that.</summary>
+    /// <summary>The heartbeat interval that an idle leader announced. It extends the election timeout.</summary>
     public TimeSpan QuietFor { get; set; }
 
-    /// <summary>Somebody misses the quiet leader: it is asked for a sign of life.</summary>
+    /// <summary>Whether the idle leader may have failed, so that this follower probes it.</summary>
     public bool DoubtsLeader { get; private set; }
 
-    /// <summary>The connection to the leader closed: its silence need not be awaited.</summary>
+    /// <summary>Whether the connection to the leader closed, so that the election timeout can be skipped.</summary>
     public bool LeaderSuspected { get; set; }
 
-    /// <summary>Nodes whose connection closed, and that were not heard since.</summary>
+    /// <summary>Nodes whose connection closed and that have sent nothing since.</summary>
     public HashSet<int> Disconnected { get; } = [];
 
-    /// <summary>Until then this server does not campaign: its disk does not keep up.</summary>
+    /// <summary>This server does not campaign before this time, because its disk has stalled.</summary>
     public TimeSpan StalledUntil { get; set; }
 
     /// <summary>
-    /// A server whose removal is not yet committed campaigns too, without its own vote: it may be the only one whose
-    /// log can win, or that has the entry which removes it (thesis, section 4.2.2).
+    /// Whether this server may start an election. A server whose removal is not yet committed may do so without
+    /// counting its own vote, because it may be the only one whose log can win (thesis, section 4.2.2).
     /// </summary>
     public bool MayCampaign =>
         (IsVoter || (Configurations.LatestIndex > Committed && IsVoterIn(Configurations.Previous)))
@@ -138,12 +136,14 @@ internal sealed class RaftState
         && Forgotten == EntryId.None
         && Installing is null;
 
-    /// <summary>Whether the leader spoke within the least election timeout (thesis, section 4.2.3).</summary>
+    /// <summary>
+    /// Whether this server leads, or heard from the leader within the minimum election timeout (thesis, section 4.2.3).
+    /// </summary>
     public bool HearsLeader => Role == RaftRole.Leader
         || (Leader != 0 && !LeaderSuspected
             && (HeardLeader || Now - LeaderContact < Options.ElectionTimeout + QuietFor));
 
-    /// <summary>Enters a term with a vote, durably; every message that depends on it is sent after this.</summary>
+    /// <summary>Persists a term and a vote. Call it before sending any message that depends on them.</summary>
     public void AdoptTerm(long term, int votedFor)
     {
         Check.That(term >= Term, "the term never falls");
@@ -182,9 +182,8 @@ internal sealed class RaftState
         Leadership = new Leadership(this);
     }
 
-    /// <summary>
-    /// A message of a leader came. False when its term is over. Otherwise this server follows it from here on.
-    /// </summary>
+    /// <summary>Records a message from a leader and becomes its follower.</summary>
+    /// <returns>False if the message is from an earlier term.</returns>
     public bool Follow(long term, int leader)
     {
         if (term < Term)
@@ -204,7 +203,8 @@ internal sealed class RaftState
     }
 
     /// <summary>
-    /// There is reason to doubt that the quiet leader lives: from here it has an election timeout to speak.
+    /// Cancels the extended timeout of an idle leader that may have failed. The leader has one election timeout from
+    /// now to respond.
     /// </summary>
     public void DoubtQuietLeader()
     {
@@ -218,8 +218,8 @@ internal sealed class RaftState
     }
 
     /// <summary>
-    /// Time passed. A contact made during the tick counts from its end: an unfair delay of the clock's owner must not
-    /// look like silence, and a follower's promise to its leader must not end early.
+    /// Advances the clock. A contact during the tick counts from the end of the tick, so that a pause of the host is
+    /// not mistaken for a silent leader and the leader's lease is not cut short.
     /// </summary>
     public void Tick(TimeSpan elapsed)
     {
@@ -235,7 +235,9 @@ internal sealed class RaftState
 
     public void RestartElectionTimer() => ElectionDeadline = Now + QuietFor + DrawElectionTimeout();
 
-    /// <summary>Between one and two election timeouts; longer for a server of low priority.</summary>
+    /// <summary>
+    /// Returns a random time between one and two election timeouts, plus <see cref="PriorityDelay"/>.
+    /// </summary>
     public TimeSpan DrawElectionTimeout()
     {
         TimeSpan timeout = Options.ElectionTimeout;
@@ -281,9 +283,8 @@ internal sealed class RaftState
             ConfigurationTookEffect();
     }
 
-    /// <summary>
-    /// The disk reached an entry. False when the log no longer holds it: the report is about what was truncated.
-    /// </summary>
+    /// <summary>Records that the log is durable up to an entry.</summary>
+    /// <returns>False if the report is stale: the entry was already synced, or has been truncated.</returns>
     public bool Sync(EntryId id)
     {
         if (id.Index <= Synced || !Holds(id))
@@ -299,7 +300,9 @@ internal sealed class RaftState
         Committed = Math.Max(Committed, index);
     }
 
-    /// <summary>The leader knows that this disk has held an entry.</summary>
+    /// <summary>
+    /// Detects lost entries by comparing the log with the last entry that the leader says this server acknowledged.
+    /// </summary>
     public void Remind(EntryId acknowledged)
     {
         if (acknowledged.Index <= Log.Base.Index || acknowledged <= Forgotten
@@ -310,10 +313,10 @@ internal sealed class RaftState
 
         Forgotten = LastForgotten = acknowledged;
         if (VotedFor == 0)
-            AdoptTerm(Term, Leader); // it may have forgotten its vote in this term, too, so it must not vote again
+            AdoptTerm(Term, Leader); // this term's vote may be lost too, so prevent a second one
     }
 
-    /// <summary>The log is known to equal the leader's, on disk, up to an index.</summary>
+    /// <summary>Clears <see cref="Forgotten"/> once the durable, verified log has reached it again.</summary>
     public void CatchUp(long index)
     {
         if (Forgotten != EntryId.None && index >= Log.Base.Index && new EntryId(Log.TermAt(index), index) >= Forgotten)
@@ -323,7 +326,7 @@ internal sealed class RaftState
     public bool Holds(EntryId id) =>
         id.Index >= Log.Base.Index && id.Index <= Log.Last.Index && Log.TermAt(id.Index) == id.Term;
 
-    /// <summary>The host installed a snapshot: it takes the place of the log up to its last entry.</summary>
+    /// <summary>Replaces the log up to the last entry of a snapshot that the host has installed.</summary>
     public void Install(RaftSnapshot snapshot)
     {
         EntryId last = snapshot.Id.Last;
@@ -331,7 +334,7 @@ internal sealed class RaftState
         bool isHeld = Holds(last);
         if (isHeld)
         {
-            // What follows may be acknowledged already: it stays (Raft paper, figure 13, step 6).
+            // Keep the later entries, which may already be acknowledged (Raft paper, figure 13, step 6).
             Log.CompactThrough(last);
         }
         else
@@ -350,7 +353,7 @@ internal sealed class RaftState
         LastEntryTime = Math.Max(LastEntryTime, snapshot.Time);
     }
 
-    /// <summary>Tells the host of a change of role, term or leader since it was last told.</summary>
+    /// <summary>Notifies the host if the role, term or leader has changed since the last notification.</summary>
     public void Announce()
     {
         if (Role != _announced.Role || Term != _announced.Term || Leader != _announced.Leader)
@@ -392,8 +395,8 @@ internal sealed class RaftState
         configuration.Find(NodeId) is { IsVoter: true } self && self.StoreId == StoreId;
 
     /// <summary>
-    /// Brings log and snapshot in line after a restart (a crash may have come between the two) and finds the
-    /// configurations, committed or not.
+    /// Reconciles the log with the snapshot after a restart, since a crash may have come between their updates, and
+    /// rebuilds the configuration history, including uncommitted entries.
     /// </summary>
     private void RestoreLog(RaftSnapshot? snapshot)
     {

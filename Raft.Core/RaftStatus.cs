@@ -1,20 +1,22 @@
 namespace Raft.Core;
 
-/// <summary>What an operator wants to know of a server, as of one moment.</summary>
-/// <param name="NodeId">Own id.</param>
-/// <param name="Role">What it does.</param>
+/// <summary>A point-in-time copy of a server's state, for monitoring.</summary>
+/// <param name="NodeId">The server's id.</param>
+/// <param name="Role">The current role.</param>
 /// <param name="Term">The current term.</param>
 /// <param name="VotedFor">The node voted for in this term, or 0.</param>
 /// <param name="Leader">The known leader, or 0.</param>
-/// <param name="Cursors">How far the log is.</param>
+/// <param name="Cursors">The last, synced, committed and applied indexes.</param>
 /// <param name="LastEntry">The last entry of the log.</param>
 /// <param name="LogBase">The entry before the first one that the log still holds.</param>
 /// <param name="Snapshot">The newest durable snapshot, if any.</param>
 /// <param name="Configuration">The members in effect.</param>
-/// <param name="IsConfigurationCommitted">Whether they are final; no other change can begin before.</param>
-/// <param name="LeaderSilence">How long ago a follower last heard its leader; zero without one.</param>
-/// <param name="IsTransferring">Whether leadership is being handed over.</param>
-/// <param name="Peers">What a leader knows of the other members; empty on others.</param>
+/// <param name="IsConfigurationCommitted">
+/// Whether the configuration is committed and not joint. No other change can begin until then.
+/// </param>
+/// <param name="LeaderSilence">On a follower, the time since the leader's last message; zero without a leader.</param>
+/// <param name="IsTransferring">Whether a leadership transfer is in progress.</param>
+/// <param name="Peers">On a leader, the progress of the other members; otherwise empty.</param>
 public sealed record RaftStatus(
     int NodeId,
     RaftRole Role,
@@ -32,31 +34,36 @@ public sealed record RaftStatus(
     IReadOnlyList<PeerStatus> Peers)
 {
     /// <summary>
-    /// An entry that this server's disk had acknowledged and did not hold when a leader said so: since the start an
-    /// older copy of its data was found in its place. <see cref="EntryId.None"/> when all is well.
+    /// An entry that this server had acknowledged but was found to lack since it started, which means that it was
+    /// restored from an older copy of its data. Normally <see cref="EntryId.None"/>.
     /// </summary>
     public EntryId Forgotten { get; init; }
 
-    /// <summary>It has not caught up since: it does not campaign, and votes for nobody who lacks that entry.</summary>
+    /// <summary>
+    /// Whether the server still lacks <see cref="Forgotten"/>. Until it has caught up, it does not campaign and votes
+    /// for no candidate that lacks that entry.
+    /// </summary>
     public bool HasForgotten { get; init; }
 }
 
-/// <summary>What a leader knows of another member.</summary>
+/// <summary>The leader's view of another member.</summary>
 /// <param name="Id">Node id.</param>
 /// <param name="IsVoter">Whether it votes.</param>
-/// <param name="Address">Where it is reached.</param>
-/// <param name="State">How the leader sends to it.</param>
-/// <param name="Match">Index up to which its disk is known to equal the leader's log.</param>
+/// <param name="Address">The member's address.</param>
+/// <param name="State">The replication state.</param>
+/// <param name="Match">The highest index known to be durable on the member.</param>
 /// <param name="Next">The entry to send next.</param>
-/// <param name="InFlight">Messages with entries that it has not acknowledged.</param>
+/// <param name="InFlight">The number of unacknowledged requests that carry entries.</param>
 /// <param name="LagEntries">Entries of the leader's log that it is not known to have.</param>
-/// <param name="LagTime"> How much older, by the leaders' clocks, its last known entry is than the leader's; null when
-/// that entry is compacted. </param>
-/// <param name="Silence">How long ago it was last heard.</param>
-/// <param name="SnapshotReceived">Bytes received of a snapshot on its way to it, or null.</param>
+/// <param name="LagTime">
+/// The difference between the timestamps of the leader's last entry and the member's; null if the member's last entry
+/// is compacted.
+/// </param>
+/// <param name="Silence">The time since the member's last reply.</param>
+/// <param name="SnapshotReceived">Bytes that the member has received of the snapshot being sent, or null.</param>
 /// <param name="SnapshotSize">Size of that snapshot, or null.</param>
 /// <param name="IsWiped">
-/// It lost the disk that was promoted to voter and is ignored: remove it and add it under a new id.
+/// Whether the voter's disk was wiped. It is then ignored: remove it and add it under a new id.
 /// </param>
 public sealed record PeerStatus(
     int Id,
@@ -73,7 +80,7 @@ public sealed record PeerStatus(
     long? SnapshotSize,
     bool IsWiped)
 {
-    /// <summary>It came back without a part of what its disk had acknowledged, and is getting that again.</summary>
+    /// <summary>Whether the member lost entries that it had acknowledged and is receiving them again.</summary>
     public bool HasForgotten { get; init; }
 
     /// <summary>The latest confirmation round that it has answered (<see cref="RaftServer.BeginRound"/>).</summary>

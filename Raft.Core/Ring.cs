@@ -2,9 +2,7 @@ using System.Numerics;
 
 namespace Raft.Core;
 
-/// <summary>
-/// A queue with access by position; grows, and never allocates once it has grown to what it must hold.
-/// </summary>
+/// <summary>A growable ring buffer: a queue with indexed access that does not allocate in the steady state.</summary>
 internal sealed class Ring<T>
 {
     private T[] _items = new T[4];

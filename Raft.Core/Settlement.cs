@@ -1,8 +1,8 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Runs at the end of every input: commits, hands over entries, and answers reads and followers, in the order that
-/// <see cref="IRaftCallbacks"/> promises. Only this class knows how these steps depend on each other.
+/// Runs at the end of every input: advances the commit index, passes entries to the state machine, and answers reads,
+/// in the order that <see cref="IRaftCallbacks"/> guarantees. The dependencies between these steps are all here.
 /// </summary>
 internal sealed class Settlement(
     RaftState state,
@@ -37,7 +37,7 @@ internal sealed class Settlement(
     }
 
     /// <summary>
-    /// Steps down in favour of a voter that gets what it lacks and is asked to campaign at once (thesis, section 3.10).
+    /// Steps down after sending a successor its missing entries and TimeoutNow (thesis, section 3.10).
     /// </summary>
     public void HandOverTo(Peer successor, string reason)
     {
@@ -78,7 +78,10 @@ internal sealed class Settlement(
             state.BecomeFollower(state.Term, 0, reason);
     }
 
-    /// <summary>Leadership began or ended, or another leader is followed: what depended on the old one fails.</summary>
+    /// <summary>
+    /// Handles a change of leader: fails the reads that depended on the old one, and starts replication if this server
+    /// was elected.
+    /// </summary>
     private void NoteLeadership()
     {
         bool lostReads = false;

@@ -1,31 +1,33 @@
 namespace Raft.Core;
 
-/// <summary>How far a snapshot is on its way to one peer.</summary>
+/// <summary>The progress of a snapshot transfer to one peer.</summary>
 internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
 {
-    /// <summary>Who has heard of this round has been asked how much it holds.</summary>
+    /// <summary>A reply that echoes this round or a later one carries the peer's current offset.</summary>
     private long _askedRound;
 
     public RaftSnapshot Snapshot { get; } = snapshot;
 
     public SnapshotId Id => Snapshot.Id;
 
-    /// <summary>The members as of the snapshot, as the messages carry them.</summary>
+    /// <summary>The snapshot's configuration, encoded for the requests.</summary>
     public byte[] Configuration { get; } = snapshot.Configuration.Encode();
 
-    /// <summary>Where the next chunk begins.</summary>
+    /// <summary>The offset of the next chunk.</summary>
     public long Sent { get; private set; }
 
-    /// <summary>What the peer said it holds.</summary>
+    /// <summary>The bytes that the peer has acknowledged.</summary>
     public long Received { get; private set; }
 
-    /// <summary>The peer has said where to go on; until it has, only heartbeats are sent.</summary>
+    /// <summary>
+    /// Whether the peer has reported the offset to continue from. Until then only heartbeats are sent.
+    /// </summary>
     public bool IsOpen { get; private set; }
 
-    /// <summary>When the peer last said something new, or was last asked.</summary>
+    /// <summary>When the peer last made progress or was last asked for its offset.</summary>
     public TimeSpan Progressed { get; private set; } = now;
 
-    /// <summary>The round that the last chunk named.</summary>
+    /// <summary>The round of the last chunk sent.</summary>
     public long SentRound { get; private set; }
 
     public void SentChunk(int length, long round)
@@ -34,8 +36,8 @@ internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
         SentRound = round;
     }
 
-    /// <summary>The peer fell silent: what was sent may be lost, so it is asked where to go on.</summary>
-    /// <param name="round">The round that the question names, later than that of any chunk.</param>
+    /// <summary>Pauses a stalled transfer until the peer reports its offset, since chunks may have been lost.</summary>
+    /// <param name="round">The round of the query, which is later than that of any chunk.</param>
     public void Close(long round)
     {
         IsOpen = false;
@@ -45,8 +47,8 @@ internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
     public void Asked(TimeSpan time) => Progressed = time;
 
     /// <summary>
-    /// The peer holds the bytes before <paramref name="received"/>. Less than it once said is an old answer while
-    /// chunks flow, and the truth when it was asked since: it restarted and begins again.
+    /// Records the peer's offset. A lower offset than before is a stale reply while chunks are flowing, but it is
+    /// accepted in reply to a query, because the peer may have restarted and lost its partial snapshot.
     /// </summary>
     public void Acknowledge(long received, long round, TimeSpan time)
     {

@@ -1,8 +1,8 @@
 namespace Raft.Core;
 
 /// <summary>
-/// The follower's side of InstallSnapshot. The name of a snapshot is its content, so what was received from one leader
-/// is gone on with under the next one when it sends the same, and dropped when it sends another.
+/// The follower's side of InstallSnapshot. A snapshot is identified by its content, so a partial transfer resumes under
+/// a new leader that sends the same snapshot, and is discarded if it sends a different one.
 /// </summary>
 internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
 {
@@ -22,7 +22,7 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
         SnapshotId snapshot = request.Snapshot;
         if (snapshot.Last.Index <= state.Committed)
         {
-            // Everything it covers is here; say so once it is on disk.
+            // The log already has everything that the snapshot covers. Report it as installed once that is durable.
             Reply(from, snapshot, snapshot.Size, isInstalled: state.Synced >= snapshot.Last.Index);
             return;
         }
@@ -52,7 +52,7 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
             Reply(state.Leader, snapshot, snapshot.Size, isInstalled: true);
     }
 
-    /// <summary>The bytes were damaged: the leader's next message finds nothing received.</summary>
+    /// <summary>Discards a corrupt snapshot. The next reply reports offset 0, so the leader starts again.</summary>
     public void Rejected(SnapshotId snapshot) => Answered(snapshot);
 
     private RaftSnapshot Answered(SnapshotId snapshot)

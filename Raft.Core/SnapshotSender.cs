@@ -1,12 +1,12 @@
 namespace Raft.Core;
 
 /// <summary>
-/// The leader's side of InstallSnapshot: chunks in a window, gone on with where the follower says (Raft paper, section
-/// 7).
+/// The leader's side of InstallSnapshot (Raft paper, section 7). Chunks are pipelined within a window, starting at the
+/// offset that the follower reports.
 /// </summary>
 internal sealed class SnapshotSender(RaftState state)
 {
-    /// <summary>Turns to the newest snapshot and asks the peer how much of it it has.</summary>
+    /// <summary>Starts sending the latest snapshot by asking the peer how much of it it already has.</summary>
     public void Begin(Peer peer)
     {
         peer.BecomeSnapshot(
@@ -14,12 +14,12 @@ internal sealed class SnapshotSender(RaftState state)
         SendHeartbeat(peer);
     }
 
-    /// <summary>Tells that the leader is alive.</summary>
+    /// <summary>Sends a request without a chunk, which serves as a heartbeat and as a query for the offset.</summary>
     public void SendHeartbeat(Peer peer) => Send(peer, default);
 
     /// <summary>
-    /// When no chunk got through for a while, asks the peer anew how much it has. Only an answer to this question
-    /// counts: it comes behind what is still on its way.
+    /// Asks the peer for its offset when the transfer has stalled. The query carries a later round than any chunk,
+    /// which distinguishes its reply from the replies to chunks still in flight.
     /// </summary>
     public void Periodic(Peer peer)
     {
@@ -38,7 +38,8 @@ internal sealed class SnapshotSender(RaftState state)
         }
     }
 
-    /// <summary>Sends as many chunks as the window allows. Whether any was sent.</summary>
+    /// <summary>Sends as many chunks as the window allows.</summary>
+    /// <returns>Whether anything was sent.</returns>
     public bool SendChunks(Peer peer)
     {
         SnapshotProgress progress = peer.Snapshot!;
@@ -51,7 +52,7 @@ internal sealed class SnapshotSender(RaftState state)
             ReadOnlyMemory<byte> chunk = state.Callbacks.ReadSnapshot(progress.Id, progress.Sent, size);
             if (chunk.IsEmpty)
             {
-                // A newer snapshot took its place.
+                // A newer snapshot has replaced this one, so start again with that.
                 Begin(peer);
                 return true;
             }

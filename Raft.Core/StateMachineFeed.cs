@@ -1,15 +1,16 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Hands what is committed to the state machine, in order, each entry once, and no further ahead of it than allowed.
-/// Reads are released in the same stream, so that what a read sees is decided here.
+/// Passes committed entries to the state machine, in order and once each, at most
+/// <see cref="RaftOptions.MaxUnappliedBytes"/> ahead of it. Reads are released in the same stream, which determines the
+/// state that they see.
 /// </summary>
 internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads, FollowerReads followerReads)
 {
     private const int BatchEntries = 1024;
     private const long BatchBytes = 1024 * 1024;
 
-    /// <summary>What an entry weighs beside its payload.</summary>
+    /// <summary>Bytes counted for each entry in addition to its payload.</summary>
     private const long EntryWeight = 64;
 
     private readonly Ring<(long Last, long Weight)> _batches = new();
@@ -27,7 +28,7 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
         followerReads.Release();
     }
 
-    /// <summary>The state machine has finished the entries up to an index.</summary>
+    /// <summary>Records that the state machine has applied the entries up to an index.</summary>
     public void Applied(long index)
     {
         Check.That(index <= state.Handed, "only what was handed over can be applied");

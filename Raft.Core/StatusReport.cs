@@ -1,6 +1,6 @@
 namespace Raft.Core;
 
-/// <summary>Makes a <see cref="RaftStatus"/>; reads only.</summary>
+/// <summary>Builds a <see cref="RaftStatus"/> without changing the server's state.</summary>
 internal static class StatusReport
 {
     public static RaftStatus Of(RaftState state, bool isTransferring)

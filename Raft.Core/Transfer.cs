@@ -1,8 +1,8 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Hands leadership to another voter: proposals stop, the target gets what it lacks, then it campaigns at once (thesis,
-/// section 3.10).
+/// Leadership transfer (thesis, section 3.10): the leader stops accepting proposals, brings the target's log up to
+/// date, and then sends it TimeoutNow.
 /// </summary>
 internal sealed class Transfer(RaftState state)
 {
@@ -13,8 +13,9 @@ internal sealed class Transfer(RaftState state)
     public bool IsUnderWay => _target != 0;
 
     /// <summary>
-    /// Begins a transfer to a voter; 0 leaves the choice. False when there is no such voter, or it does not answer.
+    /// Starts a transfer to a voter, or to the most up-to-date one if <paramref name="target"/> is 0.
     /// </summary>
+    /// <returns>False if there is no such voter or it is unresponsive.</returns>
     public bool Begin(int target)
     {
         if (target == 0 && IsUnderWay)
@@ -24,7 +25,7 @@ internal sealed class Transfer(RaftState state)
         if (peer is not { IsVoter: true, IsWiped: false, IsWitness: false } || !IsThere(peer))
             return false;
 
-        // An order that is repeated does not prolong the time without proposals.
+        // A repeated request must not extend the time during which proposals are rejected.
         if (!IsUnderWay)
             _deadline = state.Now + state.Options.TransferTimeout;
 
@@ -35,7 +36,10 @@ internal sealed class Transfer(RaftState state)
         return true;
     }
 
-    /// <summary>Asks the target to campaign once its disk holds the whole log; again when that seems lost.</summary>
+    /// <summary>
+    /// Sends TimeoutNow once the whole log is durable on the target, and repeats it in case it was lost. Aborts the
+    /// transfer at its deadline or when the target stops responding.
+    /// </summary>
     public void Advance()
     {
         if (!IsUnderWay)
@@ -55,9 +59,7 @@ internal sealed class Transfer(RaftState state)
 
     public void Clear() => _target = 0;
 
-    /// <summary>
-    /// The voter to lead when this server stops: the one with most of the log among those that answer.
-    /// </summary>
+    /// <summary>Returns the best successor: the responsive voter with the highest match index, if any.</summary>
     public Peer? MostUpToDate()
     {
         Peer? best = null;
@@ -72,7 +74,7 @@ internal sealed class Transfer(RaftState state)
         return best;
     }
 
-    /// <summary>Whose connection closed, or who is about to leave, is asked only when there is nobody else.</summary>
+    /// <summary>Compares successors. A disconnected or outgoing voter is chosen only as a last resort.</summary>
     private static bool IsBetter(Peer peer, Peer best) =>
         IsLastChoice(peer) == IsLastChoice(best) ? peer.Match > best.Match : IsLastChoice(best);
 
@@ -81,7 +83,7 @@ internal sealed class Transfer(RaftState state)
     private bool IsThere(Peer peer) =>
         !peer.IsDisconnected && peer.Answers(state.Now, state.Options.ElectionTimeout);
 
-    /// <summary>From here on the target may win at any time, so no lease holds any more.</summary>
+    /// <summary>Sends TimeoutNow and revokes the lease, because the target may now win at any time.</summary>
     public void AskToCampaign(Peer peer)
     {
         state.Leadership!.LeaseRevoked = true;

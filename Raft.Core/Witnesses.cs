@@ -1,16 +1,20 @@
 namespace Raft.Core;
 
 /// <summary>
-/// What a leader lets witnesses know. They vote for whoever has the last position that they hold, and can give nobody
-/// the data that belongs to it. So they get a position only when every voter that has data and keeps up holds it on
-/// disk: then any of these can win, whichever of them is lost. A voter that is gone, or falls behind for an election
-/// timeout, is waited for no longer, and until it has caught up it could not win.
+/// Decides which entries the leader may send to witnesses. A witness stores entry ids without payloads. It refuses to
+/// vote for a candidate that lacks its last entry, yet cannot supply that entry, so a witness that is ahead of the
+/// surviving voters would block every election.
 /// </summary>
+/// <remarks>
+/// An entry is therefore sent to witnesses only once it is durable on every full voter that keeps up, so that any of
+/// them can win. A voter that is disconnected, or lags for an election timeout, is no longer waited for and cannot win
+/// until it has caught up.
+/// </remarks>
 internal sealed class Witnesses(RaftState state)
 {
     private LogEntry[] _positions = [];
 
-    /// <summary>The last entry whose position witnesses may hold.</summary>
+    /// <summary>Returns the last index that may be sent to witnesses.</summary>
     public long Limit()
     {
         long limit = state.Synced;
@@ -31,12 +35,14 @@ internal sealed class Witnesses(RaftState state)
                 limit = Math.Min(limit, peer.Match);
         }
 
-        // A leader that is about to leave cannot win again: somebody else has to.
+        // A leader that is being removed cannot be re-elected, so a remaining voter must have the entry too.
         bool stays = state.Configuration.Find(state.NodeId) is { IsVoter: true, Vote: not MemberVote.Outgoing };
         return stays ? limit : Math.Min(limit, latest);
     }
 
-    /// <summary>The entries without what they are about, except for the members. Valid until the next call.</summary>
+    /// <summary>
+    /// Returns the entries without payloads, except for configurations. The result is valid until the next call.
+    /// </summary>
     public ReadOnlyMemory<LogEntry> PositionsOf(ReadOnlySpan<LogEntry> entries)
     {
         if (_positions.Length < entries.Length)
@@ -51,7 +57,7 @@ internal sealed class Witnesses(RaftState state)
         return _positions.AsMemory(0, entries.Length);
     }
 
-    /// <summary>A snapshot as they get it: its last entry and the members, and no bytes.</summary>
+    /// <summary>Returns the snapshot as it is sent to a witness: metadata only, with a size of 0.</summary>
     public static RaftSnapshot PositionOf(RaftSnapshot snapshot) =>
         snapshot with { Id = new SnapshotId(snapshot.Id.Last, 0, 0) };
 }
