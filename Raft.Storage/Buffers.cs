@@ -10,11 +10,11 @@ internal static class Buffers
 {
     private const int LargestPooled = 4 * 1024 * 1024;
 
-    /// <summary>At least this many bytes, not cleared.</summary>
+    /// <summary>Returns an uninitialized buffer of at least the given length.</summary>
     public static byte[] Rent(int length) =>
         length <= LargestPooled ? ArrayPool<byte>.Shared.Rent(length) : GC.AllocateUninitializedArray<byte>(length);
 
-    /// <summary>Gives a buffer back that nobody uses any more.</summary>
+    /// <summary>Returns a buffer to the pool. The caller must not use it afterwards.</summary>
     public static void Return(byte[] buffer)
     {
         if (buffer.Length <= LargestPooled)

@@ -4,8 +4,8 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Takes the fields of a frame or an entry one after the other, as <see cref="ByteWriter"/> put them. Where they end
-/// too early it throws <see cref="FormatException"/>.
+/// Reads the fields of a frame or an entry in sequence, as <see cref="ByteWriter"/> wrote them. Throws
+/// <see cref="FormatException"/> if the input is truncated.
 /// </summary>
 internal ref struct ByteReader
 {
@@ -13,11 +13,15 @@ internal ref struct ByteReader
     private readonly ReadOnlySpan<byte> _span;
     private int _position;
 
-    /// <summary>For bytes of which parts are kept (<see cref="Bytes"/>, <see cref="Rest"/>).</summary>
+    /// <summary>
+    /// Creates a reader that can also return memory slices (<see cref="Bytes"/>, <see cref="Rest"/>).
+    /// </summary>
     public ByteReader(ReadOnlyMemory<byte> bytes, int from)
         : this(bytes.Span, from) => _memory = bytes;
 
-    /// <summary>For bytes that are only looked at (<see cref="Take"/>).</summary>
+    /// <summary>
+    /// Creates a reader over a span, which does not support <see cref="Bytes"/> or <see cref="Rest"/>.
+    /// </summary>
     public ByteReader(ReadOnlySpan<byte> bytes, int from)
     {
         _span = bytes;
@@ -32,11 +36,12 @@ internal ref struct ByteReader
 
     public long Long() => BinaryPrimitives.ReadInt64LittleEndian(_span[Advance(8)..]);
 
-    /// <summary>A field that newer versions append to a frame; 0 if the frame ends before it.</summary>
+    /// <summary>Reads an optional trailing field that newer versions add; 0 if the frame ends before it.</summary>
     public long LongIfAny() => _span.Length - _position >= sizeof(long) ? Long() : 0;
 
     /// <summary>
-    /// The same for a field further behind, which is not taken: what stands before it is the reader's next.
+    /// Peeks at an optional field <paramref name="distance"/> bytes ahead without advancing; 0 if the frame ends before
+    /// it.
     /// </summary>
     public readonly long LongBehind(int distance) => _span.Length - _position - distance >= sizeof(long)
         ? BinaryPrimitives.ReadInt64LittleEndian(_span[(_position + distance)..]) : 0;
@@ -52,7 +57,8 @@ internal ref struct ByteReader
     public ReadOnlyMemory<byte> Rest() => Bytes(_span.Length - _position);
 
     /// <summary>
-    /// A number of items of at least <paramref name="itemSize"/> bytes each, which the frame must be able to hold.
+    /// Reads an item count and checks that the remaining bytes can hold that many items of at least
+    /// <paramref name="itemSize"/> bytes.
     /// </summary>
     public int Count(int itemSize)
     {

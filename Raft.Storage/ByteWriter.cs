@@ -3,7 +3,7 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>Puts fields one after the other into a span that has room for them; numbers are little-endian.</summary>
+/// <summary>Writes fields in sequence into a span of the exact size. Numbers are little-endian.</summary>
 internal readonly ref struct ByteWriter(Span<byte> rest)
 {
     private readonly Span<byte> _rest = rest;
@@ -36,7 +36,7 @@ internal readonly ref struct ByteWriter(Span<byte> rest)
         return new ByteWriter(_rest[bytes.Length..]);
     }
 
-    /// <summary>All is written: the length was computed right.</summary>
+    /// <summary>Asserts that the span is full, which shows that its length was computed correctly.</summary>
     public void End()
     {
         if (!_rest.IsEmpty)

@@ -3,13 +3,13 @@ using System.Numerics;
 
 namespace Raft.Storage;
 
-/// <summary>CRC-32C (Castagnoli), as in iSCSI; eight bytes an instruction where the processor has one.</summary>
+/// <summary>CRC-32C (Castagnoli), as in iSCSI, hardware-accelerated where the processor supports it.</summary>
 public static class Crc32C
 {
-    /// <summary>Checksum of some bytes.</summary>
+    /// <summary>Computes the checksum of the bytes.</summary>
     public static uint Of(ReadOnlySpan<byte> bytes) => Append(0, bytes);
 
-    /// <summary>Checksum of the bytes that gave <paramref name="crc"/>, followed by <paramref name="bytes"/>.</summary>
+    /// <summary>Extends the checksum <paramref name="crc"/> with <paramref name="bytes"/>.</summary>
     public static uint Append(uint crc, ReadOnlySpan<byte> bytes)
     {
         crc = ~crc;

@@ -21,8 +21,8 @@ public sealed class DataDirectory : IDisposable
     /// <summary>The disk that its files are on.</summary>
     public IDisk Disk { get; }
 
-    /// <summary>Creates the directory where it is missing, and locks it.</summary>
-    /// <exception cref="DataDirectoryLockedException">Another process has it.</exception>
+    /// <summary>Creates the directory if it is missing, and locks it.</summary>
+    /// <exception cref="DataDirectoryLockedException">Another process holds the lock.</exception>
     /// <exception cref="StorageException">It cannot be created or written.</exception>
     public static DataDirectory Open(string path, IDisk disk)
     {
@@ -45,7 +45,7 @@ public sealed class DataDirectory : IDisposable
     public string PathOf(string name) => System.IO.Path.Combine(Path, name);
 
     /// <summary>
-    /// Throws when the directory was removed or replaced. Open files go on taking writes then, and lose them.
+    /// Throws if the directory was removed or replaced. Writes to its open files would still succeed, but be lost.
     /// </summary>
     /// <exception cref="StorageException">The directory is no longer there.</exception>
     public void EnsurePresent()
@@ -54,6 +54,6 @@ public sealed class DataDirectory : IDisposable
             throw new StorageException($"The data directory '{Path}' vanished, and what is written there would be lost. Bring it back, then start the node.");
     }
 
-    /// <summary>Ends the lock.</summary>
+    /// <summary>Releases the lock.</summary>
     public void Dispose() => _lock.Dispose();
 }

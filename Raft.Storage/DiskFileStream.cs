@@ -1,6 +1,6 @@
 namespace Raft.Storage;
 
-/// <summary>Reads a file from its beginning. The stream owns the file.</summary>
+/// <summary>A read-only, seekable stream over a file. Disposing the stream closes the file.</summary>
 internal sealed class DiskFileStream(IDiskFile file) : Stream
 {
     private long _position;
@@ -37,7 +37,7 @@ internal sealed class DiskFileStream(IDiskFile file) : Stream
 
     public override void Flush()
     {
-        // It only reads.
+        // A read-only stream has nothing to flush.
     }
 
     public override void SetLength(long value) => throw new NotSupportedException();

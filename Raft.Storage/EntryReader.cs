@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Reads entries that are no longer in memory back from their segments, a window of consecutive records at a time.
-/// Serves one consumer that goes forward; a second one would make it read the same window again and again.
+/// Reads uncached entries from the segment files, one window of consecutive records at a time. It is designed for one
+/// sequential consumer; two would keep evicting each other's window.
 /// </summary>
 internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
 {
@@ -14,7 +14,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     private readonly List<LogEntry> _window = [];
     private LogEntry[] _slice = [];
 
-    /// <summary>Entries from an index on, as far as one window holds them.</summary>
+    /// <summary>Returns consecutive entries from an index on, up to the end of one window.</summary>
     public ReadOnlyMemory<LogEntry> Slice(long first, int maxCount, long maxBytes)
     {
         if (_slice.Length == 0 || first < _slice[0].Index || first > _slice[^1].Index)
@@ -32,10 +32,10 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         return _slice.AsMemory(start, count);
     }
 
-    /// <summary>Forgets the window, because the log has changed.</summary>
+    /// <summary>Discards the window. Call it when the log is truncated, compacted or reset.</summary>
     public void Forget() => _slice = [];
 
-    /// <summary>What the log knows of an entry without its payload.</summary>
+    /// <summary>Reads the header of an entry's record without its payload.</summary>
     public LogRecord HeadOf(long index)
     {
         LogPosition position = entries.PositionAt(index);
@@ -79,7 +79,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         _window.Clear();
     }
 
-    /// <summary>Not from the pool: whoever is sent an entry may keep its payload.</summary>
+    /// <summary>Reads into a new array rather than a pooled one, because callers may keep the payloads.</summary>
     private static ReadOnlyMemory<byte> Read(IDiskFile file, long offset, int size)
     {
         byte[] bytes = GC.AllocateUninitializedArray<byte>(size);

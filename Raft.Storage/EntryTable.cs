@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// What the log holds, by index: terms, places in the files, and the entries themselves as far as they are in memory.
-/// Chunks of fixed size, so that growth copies nothing and a slice is a view.
+/// The in-memory index of the log: each entry's term and file position, and a cache of the newest entries. It is stored
+/// in fixed-size chunks, so that growing copies nothing and a slice is a view into a chunk.
 /// </summary>
 internal sealed class EntryTable
 {
@@ -28,10 +28,10 @@ internal sealed class EntryTable
 
     public EntryId Last { get; private set; }
 
-    /// <summary>Bytes of the entries in memory. Read by anyone.</summary>
+    /// <summary>Bytes of the cached entries. Readable from any thread.</summary>
     public long CacheBytes => Volatile.Read(ref _cacheBytes);
 
-    /// <summary>Number of entries in memory. Read by anyone.</summary>
+    /// <summary>The number of cached entries. Readable from any thread.</summary>
     public long CacheEntries => Volatile.Read(ref _cacheEntries);
 
     public bool Holds(long index) => index > Base.Index && index <= Last.Index;
@@ -60,10 +60,10 @@ internal sealed class EntryTable
 
     public LogPosition PositionAt(long index) => LogPosition.Unpack(ChunkOf(index).Positions[Slot(index)]);
 
-    /// <summary>Where the first entry held stands, or null when none is held.</summary>
+    /// <summary>The file position of the first entry, or null if the log is empty.</summary>
     public LogPosition? FirstPosition => Last.Index > Base.Index ? PositionAt(Base.Index + 1) : null;
 
-    /// <summary>Adds the next entry and keeps it in memory.</summary>
+    /// <summary>Adds the next entry to the index and the cache.</summary>
     public void Add(in LogEntry entry, LogPosition position)
     {
         Chunk chunk = AddPlace(entry.Id, position);
@@ -73,7 +73,7 @@ internal sealed class EntryTable
         Count(chunk, 1, entry.Payload.Length);
     }
 
-    /// <summary>Adds the next entry, which is on file only. Nothing may be in memory yet.</summary>
+    /// <summary>Adds the next entry to the index only, during recovery. The cache must be empty.</summary>
     public void AddOnFile(EntryId id, LogPosition position)
     {
         AddPlace(id, position);
@@ -112,8 +112,9 @@ internal sealed class EntryTable
     }
 
     /// <summary>
-    /// Forgets the entries up to one. Those in memory are released a chunk at a time (<see cref="ReleaseRetired"/>):
-    /// releasing hundreds of thousands at once would hold everybody up for milliseconds.
+    /// Discards the entries up to and including <paramref name="through"/>. Their cached payloads are released later,
+    /// one chunk at a time (<see cref="ReleaseRetired"/>), because releasing hundreds of thousands at once would stall
+    /// consensus for milliseconds.
     /// </summary>
     public void CompactThrough(EntryId through)
     {
@@ -145,7 +146,8 @@ internal sealed class EntryTable
     }
 
     /// <summary>
-    /// Drops the oldest entries from memory while there is too much, among those up to an index and a place.
+    /// Evicts the oldest entries until the cache fits in <paramref name="maxBytes"/>. Only durable entries up to index
+    /// <paramref name="through"/> are evicted.
     /// </summary>
     public void Evict(long maxBytes, long through, LogPosition durable)
     {
@@ -158,7 +160,7 @@ internal sealed class EntryTable
         }
     }
 
-    /// <summary>Releases a chunk of entries that a compaction left in memory.</summary>
+    /// <summary>Releases one chunk of the cached entries that compaction discarded.</summary>
     public void ReleaseRetired()
     {
         if (_retired.TryDequeue(out LogEntry[]? entries))
@@ -231,7 +233,7 @@ internal sealed class EntryTable
         if (chunk.CacheEntries > 0)
         {
             if (chunk.CacheBytes > MostRetiredBytes)
-                LetGo(chunk.Entries!); // the next write may be far off
+                LetGo(chunk.Entries!); // too much memory to hold until the next write
             else
                 _retired.Enqueue(chunk.Entries!);
 
@@ -257,7 +259,7 @@ internal sealed class EntryTable
         _chunks.RemoveRange(first, count);
     }
 
-    /// <summary>Keeps the array of a chunk whose entries were all dropped.</summary>
+    /// <summary>Recycles the array of a chunk that has no cached entries left.</summary>
     private void RecycleEntries(Chunk chunk)
     {
         if (chunk.Entries is { } entries)

@@ -3,29 +3,29 @@ using Microsoft.Win32.SafeHandles;
 namespace Raft.Storage;
 
 /// <summary>
-/// Gives the room of a large file back bit by bit. Freed at once, on a disk that is told what is free (discard), every
-/// 100 MB hold the syncs of the log up for about 50 ms.
+/// Deletes a large file by truncating it in steps. On a file system mounted with discard, freeing it all at once stalls
+/// the log's syncs for about 50 ms per 100 MB.
 /// </summary>
 /// <remarks>
-/// The file has a second name meanwhile. One without a name is freed when the process is killed, and only then are its
-/// connections closed, by which the other members learn that a leader is dead.
+/// The file is kept under a temporary hard link meanwhile. If the process were killed, the kernel would free an
+/// unlinked file before closing the sockets, and the other members would be slow to notice that the leader is dead.
 /// </remarks>
 internal sealed class GradualRemoval
 {
-    /// <summary>Bytes that go at a time.</summary>
+    /// <summary>Bytes freed per step.</summary>
     public const long Step = 4 * 1024 * 1024;
 
     private readonly string _name;
 
     private GradualRemoval(string name) => _name = name;
 
-    /// <summary>Gives a file that is about to be replaced its second name.</summary>
-    /// <returns>Null where it is small, or that cannot be done: it goes at once then.</returns>
+    /// <summary>Creates the temporary hard link to a file that is about to be replaced.</summary>
+    /// <returns>Null if the file is small or cannot be linked; it is then freed at once.</returns>
     public static GradualRemoval? Begin(string path, string name)
     {
         try
         {
-            // What a symbolic link leads to is somebody else's.
+            // The target of a symbolic link is not ours to truncate.
             return OperatingSystem.IsLinux() && new FileInfo(path) is { LinkTarget: null, Length: > Step }
                 && LibC.Link(path, name) == 0 ? new GradualRemoval(name) : null;
         }
@@ -36,10 +36,10 @@ internal sealed class GradualRemoval
     }
 
     /// <summary>
-    /// Takes the second name away. The content is left as it is if the file has another one, or anybody has it open: an
-    /// operator may copy a snapshot at any time.
+    /// Removes the temporary link. The file is not truncated if it has another link or is open elsewhere, because an
+    /// operator may be copying the snapshot.
     /// </summary>
-    /// <returns>Whether it went in steps.</returns>
+    /// <returns>Whether the file was truncated in steps.</returns>
     public bool End()
     {
         bool isEmptied = TryEmpty();
@@ -66,7 +66,7 @@ internal sealed class GradualRemoval
             for (long left = RandomAccess.GetLength(file) - Step; left > 0; left -= Step)
             {
                 RandomAccess.SetLength(file, left);
-                Thread.Sleep(1); // for the log's turn
+                Thread.Sleep(1); // let the log's syncs through
             }
 
             return true;
@@ -74,7 +74,7 @@ internal sealed class GradualRemoval
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException
             or EntryPointNotFoundException)
         {
-            return false; // it goes all the same
+            return false; // the caller still deletes the file
         }
     }
 }

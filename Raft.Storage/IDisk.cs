@@ -1,6 +1,6 @@
 namespace Raft.Storage;
 
-/// <summary>How <see cref="IDisk.Open"/> treats what is there.</summary>
+/// <summary>The mode in which <see cref="IDisk.Open"/> opens a file.</summary>
 public enum DiskOpen
 {
     /// <summary>Read an existing file.</summary>
@@ -9,17 +9,18 @@ public enum DiskOpen
     /// <summary>Read and write an existing file.</summary>
     ReadWrite,
 
-    /// <summary>Create an empty file, in place of an existing one.</summary>
+    /// <summary>Create an empty file, replacing any existing one.</summary>
     Create,
 }
 
 /// <summary>
-/// Everything this library does to files. <see cref="PosixDisk"/> is the real one; tests put one in its place that
-/// loses, tears and refuses writes. Errors are <see cref="IOException"/> or <see cref="UnauthorizedAccessException"/>.
+/// The file system as this library uses it. <see cref="PosixDisk"/> is the real implementation; tests substitute one
+/// that loses, tears and fails writes. Errors are <see cref="IOException"/> or
+/// <see cref="UnauthorizedAccessException"/>.
 /// </summary>
 public interface IDisk
 {
-    /// <summary>Whether a file of this name is there.</summary>
+    /// <summary>Whether the file exists.</summary>
     bool Exists(string path);
 
     /// <summary>Creates a directory and its parents where they are missing; durable when it returns.</summary>
@@ -32,37 +33,33 @@ public interface IDisk
     IDiskFile Open(string path, DiskOpen how);
 
     /// <summary>
-    /// Gives a file another name, in place of a file that has it. Durable after <see cref="SyncDirectory"/>.
+    /// Renames a file, replacing any file with the new name. Durable after <see cref="SyncDirectory"/>.
     /// </summary>
     /// <exception cref="UnauthorizedAccessException">On Windows also if the file to be replaced is open.</exception>
     void Rename(string from, string to);
 
-    /// <summary>Removes a file; none of that name is no error. Durable after <see cref="SyncDirectory"/>.</summary>
+    /// <summary>Deletes a file if it exists. Durable after <see cref="SyncDirectory"/>.</summary>
     void Delete(string path);
 
     /// <summary>Makes creations, renames and removals in a directory durable.</summary>
     void SyncDirectory(string path);
 
-    /// <summary>
-    /// Bytes that may still be written to the disk that a directory is on; <see cref="long.MaxValue"/> if nobody knows.
-    /// </summary>
+    /// <summary>Returns the free bytes of the directory's file system, or {long.MaxValue} if unknown.</summary>
     long FreeBytes(string directory) => long.MaxValue;
 
-    /// <summary>
-    /// Bytes that the disk has that a directory is on; <see cref="long.MaxValue"/> if nobody knows.
-    /// </summary>
+    /// <summary>Returns the total bytes of the directory's file system, or {long.MaxValue} if unknown.</summary>
     long TotalBytes(string directory) => long.MaxValue;
 
     /// <summary>
-    /// Takes an exclusive lock that ends with the process, or returns null when another process has it.
+    /// Takes an exclusive lock that is released when the process exits. Returns null if another process holds it.
     /// </summary>
     IDisposable? Lock(string path);
 }
 
-/// <summary>An open file. Reads and writes name their offset, so several threads may use one file.</summary>
+/// <summary>An open file. Reads and writes take an explicit offset, so several threads may share it.</summary>
 public interface IDiskFile : IDisposable
 {
-    /// <summary>Where it was opened.</summary>
+    /// <summary>The path with which the file was opened.</summary>
     string Path { get; }
 
     /// <summary>Length in bytes.</summary>
@@ -76,13 +73,13 @@ public interface IDiskFile : IDisposable
     void Write(ReadOnlySpan<byte> bytes, long offset);
 
     /// <summary>
-    /// Asks that writing a range to the device begin, so that a later <see cref="Sync"/> has less to do. A hint: it
-    /// makes nothing durable, and a failure shows there.
+    /// Starts writeback of a range, so that a later <see cref="Sync"/> has less to do. This is only a hint: it makes
+    /// nothing durable, and the sync reports any failure.
     /// </summary>
     void BeginSync(long offset, long length)
     {
     }
 
-    /// <summary>Makes everything written so far durable, and the length with it.</summary>
+    /// <summary>Makes all previous writes and the file's length durable.</summary>
     void Sync();
 }

@@ -3,11 +3,11 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Raft.Storage;
 
-/// <summary>The few calls for which the base library has no name.</summary>
+/// <summary>System calls that the .NET base library does not expose.</summary>
 internal static partial class LibC
 {
     /// <summary>
-    /// For <see cref="SyncFileRange"/>: begin to write what is not being written, and wait for nothing.
+    /// SYNC_FILE_RANGE_WRITE for <see cref="SyncFileRange"/>: starts writeback without waiting for it.
     /// </summary>
     public const uint BeginWriting = 2;
 
@@ -21,7 +21,7 @@ internal static partial class LibC
     [LibraryImport("libc", EntryPoint = "sync_file_range", SetLastError = true)]
     public static partial int SyncFileRange(SafeFileHandle file, long offset, long length, uint flags);
 
-    /// <summary>Gives a file another name, which must be free.</summary>
+    /// <summary>Creates a hard link. The new name must not exist.</summary>
     [LibraryImport("libc", EntryPoint = "link", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int Link(string path, string name);
 
@@ -45,8 +45,8 @@ internal static partial class LibC
     public static nint OpenToRead(string path) => Uninterrupted(static path => Open(path, OpenReadOnly), path);
 
     /// <summary>
-    /// Makes a call again for as long as a signal interrupts it. That can happen to every call that may sleep, on
-    /// network and user-space file systems to fdatasync too (signal(7)), and tells nothing of the file.
+    /// Retries a call while it fails with EINTR. Any blocking call can be interrupted by a signal, even fdatasync on
+    /// network and FUSE file systems (signal(7)), and that is not an I/O error.
     /// </summary>
     public static nint Uninterrupted<T>(Func<T, nint> call, T argument)
     {
@@ -60,38 +60,39 @@ internal static partial class LibC
         return result;
     }
 
-    /// <summary>The error of what could only be had by waiting.</summary>
+    /// <summary>The value of EWOULDBLOCK on this platform.</summary>
     public static int WouldBlock => OperatingSystem.IsLinux() ? 11 : 35;
 
     /// <summary>
-    /// False when another process has the lock. A file system without locks is used without, as the base library does.
+    /// Takes an exclusive flock, and returns false if another process holds it. Like the base library, it proceeds
+    /// without a lock on a file system that has none.
     /// </summary>
     public static bool TryLock(SafeFileHandle file) =>
         Uninterrupted(static file => Lock(file, LockExclusively | DoNotWait), file) == 0
             || Marshal.GetLastPInvokeError() != WouldBlock;
 
-    /// <summary>Whether a file is known to have just one name. Linux only.</summary>
+    /// <summary>Whether the file is known to have exactly one hard link. Linux only.</summary>
     public static bool HasOneName(SafeFileHandle file)
     {
         const int ofDescriptor = 0x1000, links = 4;
-        Span<uint> status = stackalloc uint[64]; // struct statx: first what it tells, and fifth the number of names
+        Span<uint> status = stackalloc uint[64]; // struct statx: [0] is stx_mask, [4] is stx_nlink
         return Status(file, "", ofDescriptor, links, status) == 0 && (status[0] & links) != 0 && status[4] == 1;
     }
 
     /// <summary>
-    /// Whether a file is known to be open nowhere else, in any process: only then is there a lease to write (fcntl(2)).
-    /// Linux only.
+    /// Whether the file is known to be open nowhere else, in any process. It tests this by taking a write lease, which
+    /// the kernel grants only in that case (fcntl(2)). Linux only.
     /// </summary>
     public static bool IsOnlyOneOpen(SafeFileHandle file)
     {
         const int setSignal = 10, urgent = 23, setLease = 1024, write = 1, none = 2;
 
-        // Whoever opens it during the lease causes a signal, and the usual one would end this process.
+        // An open during the lease raises a signal. Select SIGURG, because the default SIGIO would kill this process.
         return Control(file, setSignal, urgent) == 0 && Control(file, setLease, write) == 0
             && Control(file, setLease, none) == 0;
     }
 
-    /// <summary>An eventfd: a counter that a thread can sleep on.</summary>
+    /// <summary>Creates an eventfd, on which a thread can sleep until it is signalled.</summary>
     public static SafeFileHandle OpenEvent()
     {
         int descriptor = EventFile(0, CloseOnExec);
@@ -105,7 +106,7 @@ internal static partial class LibC
     }
 
     /// <summary>Sleeps until the event is set, and resets it.</summary>
-    /// <returns>False when the time passed.</returns>
+    /// <returns>False on timeout.</returns>
     public static bool WaitForEvent(SafeFileHandle eventFile, int milliseconds)
     {
         if (milliseconds != Timeout.Infinite && !IsSetWithin(eventFile, milliseconds))
@@ -115,7 +116,7 @@ internal static partial class LibC
             ? true : throw LastError("read", "eventfd");
     }
 
-    /// <summary>The error that the last call left behind.</summary>
+    /// <summary>Creates an exception from the errno of the last call.</summary>
     public static IOException LastError(string what, string path)
     {
         int error = Marshal.GetLastPInvokeError();

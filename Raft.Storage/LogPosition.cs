@@ -1,8 +1,8 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// A place in the log's files. A place is written once in the life of a log, so a record that names its own place can
-/// never be taken for another.
+/// A position in the log's files: a segment number and a byte offset. Segment numbers are never reused, so a record
+/// that stores its own position cannot be mistaken for a stale one in a recycled file.
 /// </summary>
 internal readonly record struct LogPosition(uint Segment, uint Offset) : IComparable<LogPosition>
 {

@@ -3,42 +3,43 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>What a record of the log file says. Written to disk: the numbers never change.</summary>
+/// <summary>The kind of a record in a segment file. The values are stored on disk; never change them.</summary>
 internal enum RecordKind : byte
 {
-    /// <summary>An application entry; the first three equal <see cref="EntryType"/>.</summary>
+    /// <summary>An application entry. The first three values equal those of <see cref="EntryType"/>.</summary>
     Application = EntryType.Application,
 
-    /// <summary>A leader's first entry.</summary>
+    /// <summary>The no-op entry that starts a leader's term.</summary>
     Noop = EntryType.Noop,
 
     /// <summary>A membership entry.</summary>
     Configuration = EntryType.Configuration,
 
-    /// <summary>First in a segment. Id: the last entry before it; payload: the base at that point.</summary>
+    /// <summary>The first record of a segment. Its id is the log's last entry and its payload the log's base.</summary>
     Start = 16,
 
     /// <summary>The entries after this id are removed.</summary>
     Truncate = 17,
 
-    /// <summary>The entries up to this id are forgotten: a snapshot covers them.</summary>
+    /// <summary>The entries up to this id are discarded, because a snapshot covers them.</summary>
     Compact = 18,
 
-    /// <summary>All entries are forgotten, the log goes on after this id.</summary>
+    /// <summary>All entries are discarded, and the log continues after this id.</summary>
     Reset = 19,
 
-    /// <summary>Says nothing but that all before it is durable, for a log that falls idle or is closed.</summary>
+    /// <summary>Only records that everything before it is durable. Written when the log goes idle or closes.</summary>
     Mark = 20,
 }
 
 /// <summary>
-/// Head of a record: CRC32C of the segment's salt, the rest and the payload, payload length, own place, place up to
-/// which the log was durable when this was written, term, index, time, kind. Little endian, followed by the payload.
+/// The header of a record, which the payload follows. Its fields are little-endian: a CRC-32C (seeded with the
+/// segment's salt, over the rest of the header and the payload), the payload length, the record's own position, the
+/// position up to which the log was durable when it was written, term, index, time and kind.
 /// </summary>
 /// <remarks>
-/// <see cref="Durable"/> is what tells damage from a torn tail. A power cut may keep a later part of what was not
-/// synced and lose an earlier one; but a record that was durable when a later one was written was on disk, so if it
-/// cannot be read now, the disk damaged it.
+/// <see cref="Durable"/> lets recovery distinguish corruption from a torn tail. A power failure may persist a later
+/// unsynced record and lose an earlier one, so a gap alone proves nothing. But if a later record says that the
+/// unreadable position was already durable, the disk has corrupted it.
 /// </remarks>
 internal readonly record struct LogRecord(
     LogPosition Position, LogPosition Durable, EntryId Id, long Time, RecordKind Kind, int PayloadLength)
@@ -56,7 +57,7 @@ internal readonly record struct LogRecord(
 
     public LogPosition End => Position.Plus(Size);
 
-    /// <summary>Writes the head without durable position and CRC, which <see cref="Seal"/> adds.</summary>
+    /// <summary>Writes the header except for the durable position and the CRC, which <see cref="Seal"/> adds.</summary>
     public void Write(Span<byte> head)
     {
         BinaryPrimitives.WriteInt32LittleEndian(head[4..], PayloadLength);
@@ -67,11 +68,11 @@ internal readonly record struct LogRecord(
         BinaryPrimitives.WriteInt32LittleEndian(head[48..], (byte)Kind);
     }
 
-    /// <summary>Completes a head in place.</summary>
-    /// <param name="head">The head, followed by the payload unless that is <paramref name="elsewhere"/>.</param>
-    /// <param name="durable">Place up to which the log is durable now.</param>
-    /// <param name="elsewhere">A payload that does not follow its head in memory.</param>
-    /// <param name="salt">Of the segment.</param>
+    /// <summary>Completes a header in place with the durable position and the CRC.</summary>
+    /// <param name="head">The header, followed by the payload unless that is passed separately.</param>
+    /// <param name="durable">The position up to which the log is durable now.</param>
+    /// <param name="elsewhere">The payload, if it does not follow the header in memory.</param>
+    /// <param name="salt">The segment's checksum seed.</param>
     public static void Seal(Span<byte> head, LogPosition durable, ReadOnlySpan<byte> elsewhere, uint salt)
     {
         BinaryPrimitives.WriteUInt64LittleEndian(head[16..], durable.Packed);
@@ -79,12 +80,16 @@ internal readonly record struct LogRecord(
         BinaryPrimitives.WriteUInt32LittleEndian(head, crc);
     }
 
-    /// <summary>Place and payload length of a head that this process wrote.</summary>
+    /// <summary>
+    /// Reads the position and payload length of a header that this process wrote, without validation.
+    /// </summary>
     public static (LogPosition Position, int PayloadLength) Peek(ReadOnlySpan<byte> head) => (
         LogPosition.Unpack(BinaryPrimitives.ReadUInt64LittleEndian(head[8..])),
         BinaryPrimitives.ReadInt32LittleEndian(head[4..]));
 
-    /// <summary>Reads a head; false when it cannot be one at this place. Its checksum is not looked at.</summary>
+    /// <summary>
+    /// Parses a header, and returns false if it is not valid for this position. The CRC is not checked.
+    /// </summary>
     public static bool TryRead(ReadOnlySpan<byte> head, LogPosition expected, out LogRecord record)
     {
         record = default;

@@ -3,11 +3,12 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Reads the segments that a log left behind, decides which records count, and leaves files that can be written on.
+/// Recovers the log at startup: replays the segments' records, finds the end of the log, and prepares the files for
+/// appending.
 /// </summary>
 /// <remarks>
-/// The order of what it writes lets a crash in the middle be recovered from in the same way: first the tail that does
-/// not hold is overwritten with zeros, then what holds but was not proven durable is written again, then all is synced.
+/// Recovery is itself crash-safe because of the order of its writes: it zeroes the torn tail, rewrites the valid
+/// records that are not proven durable, and then syncs.
 /// </remarks>
 internal sealed class LogRecovery
 {
@@ -67,7 +68,7 @@ internal sealed class LogRecovery
         }
     }
 
-    /// <summary>Reads a log, of whatever node, and changes nothing.</summary>
+    /// <summary>Reads any node's log without modifying it.</summary>
     public static LogRecovery Inspect(IDisk disk, string directory, string logName)
     {
         LogRecovery recovery = new(disk, directory, logName, null);
@@ -89,7 +90,7 @@ internal sealed class LogRecovery
         _leftovers.ForEach(segment => segment.Dispose());
     }
 
-    /// <summary>Removes segments whose making was interrupted, and those that waited to become others.</summary>
+    /// <summary>Deletes partly created segments and spare files.</summary>
     private void RemoveUnfinished()
     {
         foreach (string name in _disk.List(_directory))
@@ -115,8 +116,8 @@ internal sealed class LogRecovery
         {
             if (_segments.Count > 0 && _segments[^1].Sequence + 1 != sequence)
             {
-                // Either an interrupted compaction left these files, or files are missing: the records behind the gap
-                // will tell.
+                // A gap in the sequence: either an interrupted compaction left the earlier files, or files are missing.
+                // Replaying the records after the gap shows which.
                 _leftovers.AddRange(_segments);
                 _segments.Clear();
             }
@@ -157,9 +158,9 @@ internal sealed class LogRecovery
     }
 
     /// <summary>
-    /// Whether the log ends where no record could be read. It does unless a later record proves that this place was
-    /// written and durable before.
+    /// Decides whether the log ends at the first unreadable position, or continues in the next segment.
     /// </summary>
+    /// <returns>True if the log ends there.</returns>
     private bool IsTail(int at, RecordReader reader, LogPosition stop)
     {
         bool goesOn = false;
@@ -170,7 +171,7 @@ internal sealed class LogRecovery
 
             long from = i == at ? stop.Offset : SegmentFile.HeaderSize;
             if (i > at && reader.TryRead(from, out LogRecord start) && start.Durable == stop)
-                return false; // the segment is simply full, and was synced before the next was begun
+                return false; // the segment is full, and was synced before the next one was started
 
             if (reader.TryFind(from, record => record.Durable > stop, out LogRecord witness))
             {
@@ -238,7 +239,7 @@ internal sealed class LogRecovery
         return true;
     }
 
-    /// <summary>Segments before the first one are gone, so entries that were in them may be named.</summary>
+    /// <summary>Replays a truncation, which may refer to an entry in a segment that has since been deleted.</summary>
     private bool TryTruncate(EntryId last)
     {
         if (last.Index < _entries.Base.Index)
@@ -277,7 +278,7 @@ internal sealed class LogRecovery
         return true;
     }
 
-    /// <summary>Leaves files that go on where the log ends.</summary>
+    /// <summary>Clears the torn tail and makes the recovered log durable, so that appending can continue.</summary>
     private void Finish()
     {
         foreach (SegmentFile segment in _segments.Where(s => s.Sequence >= _end.Segment))
@@ -298,8 +299,8 @@ internal sealed class LogRecovery
     }
 
     /// <summary>
-    /// Writes again what is not proven durable. It may be in the page cache only, and marked clean there by an fsync
-    /// that failed in an earlier run of the node: then a sync alone would report success and store nothing.
+    /// Rewrites the records that are not proven durable. They may exist only in the page cache, marked clean by an
+    /// fsync that failed in an earlier run. A sync alone would then report success and write nothing.
     /// </summary>
     private void WriteAgain(SegmentFile segment)
     {
@@ -316,7 +317,7 @@ internal sealed class LogRecovery
         }
     }
 
-    /// <summary>Completes a compaction: segments before the first entry held.</summary>
+    /// <summary>Completes an interrupted compaction by deleting the segments before the first entry.</summary>
     private void RemoveUnused()
     {
         uint first = (_entries.FirstPosition ?? Tail.Next).Segment;

@@ -1,15 +1,15 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// How much room the log has on its disk. The disk is asked only now and then; in between counts by how much the files
-/// have grown.
+/// Tracks the free disk space available to the log. The file system is queried only occasionally; in between, the
+/// growth of the log's files is subtracted.
 /// </summary>
 internal sealed class LogRoom
 {
-    // The disk is asked again after the files have grown by so much.
+    // Query the file system again after the files have grown by this many bytes.
     private const int LookAfter = 1024 * 1024;
 
-    // With less room than for so many files none is filled ahead of its use or kept for later.
+    // With less free space than this many segments, files are neither preallocated nor kept as spares.
     private const int AmpleFiles = 8;
 
     private readonly DataDirectory _directory;
@@ -27,14 +27,14 @@ internal sealed class LogRoom
         _reserve = Math.Min(options.Reserve, Free / 2);
     }
 
-    /// <summary>Free bytes; <see cref="long.MaxValue"/> if nobody knows. Any thread.</summary>
+    /// <summary>Estimated free bytes, or {long.MaxValue} if unknown. Readable from any thread.</summary>
     public long Free => Volatile.Read(ref _end) is var end && end == long.MaxValue
         ? end : Math.Max(0, end - Volatile.Read(ref _grown));
 
-    /// <summary>Whether room is short. Any thread.</summary>
+    /// <summary>Whether free space is too low for preallocated and spare files. Readable from any thread.</summary>
     public bool IsShort => Free < _ample;
 
-    /// <summary>Asks the disk. Any thread.</summary>
+    /// <summary>Queries the file system for its free space. Callable from any thread.</summary>
     public void Look()
     {
         long grown = Volatile.Read(ref _grown);
@@ -42,8 +42,8 @@ internal sealed class LogRoom
         Volatile.Write(ref _end, free > long.MaxValue - grown ? long.MaxValue : free + grown);
     }
 
-    /// <summary>A file is about to grow. On the log's thread.</summary>
-    /// <exception cref="IOException">That would take what is reserved.</exception>
+    /// <summary>Accounts for a file that is about to grow. Called on the syncer's thread.</summary>
+    /// <exception cref="IOException">The free space has fallen below the reserve.</exception>
     public void Take(long bytes)
     {
         if (_grown - _lookedAt >= LookAfter || Free < _reserve)

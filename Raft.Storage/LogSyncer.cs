@@ -1,17 +1,15 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// One thread that writes what was gathered and syncs it, over and over; what is appended meanwhile shares the next
-/// sync.
+/// The thread that writes and syncs the log in batches (group commit): records appended during one sync share the next.
 /// </summary>
 /// <remarks>
-/// A segment is synced before the next one gets its first record, so unsynced bytes are in one file only.
-/// The first failure is final: the kernel may have dropped the dirty pages and report success the next time.
+/// A segment is synced before the next one gets its first record, so only one file ever has unsynced bytes. A failed
+/// write or sync is never retried, because the kernel may have dropped the dirty pages and would then report success.
 /// </remarks>
 internal sealed class LogSyncer : IDisposable
 {
-    // More than this is written and synced in pieces: each piece is progress, while one long sync looks like a disk
-    // that stalls.
+    // A larger batch is written and synced in pieces of this size, so that it is not mistaken for a stalled disk.
     private const int PieceBytes = 8 * 1024 * 1024;
 
     private static readonly TimeSpan PresenceCheckInterval = TimeSpan.FromMilliseconds(250);
@@ -66,16 +64,16 @@ internal sealed class LogSyncer : IDisposable
 
     public SyncStatistics Statistics { get; } = new();
 
-    /// <summary>Bytes of all records that were written. Read by anyone.</summary>
+    /// <summary>Total bytes of records written. Readable from any thread.</summary>
     public long Written => Volatile.Read(ref _writtenBytes);
 
     /// <summary>Whether writes are synced before they count as durable.</summary>
     public bool DoesSync { get; set; }
 
-    /// <summary>Records before this place count as durable.</summary>
+    /// <summary>Records before this position count as durable.</summary>
     public LogPosition Durable => LogPosition.Unpack(Volatile.Read(ref _durable));
 
-    /// <summary>Asks the thread to sync what was gathered.</summary>
+    /// <summary>Wakes the thread if there are records to write.</summary>
     public void Signal()
     {
         if (_writer.HasPending)
@@ -85,10 +83,10 @@ internal sealed class LogSyncer : IDisposable
         }
     }
 
-    /// <summary>Whether somebody has asked since the last time. For who does the thread's work.</summary>
+    /// <summary>Returns and clears the request flag that <see cref="Signal"/> sets.</summary>
     public bool TakeRequest() => Interlocked.Exchange(ref _isAsked, 0) != 0;
 
-    /// <summary>Writes and syncs what was gathered, once.</summary>
+    /// <summary>Writes and syncs one batch.</summary>
     /// <returns>False when there was nothing to do or the log has failed.</returns>
     public bool SyncOnce()
     {
@@ -107,7 +105,7 @@ internal sealed class LogSyncer : IDisposable
         return true;
     }
 
-    /// <summary>Removes files that are kept for later where room is short. Any thread.</summary>
+    /// <summary>Deletes the spare files if disk space is low. Callable from any thread.</summary>
     public void GiveBackSpares()
     {
         if (_segments.IsWasteful)
@@ -115,7 +113,7 @@ internal sealed class LogSyncer : IDisposable
     }
 
     /// <summary>
-    /// Writes a record that proves everything before it durable, for a log that has nothing else to write.
+    /// Writes a mark record when the log is idle, so that recovery can tell that the last batch was durable.
     /// </summary>
     public void MarkIdle()
     {
@@ -126,7 +124,7 @@ internal sealed class LogSyncer : IDisposable
         }
     }
 
-    /// <summary>Writes what is left, marks the end and stops.</summary>
+    /// <summary>Writes the remaining records and a mark, and stops the thread.</summary>
     public void Dispose()
     {
         _stop = true;
@@ -261,7 +259,7 @@ internal sealed class LogSyncer : IDisposable
         }
     }
 
-    /// <summary>Syncs a part early. Nothing is reported as durable before the whole batch is.</summary>
+    /// <summary>Syncs part of a large batch. Nothing is reported as durable until the whole batch is.</summary>
     private void SyncPiece()
     {
         if (DoesSync)
@@ -274,7 +272,7 @@ internal sealed class LogSyncer : IDisposable
     private void Enter(LogPosition position)
     {
         if (_segment is not null)
-            SyncSegment(); // whatever the option says: recovery relies on it
+            SyncSegment(); // even with fsync off, because recovery relies on it
 
         _segment = _segments.GetOrCreate(position.Segment);
         _entered = Platform.Timestamp;
@@ -314,11 +312,11 @@ internal sealed class LogSyncer : IDisposable
             Remove(below);
     }
 
-    // A closure is allocated where its method begins. These are methods of their own, so that a sync without such work
+    // A closure is allocated on entry to its method. Remove and Prepare are separate methods so that an ordinary sync
     // allocates nothing.
     private void Remove(uint below) => InBackground(() => _segments.RemoveBelow(below));
 
-    /// <summary>Makes the next segment ahead of its use, so that no write has to wait for it.</summary>
+    /// <summary>Creates the next segment in advance, so that no write has to wait for it.</summary>
     private void PrepareNextSegment()
     {
         if (_segment is null || _written.Offset < _options.SegmentBytes / 4)
@@ -343,8 +341,8 @@ internal sealed class LogSyncer : IDisposable
     });
 
     /// <summary>
-    /// Does work that is not urgent. A failure loses nothing: a segment that could not be made is tried again when it
-    /// is needed, and one that could not be removed when the log is next opened.
+    /// Runs file maintenance on the thread pool. I/O errors are ignored: a segment is created again when it is needed,
+    /// and one that could not be deleted is deleted when the log is next opened.
     /// </summary>
     private void InBackground(Action work)
     {

@@ -2,7 +2,7 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>Describes an application's entry in one line; null leaves the entry out.</summary>
+/// <summary>Describes an application entry in one line, or returns null to omit the entry.</summary>
 internal delegate string? EntryDescriber(ReadOnlySpan<byte> payload);
 
 /// <summary>Prints and checks log files offline. It changes nothing, and takes no lock.</summary>
@@ -17,11 +17,11 @@ public static class LogTool
     /// <returns>Whether the header could be read.</returns>
     public static bool Show(string file, TextWriter output) => Show(file, output, static _ => "", isSearch: false);
 
-    /// <summary>The same, with a description of each entry.</summary>
+    /// <summary>Prints a segment file with a description of each entry.</summary>
     /// <param name="file">A segment of the log.</param>
-    /// <param name="output">For a person.</param>
-    /// <param name="describe">Knows the application's entries.</param>
-    /// <param name="isSearch">Leaves out Raft's own records, except those that remove entries.</param>
+    /// <param name="output">Receives the human-readable listing.</param>
+    /// <param name="describe">Decodes application entries.</param>
+    /// <param name="isSearch">Whether to omit Raft's own records, except truncations and resets.</param>
     internal static bool Show(string file, TextWriter output, EntryDescriber describe, bool isSearch)
     {
         try
@@ -44,8 +44,8 @@ public static class LogTool
         }
     }
 
-    /// <summary>Checks all logs in a directory as a start of the node would.</summary>
-    /// <returns>Whether they are sound. The snapshot and the metadata are not checked.</returns>
+    /// <summary>Checks all logs in a directory as recovery at startup would.</summary>
+    /// <returns>Whether they are intact. The snapshot and the metadata are not checked.</returns>
     public static bool Verify(string directory, TextWriter output)
     {
         try
@@ -79,7 +79,7 @@ public static class LogTool
         [.. SegmentsIn(directory).Select(name => name[..^SequenceLength]).Distinct()];
 
     /// <summary>Checks one log.</summary>
-    /// <returns>The entry after which it begins.</returns>
+    /// <returns>The log's base: the entry before its first one.</returns>
     /// <exception cref="StorageException">It is damaged.</exception>
     internal static EntryId Verify(string directory, string log, TextWriter output)
     {

@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Where consensus and syncer meet: encodes records, gives each its place, and gathers them until the syncer takes the
-/// batch. The lock is held for an encoding or a swap, never for a write.
+/// The buffer between consensus and <see cref="LogSyncer"/>. It encodes records, assigns their file positions, and
+/// batches them until the syncer takes the batch. The lock is held only to encode or swap, never during I/O.
 /// </summary>
 internal sealed class LogWriter
 {
@@ -35,13 +35,13 @@ internal sealed class LogWriter
         CountBytes();
     }
 
-    /// <summary>Bytes of files that hold records behind the base.</summary>
+    /// <summary>Bytes of the records after the log's base.</summary>
     public long LiveBytes => Volatile.Read(ref _liveBytes);
 
-    /// <summary>Bytes of all records so far. Read by anyone.</summary>
+    /// <summary>Total bytes of records appended. Readable from any thread.</summary>
     public long Appended => Volatile.Read(ref _appended);
 
-    /// <summary>Whether anything was gathered; may be asked without the lock.</summary>
+    /// <summary>Whether any records wait to be written. Readable without the lock.</summary>
     public bool HasPending => !Volatile.Read(ref _filling).IsEmpty;
 
     public LogPosition Append(in LogEntry entry)
@@ -65,7 +65,9 @@ internal sealed class LogWriter
         }
     }
 
-    /// <summary>Entries up to <paramref name="through"/> go, and the segments before the first that stays.</summary>
+    /// <summary>
+    /// Appends a compaction record. The segments before <paramref name="firstLive"/> are removed once it is durable.
+    /// </summary>
     public void Compact(EntryId through, LogPosition? firstLive)
     {
         lock (_gate)
@@ -95,8 +97,8 @@ internal sealed class LogWriter
             Put(RecordKind.Mark, _last, 0, default);
     }
 
-    /// <summary>Exchanges what was gathered for an empty batch.</summary>
-    /// <returns>False when nothing was gathered.</returns>
+    /// <summary>Swaps the caller's empty batch for the pending one.</summary>
+    /// <returns>False if no records are pending.</returns>
     public bool TryTake(ref WriteBatch batch)
     {
         lock (_gate)
@@ -109,7 +111,7 @@ internal sealed class LogWriter
         }
     }
 
-    /// <summary>After a failure nothing is written any more; what is appended from then on is in memory only.</summary>
+    /// <summary>Stops buffering after an I/O failure. Entries appended later exist only in memory.</summary>
     public void Close()
     {
         lock (_gate)
@@ -189,5 +191,5 @@ internal sealed class LogWriter
     private void CountBytes() => Volatile.Write(ref _liveBytes, _fullBytes + _next.Offset - _firstLive.Offset);
 }
 
-/// <summary>Where a recovered log goes on, and the used bytes of the segments before.</summary>
+/// <summary>The position at which a recovered log continues, and the used bytes of the earlier segments.</summary>
 internal readonly record struct LogTail(LogPosition Next, IReadOnlyList<(uint Segment, long Bytes)> FullSegments);

@@ -8,12 +8,12 @@ namespace Raft.Storage;
 /// synced one after the other.
 /// </summary>
 /// <remarks>
-/// A crash can tear one copy only, and damage to one copy is survived: the other one is as new as the last
-/// <see cref="Save"/> that returned. Overwriting in place keeps an election free of journal commits.
+/// A crash can tear only one copy, and corruption of one copy is tolerated, because the other is at least as new as the
+/// last <see cref="Save"/> that returned. Overwriting in place avoids file system journal commits during an election.
 /// </remarks>
 public sealed class MetadataFile : IDisposable
 {
-    /// <summary>Its name in the data directory.</summary>
+    /// <summary>The file's name in the data directory.</summary>
     public const string FileName = "raft.meta";
 
     private const int CopyOffset = 4096;
@@ -38,7 +38,7 @@ public sealed class MetadataFile : IDisposable
         (Current, _isWhole) = Load(file, out _generation);
     }
 
-    /// <summary>What is on disk.</summary>
+    /// <summary>The metadata that was last loaded or saved.</summary>
     public Metadata Current { get; private set; }
 
     /// <summary>Opens the file, or creates it for a node that belongs to no cluster.</summary>
@@ -162,7 +162,9 @@ public sealed class MetadataFile : IDisposable
         return (newest, hasFirst && hasSecond && firstGeneration == secondGeneration);
     }
 
-    /// <summary>After a crash between the two copies only one holds what this process now acts upon.</summary>
+    /// <summary>
+    /// Rewrites both copies if they differ or one is corrupt, so that the state in use is redundant again.
+    /// </summary>
     private void Repair()
     {
         if (!_isWhole)

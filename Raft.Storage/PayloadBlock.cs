@@ -5,18 +5,20 @@ using System.Runtime.InteropServices;
 namespace Raft.Storage;
 
 /// <summary>
-/// A pooled block of memory that many payloads are packed into. It is counted: the producer holds one reference while
-/// it fills the block, the log one for each entry in its cache, a transport one while a message waits. The memory goes
-/// back to the pool with the last one.
+/// A pooled, reference-counted block of memory that holds many payloads. The producer holds one reference while it
+/// fills the block, the log one for each cached entry, and a transport one for each queued message. Releasing the last
+/// reference returns the block to the pool.
 /// </summary>
-/// <remarks>One thread fills a block; any thread may retain and release it.</remarks>
+/// <remarks>
+/// One thread fills a block; any thread may retain and release it.
+/// </remarks>
 public sealed class PayloadBlock : MemoryManager<byte>
 {
     /// <summary>Bytes of a block, unless a single payload needs more.</summary>
     public const int StandardCapacity = 64 * 1024;
 
-    // 2 MiB: enough for what is appended between two batches. A log gives back as many blocks as it takes once all
-    // nodes have what is in them.
+    // 2 MiB in all, enough for the entries appended between two batches. In the steady state the log releases blocks as
+    // fast as it takes them.
     private const int MaxPooled = 32;
 
     private static readonly ConcurrentQueue<PayloadBlock> Pool = new();
@@ -27,14 +29,14 @@ public sealed class PayloadBlock : MemoryManager<byte>
 
     private PayloadBlock(byte[] bytes) => _bytes = bytes;
 
-    /// <summary>Bytes it can hold.</summary>
+    /// <summary>The block's size in bytes.</summary>
     public int Capacity => _bytes.Length;
 
     /// <summary>Bytes still free.</summary>
     public int Free => _bytes.Length - _length;
 
-    /// <summary>An empty block with one reference, the caller's.</summary>
-    /// <param name="capacity">Bytes wanted; at least <see cref="StandardCapacity"/> are given.</param>
+    /// <summary>Returns an empty block with one reference, which the caller owns.</summary>
+    /// <param name="capacity">The minimum size. A block is never smaller than <see cref="StandardCapacity"/>.</param>
     public static PayloadBlock Rent(int capacity = StandardCapacity)
     {
         if (capacity > StandardCapacity || !Pool.TryDequeue(out PayloadBlock? block))
@@ -52,7 +54,7 @@ public sealed class PayloadBlock : MemoryManager<byte>
             block.Retain();
     }
 
-    /// <summary>Gives back a reference to the block that backs some memory, if one does.</summary>
+    /// <summary>Releases a reference to the block that backs some memory, if one does.</summary>
     public static void Release(ReadOnlyMemory<byte> memory)
     {
         if (MemoryMarshal.TryGetMemoryManager(memory, out PayloadBlock? block))
@@ -62,8 +64,8 @@ public sealed class PayloadBlock : MemoryManager<byte>
     /// <summary>Adds a reference. The caller must hold one, or know that another holder does.</summary>
     public void Retain() => Interlocked.Increment(ref _references);
 
-    /// <summary>Gives back a reference.</summary>
-    /// <exception cref="InvalidOperationException">More references were given back than taken.</exception>
+    /// <summary>Releases a reference.</summary>
+    /// <exception cref="InvalidOperationException">The block was released more often than it was retained.</exception>
     public void Release()
     {
         int left = Interlocked.Decrement(ref _references);
@@ -79,7 +81,7 @@ public sealed class PayloadBlock : MemoryManager<byte>
     }
 
     /// <summary>
-    /// Copies bytes behind those already in the block. The memory returned is valid while a reference is held.
+    /// Appends a copy of the bytes to the block. The returned memory is valid while a reference is held.
     /// </summary>
     /// <exception cref="ArgumentException">They do not fit (<see cref="Free"/>).</exception>
     public ReadOnlyMemory<byte> Append(ReadOnlySpan<byte> bytes)
@@ -91,7 +93,7 @@ public sealed class PayloadBlock : MemoryManager<byte>
     /// <summary>The free part, for a producer that fills it itself and then calls <see cref="Advance"/>.</summary>
     public Memory<byte> FreeMemory => CreateMemory(_length, Free);
 
-    /// <summary>Takes the next bytes of the free part as filled.</summary>
+    /// <summary>Marks the next <paramref name="count"/> free bytes as filled and returns them.</summary>
     public ReadOnlyMemory<byte> Advance(int count)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan((uint)count, (uint)Free);

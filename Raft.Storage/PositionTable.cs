@@ -1,9 +1,9 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// Places of consecutive entries in the files. A log of millions of small entries keeps little more than two bytes for
-/// each: how far it stands behind the first of its group. Where that does not fit, as behind a long entry, a table
-/// holds whole places.
+/// The file positions of consecutive entries, in little more than two bytes each: a position is stored as a 16-bit
+/// offset from the first of its group. If an offset does not fit, as after a large entry, the table switches to full
+/// 64-bit positions.
 /// </summary>
 internal sealed class PositionTable(int size)
 {
@@ -16,7 +16,7 @@ internal sealed class PositionTable(int size)
 
     public ulong this[int slot] => _wide is { } wide ? wide[slot] : _groups[slot >> GroupBits] + _distances![slot];
 
-    /// <summary>Notes the place of the entry behind the last one, or of the first one.</summary>
+    /// <summary>Stores the position of the next entry. Slots must be set in ascending order.</summary>
     public void Set(int slot, ulong position)
     {
         ref ulong first = ref _groups[slot >> GroupBits];
@@ -41,7 +41,7 @@ internal sealed class PositionTable(int size)
             _wide[slot] = position;
     }
 
-    /// <summary>Forgets all places.</summary>
+    /// <summary>Empties the table for reuse.</summary>
     public void Clear()
     {
         _isEmpty = true;

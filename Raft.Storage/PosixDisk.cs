@@ -61,7 +61,7 @@ public sealed class PosixDisk : IDisk
     /// <inheritdoc/>
     public long TotalBytes(string directory) => Ask(directory, static disk => disk.TotalSize);
 
-    /// <summary>Whether a file of any disk is one of the operating system's.</summary>
+    /// <summary>Whether the file is a real one, as opposed to a simulated one.</summary>
     internal static bool Has(IDiskFile? file) => file is PosixFile;
 
     private static long Ask(string directory, Func<DriveInfo, long> question)
@@ -75,7 +75,7 @@ public sealed class PosixDisk : IDisk
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or ArgumentException)
         {
-            return long.MaxValue; // what is wrong with the disk shows when it is written to
+            return long.MaxValue; // a real disk fault is reported by the next write
         }
     }
 
@@ -101,7 +101,9 @@ public sealed class PosixDisk : IDisk
         return null;
     }
 
-    /// <summary>Any other error, as that of a file system that is read-only, is no lock.</summary>
+    /// <summary>
+    /// Whether the error means that another process holds the lock, not that the disk is read-only, say.
+    /// </summary>
     private static bool IsTaken(IOException exception)
     {
         const int sharingViolation = unchecked((int)0x80070020);

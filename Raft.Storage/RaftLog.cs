@@ -3,18 +3,18 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// The log on disk. Consensus calls everything that <see cref="IRaftLog"/> names, one call at a time; one thread of the
-/// log's own writes and syncs what was appended and reports how far it is durable.
+/// A durable <see cref="IRaftLog"/> in segment files. The methods of that interface must be called one at a time, by
+/// the consensus thread. A background thread writes and syncs the appended entries and reports their durability.
 /// </summary>
 /// <remarks>
-/// The files are append-only: truncation and compaction are records like any other, so nothing durable is ever
-/// overwritten and what was truncated can never come back.
+/// The files are append-only: truncation and compaction are written as records, so durable data is never overwritten
+/// and truncated entries cannot reappear.
 /// </remarks>
 public sealed class RaftLog : IRaftLog, IDisposable
 {
     /// <summary>
-    /// Stays in memory although every member has it: if this follower becomes leader, it can send these entries at once
-    /// to members that lag a little.
+    /// Bytes of the newest entries that stay cached even when all members have them, so that a follower that becomes
+    /// leader can send them to slightly lagging members without reading the disk.
     /// </summary>
     internal const long NewestBytes = 64 * 1024;
 
@@ -42,7 +42,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
         Warnings = recovery.Warnings;
     }
 
-    /// <summary>What recovery found worth telling, for the operator's log. Empty after a clean stop.</summary>
+    /// <summary>Warnings from recovery, for logging. Empty after a clean shutdown.</summary>
     public IReadOnlyList<string> Warnings { get; }
 
     /// <inheritdoc/>
@@ -52,8 +52,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     public EntryId Last => _entries.Last;
 
     /// <summary>
-    /// The last entry held whose record is on disk: an entry that was truncated and appended again does not count for
-    /// what was written before. For consensus only, like <see cref="IRaftLog"/>.
+    /// The last entry that is durable. An entry appended after a truncation counts only once its own record is synced.
+    /// Like <see cref="IRaftLog"/>, for the consensus thread only.
     /// </summary>
     public EntryId Durable
     {
@@ -68,8 +68,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     }
 
     /// <summary>
-    /// Called on the syncer's thread when more is on disk; consensus then reads <see cref="Durable"/>. The next sync
-    /// begins when it returns. Set before the first append.
+    /// Called on the syncer's thread when more entries are durable; consensus then reads <see cref="Durable"/>. The
+    /// next sync waits for it to return. Set it before the first append.
     /// </summary>
     public Action? Synced
     {
@@ -78,8 +78,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     }
 
     /// <summary>
-    /// Called once, on the syncer's thread, when a write or sync failed: nothing is durable from then on, and nothing
-    /// is tried again. The message names the cause.
+    /// Called once, on the syncer's thread, when a write or sync fails. Nothing is retried, and no further entry
+    /// becomes durable. The exception's message names the cause.
     /// </summary>
     public Action<Exception>? Failed
     {
@@ -87,29 +87,30 @@ public sealed class RaftLog : IRaftLog, IDisposable
         set => _syncer.Failed = value;
     }
 
-    /// <summary>Bytes of files behind <see cref="Base"/>: what a compaction could free. Read by anyone.</summary>
+    /// <summary>
+    /// Bytes on disk after <see cref="Base"/>, which compaction could free. Readable from any thread.
+    /// </summary>
     public long FileSize => _writer.LiveBytes;
 
     /// <summary>
-    /// Bytes that will be free on the disk when all is written that was appended; <see cref="long.MaxValue"/> if nobody
-    /// knows. Costs no system call; as of the last look at the disk, which comes with writes and
-    /// <see cref="LookForRoom"/>. Read by anyone.
+    /// The estimated free disk space once all appended entries are written, or {long.MaxValue} if unknown. It makes no
+    /// system call; writes and <see cref="LookForRoom"/> refresh the estimate. Readable from any thread.
     /// </summary>
     public long FreeBytes => _room.Free is var free && free == long.MaxValue
         ? free : Math.Max(0, free - (_writer.Appended - _syncer.Written));
 
-    /// <summary>Bytes of the entries in memory. Read by anyone.</summary>
+    /// <summary>Bytes of the cached entries. Readable from any thread.</summary>
     public long CacheBytes => _entries.CacheBytes;
 
-    /// <summary>Number of entries in memory. Read by anyone.</summary>
+    /// <summary>The number of cached entries. Readable from any thread.</summary>
     public long CacheEntries => _entries.CacheEntries;
 
-    /// <summary>Figures of the syncer. Read by anyone.</summary>
+    /// <summary>The count and duration of syncs. Readable from any thread.</summary>
     public SyncStatistics Statistics => _syncer.Statistics;
 
     /// <summary>
-    /// Payload bytes of applied entries to keep in memory for members that lack them (raft.log-max-cache-size). May be
-    /// set by anyone.
+    /// Payload bytes of applied entries to cache for lagging members (raft.log-max-cache-size). Settable from any
+    /// thread.
     /// </summary>
     public long MaxCacheBytes
     {
@@ -118,7 +119,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     }
 
     /// <summary>
-    /// Whether writes are synced before they count as durable (raft.log-fsync). May be set by anyone.
+    /// Whether writes are synced before they count as durable (raft.log-fsync). Settable from any thread.
     /// </summary>
     public bool Fsync
     {
@@ -183,7 +184,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
 
     /// <inheritdoc/>
     public long TimeAt(long index) => IsOnFile(index) && SizeOf(index) > EntryReader.WindowSize
-        ? _reader.HeadOf(index).Time // only the whole payload could show whether its checksum is right
+        ? _reader.HeadOf(index).Time // skips the checksum, which would need the whole payload
         : Slice(index, 1, long.MaxValue).Span[0].Time;
 
     /// <inheritdoc/>
@@ -235,19 +236,18 @@ public sealed class RaftLog : IRaftLog, IDisposable
         _writer.Reset(snapshot);
     }
 
-    /// <summary>
-    /// Wakes the syncer if anything was appended, truncated or compacted since it last looked. Call once a step.
-    /// </summary>
+    /// <summary>Wakes the syncer if there are records to write. Call it once after each batch of inputs.</summary>
     public void StartSync() => _syncer.Signal();
 
     /// <summary>
-    /// The entries up to an index are applied: beyond <see cref="MaxCacheBytes"/> they may leave memory, oldest first.
-    /// Also lets go of a part of what a compaction left in memory, so call it once a step. Like the other changes it
-    /// ends the validity of slices.
+    /// Evicts applied entries from the cache, oldest first, down to <see cref="MaxCacheBytes"/>. It also releases part
+    /// of the memory of compacted entries, so call it once after each batch of inputs. It invalidates slices.
     /// </summary>
     /// <param name="index">The last entry applied.</param>
-    /// <param name="heldByAll">Entries up to here are wanted by nobody (<see cref="RaftServer.HeldByAll"/>): all but
-    /// the newest leave memory when they are applied.</param>
+    /// <param name="heldByAll">
+    /// The index up to which no member needs entries (<see cref="RaftServer.HeldByAll"/>). All but the newest of these
+    /// are evicted as soon as they are applied.
+    /// </param>
     public void ReleaseApplied(long index, long heldByAll = 0)
     {
         _entries.ReleaseRetired();
@@ -258,8 +258,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     }
 
     /// <summary>
-    /// Looks how much room the disk has, and removes files that are kept for later if it is little. Any thread, now and
-    /// then.
+    /// Refreshes <see cref="FreeBytes"/>, and deletes spare files if disk space is low. Call it periodically, from any
+    /// thread.
     /// </summary>
     public void LookForRoom()
     {

@@ -9,10 +9,10 @@ public sealed record RaftLogOptions
     /// <summary>Largest <see cref="SegmentBytes"/>.</summary>
     public const int MaxSegmentBytes = 1024 * 1024 * 1024;
 
-    /// <summary>The cluster whose log it is, at most 32 ASCII characters; stands in every file.</summary>
+    /// <summary>The id of the log's cluster, at most 32 ASCII characters. Stored in every segment header.</summary>
     public required string ClusterId { get; init; }
 
-    /// <summary>The node whose log it is; stands in every file.</summary>
+    /// <summary>The id of the log's node. Stored in every segment header.</summary>
     public required int NodeId { get; init; }
 
     /// <summary>Files are named <c>FileName.0000000001</c> and so on. Default redisraft.db.</summary>
@@ -27,24 +27,25 @@ public sealed record RaftLogOptions
     public long MaxCacheBytes { get; init; } = 64_000_000;
 
     /// <summary>
-    /// False: nothing is synced, and entries count as durable once written. A power cut then loses them.
+    /// Whether writes are synced. If false, entries count as durable once written, and a power failure can lose them.
     /// </summary>
     public bool Fsync { get; init; } = true;
 
     /// <summary>
-    /// How long the log must be idle before a mark is written that proves all before it durable. Default 100 ms.
+    /// How long the log must be idle before it writes a mark record, which lets recovery detect corruption of the last
+    /// batch. Default 100 ms.
     /// </summary>
     public TimeSpan IdleMark { get; init; } = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
-    /// Bytes a second up to which files are filled ahead of their use, which makes syncs short but doubles what is
-    /// written. Default 8 MiB.
+    /// The write rate, in bytes per second, up to which new segments are preallocated with zeros. That shortens syncs
+    /// but doubles the bytes written. Default 8 MiB.
     /// </summary>
     public long MaxFillRate { get; init; } = 8 * 1024 * 1024;
 
     /// <summary>
-    /// Bytes of the disk that the log leaves free: it fails before it would use them, so that the node can start again
-    /// and take the snapshot that lets old entries go. After a start with less, half of what there is. Default 0.
+    /// Disk space in bytes that the log leaves free. The log fails rather than use it, so that the node can restart and
+    /// take the snapshot that allows compaction. It is capped at half of the free space at startup. Default 0.
     /// </summary>
     public long Reserve { get; init; }
 

@@ -2,15 +2,13 @@ using System.Buffers.Binary;
 
 namespace Raft.Storage;
 
-/// <summary>
-/// Reads the records of one segment through a window of fixed size, and checks everything that it reads.
-/// </summary>
+/// <summary>Reads and validates the records of one segment through a fixed-size buffer.</summary>
 internal sealed class RecordReader(IDiskFile file, uint segment, uint salt)
 {
     private const int WindowSize = 256 * 1024;
 
     /// <summary>
-    /// A scan checks at most this many times the file's length, so that no made-up file can hold up a start.
+    /// A scan checksums at most this multiple of the file's length, so that a crafted file cannot stall startup.
     /// </summary>
     private const int ScanEffort = 16;
 
@@ -22,7 +20,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt)
     public long Length => _length;
 
     /// <summary>Reads the record at an offset.</summary>
-    /// <returns>False when no whole and undamaged record stands there.</returns>
+    /// <returns>False if there is no complete, valid record at the offset.</returns>
     public bool TryRead(long offset, out LogRecord record)
     {
         ReadOnlySpan<byte> head = At(offset, LogRecord.HeadSize);
@@ -37,7 +35,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt)
         return LogRecord.ChecksumIn(head) == Checksum(offset, record.Size);
     }
 
-    /// <summary>The first bytes of the payload of a record that was read, at most a window's.</summary>
+    /// <summary>Returns the payload of a record that was read, truncated to the buffer size.</summary>
     public ReadOnlySpan<byte> Payload(in LogRecord record) =>
         At(record.Position.Offset + LogRecord.HeadSize, Math.Min(record.PayloadLength, WindowSize));
 
@@ -47,16 +45,16 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt)
     }
 
     /// <summary>
-    /// Whether anything was written from an offset on: bytes that are not zero, or in a file that was used before,
-    /// where those say nothing, a head that names its own place.
+    /// Whether anything was written at or after an offset. In a new file that is any non-zero byte. A recycled file
+    /// contains stale data, so there it is a header that stores its own position.
     /// </summary>
     public bool HasContent(long offset) => (salt != 0 ? NextCandidate(offset) : NextContent(offset)) < _length;
 
-    /// <summary>Looks for undamaged records at and behind an offset.</summary>
-    /// <param name="offset">Where to begin.</param>
-    /// <param name="isWanted">Which record to stop at.</param>
-    /// <param name="found">The record.</param>
-    /// <returns>False when there is none. True also when the file is too strange to be searched through.</returns>
+    /// <summary>Scans for a valid record at or after an offset.</summary>
+    /// <param name="offset">The offset at which the scan starts.</param>
+    /// <param name="isWanted">Selects the record to stop at.</param>
+    /// <param name="found">The record, or the default value if the scan was abandoned.</param>
+    /// <returns>True if a record was found or the scan exceeded <see cref="ScanEffort"/>.</returns>
     public bool TryFind(long offset, Func<LogRecord, bool> isWanted, out LogRecord found)
     {
         long effort = 0;
@@ -88,7 +86,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt)
         return false;
     }
 
-    /// <summary>The next offset whose head names its own place.</summary>
+    /// <summary>Returns the next offset with a header that stores its own position, or the file's length.</summary>
     private long NextCandidate(long offset)
     {
         const int offsetAt = 8;

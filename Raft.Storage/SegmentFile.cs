@@ -3,24 +3,30 @@ using System.Text;
 
 namespace Raft.Storage;
 
-/// <summary>One file of the log: a header page that names cluster, node and sequence, then records.</summary>
+/// <summary>
+/// One file of the log: a header page with the cluster id, node id and sequence number, then records.
+/// </summary>
 /// <remarks>
-/// It is made under a temporary name and synced before it gets its own. Where a file has its full size already, writing
-/// records changes neither its length nor its blocks, and fdatasync has no metadata to write: a write is then durable
-/// in half of the time, without waits for the journal. So a segment that is no longer needed becomes the next one, its
-/// old records behind the new ones: they name another place, and count for nothing. Checksums in such a file begin with
-/// a random salt, so that no payload can be made to pass for a record of the segment that overwrites it. Where there is
-/// no old segment, a new file is filled with zeros; that doubles what is written, so a log that is written fast does
-/// without and extends its files.
+/// A segment is created under a temporary name and synced before it is renamed.
+/// <para>
+/// If a file already has its full size, writing records changes neither its length nor its blocks. Then fdatasync needs
+/// no journal commit and takes half the time. Obsolete segments are therefore recycled. Their stale records are ignored
+/// because they store a different position, and checksums are seeded with a random salt so that a stale payload cannot
+/// be crafted to pass as a record of the new segment.
+/// </para>
+/// <para>
+/// If there is no file to recycle, a new one is filled with zeros. That doubles the bytes written, so at high write
+/// rates the log extends its files instead.
+/// </para>
 /// </remarks>
 internal sealed class SegmentFile : IDisposable
 {
     public const int HeaderSize = 4096;
 
-    /// <summary>Behind the name of a segment that is being made.</summary>
+    /// <summary>File name suffix of a segment that is being created.</summary>
     public const string UnfinishedSuffix = ".tmp";
 
-    /// <summary>Behind the name of a segment that is no longer needed and waits to become another.</summary>
+    /// <summary>File name suffix of an obsolete segment that is kept for recycling.</summary>
     public const string SpareSuffix = ".spare";
 
     private const int UsedHeaderSize = 64;
@@ -40,19 +46,17 @@ internal sealed class SegmentFile : IDisposable
 
     public uint Sequence { get; }
 
-    /// <summary>
-    /// What the checksums of its records begin with. In a new file 0, and zeros stand where nothing was written yet.
-    /// </summary>
+    /// <summary>The seed of the records' checksums. It is 0 in a new file, whose unwritten part is all zeros.</summary>
     public uint Salt { get; }
 
     public IDiskFile File { get; }
 
-    /// <summary>Up to here writing takes no further room on the disk. For who writes.</summary>
+    /// <summary>The file's length, up to which writes need no more disk space. Used only by the syncer.</summary>
     public long Length { get; set; }
 
     public static string NameOf(string logName, uint sequence) => $"{logName}.{sequence:D10}";
 
-    /// <summary>The sequence in a segment's name, or false for any other name.</summary>
+    /// <summary>Parses the sequence number from a segment's file name; false for any other name.</summary>
     public static bool TryParseName(string logName, string name, out uint sequence)
     {
         sequence = 0;
@@ -64,10 +68,11 @@ internal sealed class SegmentFile : IDisposable
             && sequence > 0;
     }
 
-    /// <param name="directory">Where.</param>
-    /// <param name="options">Whose it is, and its size.</param>
-    /// <param name="sequence">Its place in the log.</param>
-    /// <param name="isFilled">Whether to write its full size now.</param>
+    /// <summary>Creates a segment file durably.</summary>
+    /// <param name="directory">The data directory.</param>
+    /// <param name="options">The log's file name, owner and segment size.</param>
+    /// <param name="sequence">The segment's sequence number.</param>
+    /// <param name="isFilled">Whether to preallocate the full size with zeros.</param>
     public static SegmentFile Create(DataDirectory directory, RaftLogOptions options, uint sequence, bool isFilled)
     {
         string path = directory.PathOf(NameOf(options.FileName, sequence));
@@ -81,7 +86,7 @@ internal sealed class SegmentFile : IDisposable
         return Name(directory, temporary, path, sequence, salt: 0);
     }
 
-    /// <summary>Makes a segment of a spare file, whose name was synced before.</summary>
+    /// <summary>Recycles a spare file as a new segment. Its renaming to a spare must already be durable.</summary>
     public static SegmentFile Reuse(DataDirectory directory, RaftLogOptions options, uint sequence, string spare)
     {
         uint salt = (uint)Platform.RandomInt32(1, int.MaxValue);
@@ -91,12 +96,12 @@ internal sealed class SegmentFile : IDisposable
         return Name(directory, spare, directory.PathOf(NameOf(options.FileName, sequence)), sequence, salt);
     }
 
-    /// <summary>Opens a segment and checks whose it is.</summary>
-    /// <param name="disk">Where.</param>
-    /// <param name="path">The file.</param>
-    /// <param name="sequence">Sequence that its name promises.</param>
+    /// <summary>Opens a segment and validates its header.</summary>
+    /// <param name="disk">The file system.</param>
+    /// <param name="path">The segment's path.</param>
+    /// <param name="sequence">The sequence number in the file name, which the header must match.</param>
     /// <param name="options">Cluster and node to expect; null to accept any.</param>
-    /// <param name="how">Whether to write.</param>
+    /// <param name="how">Read-only or read-write.</param>
     public static SegmentFile Open(IDisk disk, string path, uint sequence, RaftLogOptions? options, DiskOpen how)
     {
         IDiskFile file = disk.Open(path, how);
@@ -144,7 +149,7 @@ internal sealed class SegmentFile : IDisposable
             BinaryPrimitives.ReadUInt32LittleEndian(header[SaltAt..]));
     }
 
-    /// <summary>Overwrites whatever is not zero from an offset on.</summary>
+    /// <summary>Zeroes the file from an offset to its end, skipping ranges that are already zero.</summary>
     public void Clear(long offset)
     {
         byte[] buffer = new byte[64 * 1024];
@@ -194,5 +199,5 @@ internal sealed class SegmentFile : IDisposable
     }
 }
 
-/// <summary>Whose segment it is.</summary>
+/// <summary>The fields of a segment's header.</summary>
 internal readonly record struct SegmentHeader(uint Sequence, int NodeId, string ClusterId, uint Salt);

@@ -1,10 +1,11 @@
 namespace Raft.Storage;
 
-/// <summary>The open segments. The syncer writes and removes them, consensus reads old entries from them.</summary>
+/// <summary>
+/// The open segments. The syncer writes and removes them, and consensus reads uncached entries from them.
+/// </summary>
 /// <remarks>
-/// Some of those that are removed stay as spare files and become the next ones. Between two snapshots as many are
-/// written as were removed at the first, so a log that keeps its pace makes no new file. Where the disk has little room
-/// none stays.
+/// Some removed segments are kept as spare files for recycling, unless disk space is low. At a steady write rate,
+/// compaction frees as many segments as the log fills, so no new files are created.
 /// </remarks>
 internal sealed class SegmentSet : IDisposable
 {
@@ -36,12 +37,12 @@ internal sealed class SegmentSet : IDisposable
     }
 
     /// <summary>
-    /// The segment, made now unless it was prepared; waits for a preparation under way, but not for a removal when it
-    /// is there.
+    /// Returns a segment, creating it if it was not prepared. If the segment exists, this does not wait for a
+    /// concurrent removal.
     /// </summary>
     public SegmentFile GetOrCreate(uint sequence) => Find(sequence) ?? GetOrCreate(sequence, isFilled: false);
 
-    /// <summary>Makes a segment ahead of its use, unless the log was closed meanwhile.</summary>
+    /// <summary>Creates a segment in advance, unless the log has been closed.</summary>
     public void Prepare(uint sequence, bool isFilled)
     {
         lock (_creation)
@@ -51,7 +52,7 @@ internal sealed class SegmentSet : IDisposable
         }
     }
 
-    /// <summary>Removes the segments below one, oldest first, so that what a crash leaves has no gap.</summary>
+    /// <summary>Removes the segments below a sequence number, oldest first, so that a crash leaves no gap.</summary>
     public void RemoveBelow(uint sequence)
     {
         lock (_creation)
@@ -70,7 +71,7 @@ internal sealed class SegmentSet : IDisposable
         }
     }
 
-    /// <summary>Whether there are spare files although room is short. Any thread.</summary>
+    /// <summary>Whether spare files exist although disk space is low. Readable from any thread.</summary>
     public bool IsWasteful => Volatile.Read(ref _hasSpares) && _room.IsShort;
 
     /// <summary>Removes the spare files.</summary>

@@ -3,15 +3,17 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// The node's one snapshot file. It is replaced as a whole: written under a temporary name, synced, renamed, and the
-/// directory synced; so after any crash there is the old or the new one, complete.
+/// The node's single snapshot file. It is replaced atomically (write to a temporary file, sync, rename, sync the
+/// directory), so a crash leaves either the old or the new snapshot, complete.
 /// </summary>
 /// <remarks>
-/// What the snapshot covers (last entry, its time, configuration) is not kept here but by the state machine inside the
-/// file, so that no crash can separate the two, and an operator can copy the file alone. The host reads it on start and
-/// says so with <see cref="Adopt"/>. The format's own checksum covers the content. Consensus reads and stores chunks
-/// while other threads take a snapshot, or check and install one that has arrived; a next one may already be coming in
-/// then.
+/// The snapshot's metadata (last entry, time, configuration) and checksum are stored inside the file by the state
+/// machine, so that a crash cannot separate them from the data and an operator can copy the file alone. The host reads
+/// them at startup and calls <see cref="Adopt"/>.
+/// <para>
+/// Consensus reads and stores chunks while other threads take a snapshot, or verify and install a received one. The
+/// next snapshot may already be arriving during an installation.
+/// </para>
 /// </remarks>
 public sealed class SnapshotStore : IDisposable
 {
@@ -50,7 +52,7 @@ public sealed class SnapshotStore : IDisposable
     /// <summary>Whether there is a snapshot.</summary>
     public bool Exists => _latest is not null;
 
-    /// <summary>Name of the snapshot; default before <see cref="Adopt"/> or without a snapshot.</summary>
+    /// <summary>The snapshot's id; the default value before <see cref="Adopt"/> or without a snapshot.</summary>
     public SnapshotId Id
     {
         get
@@ -71,23 +73,25 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>
-    /// Bytes of the disk that a snapshot of the node's own state leaves free: it is given up before it would use them,
-    /// because the log has to go on. May be set by anyone.
+    /// Disk space in bytes that taking a snapshot must leave free for the log. The snapshot is abandoned rather than
+    /// use it. Settable from any thread.
     /// </summary>
     internal long Reserve { get; set; }
 
-    /// <summary>Bytes on the disk of a snapshot that is just being taken with a <see cref="Reserve"/>. Any thread.</summary>
+    /// <summary>
+    /// Bytes written so far by the snapshot being taken, if there is a <see cref="Reserve"/>. Readable from any thread.
+    /// </summary>
     internal long Unfinished
     {
         get => Volatile.Read(ref _unfinished);
         set => Volatile.Write(ref _unfinished, value);
     }
 
-    /// <summary>Bytes of chunks stored since the store was opened. Read by anyone.</summary>
+    /// <summary>Bytes of chunks stored since the store was opened. Readable from any thread.</summary>
     public long ReceivedBytes => Volatile.Read(ref _receivedBytes);
 
     /// <summary>Opens the store and removes what an interrupted snapshot left behind.</summary>
-    /// <param name="directory">Where.</param>
+    /// <param name="directory">The data directory.</param>
     /// <param name="fileName">Name of the snapshot file (dbfilename).</param>
     /// <exception cref="StorageException">The file cannot be opened.</exception>
     public static SnapshotStore Open(DataDirectory directory, string fileName)
@@ -117,18 +121,16 @@ public sealed class SnapshotStore : IDisposable
         }
     }
 
-    /// <summary>Says what the file that was found is.</summary>
+    /// <summary>Sets the id of the snapshot file that was found at startup.</summary>
     public void Adopt(SnapshotId id)
     {
         lock (_gate)
             _id = id;
     }
 
-    /// <summary>
-    /// Gives the file that was found, which is not to be this node's snapshot, another name; durable when it returns.
-    /// </summary>
-    /// <param name="suffix">Behind the name.</param>
-    /// <returns>Where it is now, or null when there was none.</returns>
+    /// <summary>Durably renames the snapshot file, so that the node no longer uses it.</summary>
+    /// <param name="suffix">The suffix to append to the file name.</param>
+    /// <returns>The new path, or null if there was no snapshot.</returns>
     public string? SetAside(string suffix)
     {
         lock (_replacing)
@@ -150,8 +152,8 @@ public sealed class SnapshotStore : IDisposable
         }
     }
 
-    /// <summary>The snapshot from its beginning.</summary>
-    /// <exception cref="StorageException">There is none.</exception>
+    /// <summary>Opens the snapshot for reading.</summary>
+    /// <exception cref="StorageException">There is no snapshot.</exception>
     public Stream OpenRead()
     {
         lock (_displacing)
@@ -163,8 +165,8 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>
-    /// Some bytes of the snapshot, at most <paramref name="maxBytes"/>; valid until the next call. Empty when
-    /// <paramref name="snapshot"/> is no longer the latest, and at its end.
+    /// Reads at most <paramref name="maxBytes"/> of the snapshot; the result is valid until the next call. It is empty
+    /// at the end of the file, or if <paramref name="snapshot"/> is no longer the latest.
     /// </summary>
     public ReadOnlyMemory<byte> ReadChunk(SnapshotId snapshot, long offset, int maxBytes)
     {
@@ -181,14 +183,14 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>
-    /// Begins a snapshot of the node's own state as of an entry. Write it, then <see cref="SnapshotStream.Commit"/>;
-    /// one at a time.
+    /// Starts a snapshot of the local state up to an entry. Write the stream, then call
+    /// <see cref="SnapshotStream.Commit"/>. Only one may be in progress at a time.
     /// </summary>
     public SnapshotStream Create(EntryId last) =>
         new(this, last, Path + TakenSuffix, _directory, Reserve) { WaitsForDisk = true };
 
     /// <summary>
-    /// Stores a received chunk. Chunks come in order and without gaps; offset 0, or another snapshot, begins anew.
+    /// Stores a received chunk. Chunks must arrive in order and without gaps; offset 0 starts a new snapshot.
     /// </summary>
     /// <exception cref="InvalidOperationException">The chunk does not follow what was received.</exception>
     /// <exception cref="IOException">The disk failed; what was received of this snapshot is dropped.</exception>
@@ -224,8 +226,8 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>
-    /// Makes the snapshot received durable under its temporary name and opens it, so that the host can check and load
-    /// it before <see cref="Install"/>.
+    /// Syncs the received snapshot under its temporary name and opens it, so that the host can verify and load it
+    /// before <see cref="Install"/>.
     /// </summary>
     /// <exception cref="InvalidOperationException">It was not received.</exception>
     public Stream OpenReceived(SnapshotId snapshot)
@@ -235,8 +237,8 @@ public sealed class SnapshotStore : IDisposable
         return new DiskFileStream(_directory.Disk.Open(content.Path, DiskOpen.Read));
     }
 
-    /// <summary>Makes the snapshot received the latest one; durable when it returns.</summary>
-    /// <returns>False when the store has a later one by now: this one is dropped.</returns>
+    /// <summary>Durably replaces the snapshot with the received one.</summary>
+    /// <returns>False if the store already has a later snapshot; the received one is then discarded.</returns>
     /// <exception cref="InvalidOperationException">It was not received.</exception>
     /// <exception cref="StorageException">The disk failed.</exception>
     public bool Install(SnapshotId snapshot)
@@ -247,7 +249,7 @@ public sealed class SnapshotStore : IDisposable
         return isLatest;
     }
 
-    /// <summary>Forgets the snapshot that arrived: it was found to be damaged.</summary>
+    /// <summary>Discards the completely received snapshot, for example because it is corrupt.</summary>
     public void DropReceived()
     {
         lock (_reception)
@@ -258,8 +260,8 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>
-    /// Closes the files; unfinished snapshots are removed. One that another thread is still writing fails to commit: the
-    /// directory may be somebody else's by then.
+    /// Closes the files and removes unfinished snapshots. A snapshot that another thread is still writing will fail to
+    /// commit, because another process may own the directory by then.
     /// </summary>
     public void Dispose()
     {
@@ -276,7 +278,7 @@ public sealed class SnapshotStore : IDisposable
         _receiving?.Content.Dispose();
     }
 
-    /// <summary>Puts a synced file in the snapshot's place, unless a later snapshot came meanwhile.</summary>
+    /// <summary>Replaces the snapshot with a synced file, unless a later snapshot was stored meanwhile.</summary>
     internal bool Replace(string temporary, SnapshotId id)
     {
         lock (_replacing)
@@ -371,7 +373,7 @@ public sealed class SnapshotStore : IDisposable
         disk.SyncDirectory(_directory.Path);
     }
 
-    /// <summary>The content of a snapshot that came in whole; chunks no longer touch it.</summary>
+    /// <summary>Returns a completely received snapshot, detached so that further chunks cannot modify it.</summary>
     private SnapshotStream Arrived(SnapshotId snapshot)
     {
         lock (_reception)

@@ -3,15 +3,15 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// A snapshot being written, by one thread. Nothing shows under the snapshot's name before <see cref="Commit"/>;
-/// disposed without it, the snapshot is dropped.
+/// A snapshot being written to a temporary file, by one thread. <see cref="Commit"/> makes it the node's snapshot;
+/// disposing it without a commit discards it.
 /// </summary>
 public sealed class SnapshotStream : Stream
 {
     private const int BufferSize = 256 * 1024;
 
-    // A sync of the log waits for all that the disk was given before it, and a snapshot is made faster than many disks
-    // write.
+    // Bounds the unsynced bytes. A sync of the log waits for all writes queued before it, and a snapshot is produced
+    // faster than many disks can write.
     private const int MostUnsynced = 2 * 1024 * 1024;
 
     private readonly SnapshotStore _store;
@@ -36,7 +36,9 @@ public sealed class SnapshotStream : Stream
         _file = directory.Disk.Open(temporary, DiskOpen.Create);
     }
 
-    /// <summary>Whether writing keeps to the disk's pace. Not where consensus writes.</summary>
+    /// <summary>
+    /// Whether writing is throttled by periodic syncs. False on the consensus thread, which must not block.
+    /// </summary>
     internal bool WaitsForDisk { get; init; }
 
     /// <summary>The temporary file.</summary>
@@ -78,7 +80,7 @@ public sealed class SnapshotStream : Stream
     /// <inheritdoc/>
     public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
 
-    /// <summary>Hands what is buffered to the disk; durable only with <see cref="Commit"/>.</summary>
+    /// <summary>Writes the buffer to the file. The data is not durable until <see cref="Commit"/>.</summary>
     public override void Flush()
     {
         ObjectDisposedException.ThrowIf(_file is null, this);
@@ -99,13 +101,14 @@ public sealed class SnapshotStream : Stream
             _store.Unfinished = _written;
     }
 
-    /// <summary>
-    /// Makes the snapshot durable and the latest one before it returns; only then may the log behind it go.
-    /// </summary>
+    /// <summary>Durably makes this the latest snapshot. Only then may the log that it covers be compacted.</summary>
     /// <param name="checksum">Checksum of its bytes, see <see cref="SnapshotId"/>.</param>
-    /// <returns>Its name, or null when the store has a later snapshot by now: this one is dropped.</returns>
-    /// <exception cref="StorageException">The disk failed; the latest snapshot is unchanged or, durable or not, this
-    /// one.</exception>
+    /// <returns>
+    /// The snapshot's id, or null if the store already has a later snapshot; this one is then discarded.
+    /// </returns>
+    /// <exception cref="StorageException">
+    /// The disk failed. The latest snapshot is either the previous one or this one, which may not be durable.
+    /// </exception>
     public SnapshotId? Commit(ulong checksum)
     {
         try

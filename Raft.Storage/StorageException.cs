@@ -1,7 +1,7 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// What the disk holds cannot be used, or the disk failed. The message names file, cause and what to do.
+/// The stored data is unusable, or the disk failed. The message names the file, the cause and the remedy.
 /// </summary>
 public class StorageException : Exception
 {
@@ -22,7 +22,7 @@ public class StorageException : Exception
 public sealed class DataDirectoryLockedException(string directory)
     : StorageException($"The data directory '{directory}' is in use by another process. Stop that process, or give this node a directory of its own.")
 {
-    /// <summary>The directory.</summary>
+    /// <summary>The path of the locked directory.</summary>
     public string Directory { get; } = directory;
 }
 
@@ -30,40 +30,40 @@ public sealed class DataDirectoryLockedException(string directory)
 public sealed class ForeignFileException(string file, string belongsTo, string expected)
     : StorageException($"'{file}' belongs to {belongsTo}, but this is {expected}. Start the node with its own data directory.")
 {
-    /// <summary>The file.</summary>
+    /// <summary>The path of the foreign file.</summary>
     public string File { get; } = file;
 }
 
 /// <summary>
-/// Something that was durable is damaged or missing. Going on would forget what was acknowledged, so nothing is changed
-/// and the node must not start.
+/// Durable data is corrupt or missing. Continuing could lose acknowledged entries, so the files are left unchanged and
+/// the node must not start.
 /// </summary>
 public sealed class LogDamagedException(string file, long offset, string what) : StorageException(
     $"'{file}' is damaged at offset {offset}: {what} Entries that this node acknowledged may be lost, so it does not start, "
     + "and nothing was changed. Check the disk. Then replace the node: remove it from the cluster, and let a new one join with an "
     + "empty directory. This needs a majority of the other nodes.")
 {
-    /// <summary>The file.</summary>
+    /// <summary>The path of the damaged file.</summary>
     public string File { get; } = file;
 
     /// <summary>Byte offset of the damage.</summary>
     public long Offset { get; } = offset;
 }
 
-/// <summary>The snapshot file is damaged, or does not fit the log beside it.</summary>
+/// <summary>The snapshot file is corrupt, or inconsistent with the log.</summary>
 public sealed class SnapshotDamagedException : StorageException
 {
     private const string Advice =
         " Nothing was changed. Put the right file back, if you have it. Otherwise replace the node: remove it from the cluster, and let "
         + "a new one join with an empty directory. This needs a majority of the other nodes.";
 
-    /// <summary>The content cannot be read.</summary>
+    /// <summary>Creates the exception for a snapshot whose content cannot be read.</summary>
     public SnapshotDamagedException(string file, Exception cause)
         : base($"The snapshot '{file}' is damaged: {cause.Message}.{Advice}", cause)
     {
     }
 
-    /// <summary>It is not the file that belongs here.</summary>
+    /// <summary>Creates the exception for a snapshot that does not belong to this node's data.</summary>
     public SnapshotDamagedException(string file, string what)
         : base($"The snapshot '{file}' {what}.{Advice}")
     {

@@ -1,6 +1,6 @@
 namespace Raft.Storage;
 
-/// <summary>How often the log was synced and how long that took. Counted by the syncer, read by anyone.</summary>
+/// <summary>The count and duration of the log's syncs. Written by the syncer, readable from any thread.</summary>
 public sealed class SyncStatistics
 {
     private long _count;
@@ -12,21 +12,22 @@ public sealed class SyncStatistics
     /// <summary>Number of syncs of the log file.</summary>
     public long FsyncCount => Volatile.Read(ref _count);
 
-    /// <summary>Time that all syncs took.</summary>
+    /// <summary>Total duration of all syncs.</summary>
     public TimeSpan FsyncTotal => new(Volatile.Read(ref _totalTicks));
 
-    /// <summary>Longest sync.</summary>
+    /// <summary>Duration of the longest sync.</summary>
     public long FsyncMaxMicroseconds => Volatile.Read(ref _maxTicks) / TimeSpan.TicksPerMicrosecond;
 
-    /// <summary>The latest sync.</summary>
+    /// <summary>Duration of the latest sync.</summary>
     public TimeSpan FsyncLast => new(Volatile.Read(ref _lastTicks));
 
-    /// <summary>Average of all syncs.</summary>
+    /// <summary>Average duration of a sync.</summary>
     public long FsyncAverageMicroseconds =>
         FsyncCount == 0 ? 0 : Volatile.Read(ref _totalTicks) / FsyncCount / TimeSpan.TicksPerMicrosecond;
 
     /// <summary>
-    /// How long the write and sync under way takes so far; zero when none is. Tells a disk that stalls.
+    /// How long the write and sync in progress has taken so far, or zero if there is none. Used to detect a stalled
+    /// disk.
     /// </summary>
     public TimeSpan Running
     {
@@ -37,10 +38,10 @@ public sealed class SyncStatistics
         }
     }
 
-    /// <summary>Told how long each sync took, on the thread that syncs; it must be quick and not throw.</summary>
+    /// <summary>Called with the duration of each sync, on the syncer's thread. It must be fast and not throw.</summary>
     public Action<TimeSpan>? Measured { get; set; }
 
-    /// <summary>Forgets the figures (CONFIG RESETSTAT).</summary>
+    /// <summary>Resets the statistics (CONFIG RESETSTAT).</summary>
     public void Reset()
     {
         Volatile.Write(ref _count, 0);

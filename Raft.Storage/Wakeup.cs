@@ -2,11 +2,11 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Raft.Storage;
 
-/// <summary>Wakes one sleeping thread. Signals that come while it is awake cost one read.</summary>
+/// <summary>Wakes one sleeping thread. Signalling a thread that is awake makes no system call.</summary>
 /// <remarks>
-/// A write waits for this wake-up, so it sleeps in an eventfd where there is one: measured on two cores, the thread
-/// runs 2.5 us after the signal (AutoResetEvent 6), and with both cores busy within 12 us in 99 of 100 cases
-/// (AutoResetEvent, Monitor and spinning: 4 to 8 ms).
+/// This wake-up is on the path of every write, so it uses an eventfd where available. Measured on two cores, the thread
+/// runs 2.5 us after the signal (AutoResetEvent: 6 us). With both cores busy, p99 is 12 us (AutoResetEvent, Monitor and
+/// spinning: 4 to 8 ms).
 /// </remarks>
 internal sealed class Wakeup : IDisposable
 {
@@ -30,15 +30,18 @@ internal sealed class Wakeup : IDisposable
             Set();
     }
 
-    /// <summary>Sleeps until a signal; <paramref name="hasWork"/> is asked once after signals began to count.</summary>
-    /// <returns>False when the time passed.</returns>
+    /// <summary>
+    /// Sleeps until signalled. <paramref name="hasWork"/> is checked after the thread is marked as sleeping, so that no
+    /// wake-up is lost.
+    /// </summary>
+    /// <returns>False on timeout.</returns>
     public bool Wait(Func<bool> hasWork, int milliseconds)
     {
         Interlocked.Exchange(ref _sleeps, 1);
         if (!hasWork() && Sleep(milliseconds))
             return true;
 
-        // There is work, or the time is up. A signal may have come just now: then its event is set or about to be.
+        // There is work, or the wait timed out. If a signal raced with that, consume its event so the next wait blocks.
         bool isSignalled = Interlocked.Exchange(ref _sleeps, 0) == 0;
         if (isSignalled)
             Sleep(Timeout.Infinite);

@@ -1,11 +1,12 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// Encoded records on their way to the file, in order, in blocks of fixed size so that growth copies nothing.
+/// Encoded records that wait to be written, in order. They are held in fixed-size blocks, so that growing copies
+/// nothing.
 /// </summary>
 internal sealed class WriteBatch
 {
-    /// <summary>A payload of this size or more stays where it is and is written from there.</summary>
+    /// <summary>A payload of this size or more is referenced instead of copied into the batch.</summary>
     public const int ReferencedPayload = 64 * 1024;
 
     private const int BlockSize = 256 * 1024;
@@ -18,15 +19,15 @@ internal sealed class WriteBatch
     /// <summary>Whether there is nothing to write.</summary>
     public bool IsEmpty => _used == 0;
 
-    /// <summary>Whether it changes the log; marks alone do not.</summary>
+    /// <summary>Whether the batch contains any record other than a mark.</summary>
     public bool ChangesLog { get; set; }
 
-    /// <summary>Segments below this one are of no use once all of this is durable.</summary>
+    /// <summary>Segments below this sequence number can be removed once the batch is durable.</summary>
     public uint FreeBelow { get; set; }
 
     public int BlockCount => _used;
 
-    /// <summary>Space for a record's head, and its payload unless that is referenced.</summary>
+    /// <summary>Reserves space for a record's header, and for its payload unless that is referenced.</summary>
     public Span<byte> Reserve(int size)
     {
         if (_used == 0 || BlockSize - _blocks[_used - 1].Length < size)
@@ -43,7 +44,7 @@ internal sealed class WriteBatch
         return space;
     }
 
-    /// <summary>Keeps the payload of the record that was reserved last.</summary>
+    /// <summary>Retains the payload of the record that was reserved last.</summary>
     public void Reference(ReadOnlyMemory<byte> payload)
     {
         PayloadBlock.Retain(payload);
@@ -51,7 +52,7 @@ internal sealed class WriteBatch
     }
 
     /// <summary>
-    /// The next referenced payload, for the writer; given back with
+    /// Dequeues the next referenced payload. The caller must release it with
     /// <see cref="PayloadBlock.Release(ReadOnlyMemory{byte})"/>.
     /// </summary>
     public ReadOnlyMemory<byte> NextReferenced() => _referenced.Dequeue();
