@@ -3,11 +3,11 @@ namespace Raft.Core;
 /// <summary>
 /// Decides whether a proposal is accepted: only a leader accepts proposals, and only within its size limits.
 /// </summary>
-internal sealed class Admission(RaftState state, Transfer transfer)
+internal sealed class Admission(RaftState state, LeadershipTransfer transfer)
 {
-    public ProposeResult Judge(long payloadLength)
+    public ProposeResult CheckProposal(long payloadLength)
     {
-        ProposeResult result = JudgeChange();
+        ProposeResult result = CheckMembershipChange();
         if (result != ProposeResult.Accepted)
             return result;
 
@@ -25,12 +25,12 @@ internal sealed class Admission(RaftState state, Transfer transfer)
     /// <summary>
     /// A membership change is exempt from backpressure, because it may remove the member that causes the backlog.
     /// </summary>
-    public ProposeResult JudgeChange()
+    public ProposeResult CheckMembershipChange()
     {
         if (state.Leadership is null)
             return ProposeResult.NotLeader;
 
-        if (transfer.IsUnderWay)
+        if (transfer.IsInProgress)
             return ProposeResult.Transferring;
 
         return ProposeResult.Accepted;

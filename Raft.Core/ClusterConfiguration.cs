@@ -20,7 +20,7 @@ public sealed record Member(int Id, bool IsVoter, string Address, long StoreId =
     public MemberVote Vote { get; init; }
 
     /// <summary>Whether the member is a voter that stores the data, and so can become leader.</summary>
-    internal bool HasDataAndVote => IsVoter && Role != MemberRole.Witness;
+    internal bool IsFullVoter => IsVoter && Role != MemberRole.Witness;
 }
 
 /// <summary>Which quorums of a joint configuration a voter counts in (thesis, section 4.3).</summary>
@@ -126,33 +126,33 @@ public sealed class ClusterConfiguration
     {
         int length = 1 + 4 + 4 + (4 * _usedIds.Length) +
             _members.Sum(m => MinimumMemberSize + Encoding.UTF8.GetByteCount(m.Address));
-        Member[] others = [.. _members.Where(m => m.Role != MemberRole.Voter || m.Vote != MemberVote.Always)];
-        length += others.Length == 0 ? 0 : 4 + (others.Length * RoleSize);
+        Member[] withRoles = [.. _members.Where(m => m.Role != MemberRole.Voter || m.Vote != MemberVote.Always)];
+        length += withRoles.Length == 0 ? 0 : 4 + (withRoles.Length * RoleSize);
         byte[] bytes = new byte[length];
         bytes[0] = IsJoint ? JointFormatVersion : FormatVersion;
         Span<byte> rest = bytes.AsSpan(1);
-        rest = PutInt(rest, _usedIds.Length);
+        rest = WriteInt(rest, _usedIds.Length);
         foreach (int id in _usedIds)
-            rest = PutInt(rest, id);
+            rest = WriteInt(rest, id);
 
-        rest = PutInt(rest, _members.Length);
+        rest = WriteInt(rest, _members.Length);
         foreach (Member member in _members)
         {
-            rest = PutInt(rest, member.Id);
+            rest = WriteInt(rest, member.Id);
             rest[0] = member.IsVoter ? (byte)1 : (byte)0;
             BinaryPrimitives.WriteInt64LittleEndian(rest[1..], member.StoreId);
             int count = Encoding.UTF8.GetBytes(member.Address, rest[13..]);
-            PutInt(rest[9..], count);
+            WriteInt(rest[9..], count);
             rest = rest[(13 + count)..];
         }
 
         // Roles are an optional trailer, which older releases ignore. It is omitted if all members have the default.
-        if (others.Length > 0)
-            rest = PutInt(rest, others.Length);
+        if (withRoles.Length > 0)
+            rest = WriteInt(rest, withRoles.Length);
 
-        foreach (Member member in others)
+        foreach (Member member in withRoles)
         {
-            rest = PutInt(rest, member.Id);
+            rest = WriteInt(rest, member.Id);
             rest[0] = (byte)((int)member.Role | ((int)member.Vote << 4));
             rest = rest[1..];
         }
@@ -168,50 +168,50 @@ public sealed class ClusterConfiguration
             throw new FormatException("Not a cluster configuration, or one of a newer format.");
 
         bytes = bytes[1..];
-        int[] usedIds = new int[TakeCount(ref bytes, 4)];
+        int[] usedIds = new int[ReadCount(ref bytes, 4)];
         for (int i = 0; i < usedIds.Length; i++)
-            usedIds[i] = TakeInt(ref bytes);
+            usedIds[i] = ReadInt(ref bytes);
 
-        Member[] members = new Member[TakeCount(ref bytes, MinimumMemberSize)];
+        Member[] members = new Member[ReadCount(ref bytes, MinimumMemberSize)];
         for (int i = 0; i < members.Length; i++)
         {
-            int id = TakeInt(ref bytes);
+            int id = ReadInt(ref bytes);
             bool isVoter = Take(ref bytes, 1)[0] != 0;
             long storeId = BinaryPrimitives.ReadInt64LittleEndian(Take(ref bytes, 8));
-            string address = Encoding.UTF8.GetString(Take(ref bytes, TakeInt(ref bytes)));
+            string address = Encoding.UTF8.GetString(Take(ref bytes, ReadInt(ref bytes)));
             members[i] = new Member(id, isVoter, address, storeId);
         }
 
-        for (int left = bytes.IsEmpty ? 0 : TakeCount(ref bytes, RoleSize); left > 0; left--)
+        for (int left = bytes.IsEmpty ? 0 : ReadCount(ref bytes, RoleSize); left > 0; left--)
         {
-            int id = TakeInt(ref bytes);
-            int place = Array.FindIndex(members, member => member.Id == id);
-            int both = Take(ref bytes, 1)[0];
-            (MemberRole role, MemberVote vote) = ((MemberRole)(both & 15), (MemberVote)(both >> 4));
-            if (place < 0 || !Enum.IsDefined(role) || !Enum.IsDefined(vote))
+            int id = ReadInt(ref bytes);
+            int index = Array.FindIndex(members, member => member.Id == id);
+            int packed = Take(ref bytes, 1)[0];
+            (MemberRole role, MemberVote vote) = ((MemberRole)(packed & 15), (MemberVote)(packed >> 4));
+            if (index < 0 || !Enum.IsDefined(role) || !Enum.IsDefined(vote))
                 throw new FormatException("A cluster configuration with an unknown role.");
 
-            members[place] = members[place] with { Role = role, Vote = vote };
+            members[index] = members[index] with { Role = role, Vote = vote };
         }
 
         return new ClusterConfiguration(members, usedIds);
     }
 
-    private static Span<byte> PutInt(Span<byte> bytes, int value)
+    private static Span<byte> WriteInt(Span<byte> bytes, int value)
     {
         BinaryPrimitives.WriteInt32LittleEndian(bytes, value);
         return bytes[4..];
     }
 
-    private static int TakeCount(ref ReadOnlySpan<byte> bytes, int minimumSize)
+    private static int ReadCount(ref ReadOnlySpan<byte> bytes, int minimumSize)
     {
-        int count = TakeInt(ref bytes);
+        int count = ReadInt(ref bytes);
         return count >= 0 && count <= bytes.Length / minimumSize
             ? count
             : throw new FormatException("A cluster configuration with an impossible count.");
     }
 
-    private static int TakeInt(ref ReadOnlySpan<byte> bytes) =>
+    private static int ReadInt(ref ReadOnlySpan<byte> bytes) =>
         BinaryPrimitives.ReadInt32LittleEndian(Take(ref bytes, 4));
 
     private static ReadOnlySpan<byte> Take(ref ReadOnlySpan<byte> bytes, int count)

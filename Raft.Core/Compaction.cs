@@ -15,23 +15,23 @@ internal sealed class Compaction(RaftState state)
         if (id.Last.Index <= (state.Snapshot?.Id.Last.Index ?? 0))
             return;
 
-        Check.That(id.Last.Index <= state.Handed && state.Holds(id.Last), "a snapshot is of applied entries");
+        Check.That(id.Last.Index <= state.Delivered && state.Holds(id.Last), "a snapshot is of applied entries");
         long index = id.Last.Index;
         long time = state.Log.TimeAt(index);
         state.Snapshot = new RaftSnapshot(id, time, state.Configurations.At(index));
         state.Configurations.CompactThrough(index);
 
-        long through = LastToForget(index);
+        long through = LastIndexToDiscard(index);
         if (through > state.Log.Base.Index)
             state.Log.CompactThrough(new EntryId(state.Log.TermAt(through), through));
     }
 
-    private long LastToForget(long snapshotIndex)
+    private long LastIndexToDiscard(long snapshotIndex)
     {
-        long through = WithoutSnapshotsUnderWay(snapshotIndex);
-        long least = Math.Max(state.Log.Base.Index, snapshotIndex - state.Options.KeptEntries);
+        long through = LimitToSnapshotsInTransfer(snapshotIndex);
+        long lowest = Math.Max(state.Log.Base.Index, snapshotIndex - state.Options.KeptEntries);
         long bytes = 0;
-        while (through > least)
+        while (through > lowest)
         {
             bytes += state.Log.SizeOf(through);
             if (bytes > state.Options.KeptBytes)
@@ -46,13 +46,13 @@ internal sealed class Compaction(RaftState state)
     /// <summary>
     /// Limits compaction so that a peer that is receiving a snapshot can continue with the entries after it.
     /// </summary>
-    private long WithoutSnapshotsUnderWay(long through)
+    private long LimitToSnapshotsInTransfer(long through)
     {
         if (state.Leadership is { } leadership)
         {
             foreach (Peer peer in leadership.Peers)
             {
-                if (peer.Snapshot is { } progress && peer.Answers(state.Now, state.Options.ElectionTimeout))
+                if (peer.Snapshot is { } progress && peer.RespondedWithin(state.Now, state.Options.ElectionTimeout))
                     through = Math.Min(through, progress.Id.Last.Index);
             }
         }

@@ -10,7 +10,7 @@ internal static class ConflictHint
     /// On the follower, after rejecting <paramref name="previous"/>: returns the last entry that may still match the
     /// leader's log. The leader's earlier entries have at most the term of the rejected one.
     /// </summary>
-    public static EntryId ForRefusal(IRaftLog log, EntryId previous)
+    public static EntryId ForRejection(IRaftLog log, EntryId previous)
     {
         long index = Math.Min(previous.Index - 1, log.Last.Index);
         while (index > log.Base.Index && log.TermAt(index) > previous.Term)

@@ -20,7 +20,7 @@ internal sealed class Election
     private const double HintFraction = 0.03;
 
     private readonly RaftState _state;
-    private readonly Dictionary<int, bool> _answers = [];
+    private readonly Dictionary<int, bool> _votes = [];
     private readonly TimeSpan _refuseUntil;
     private double _retryFraction = RetryFraction;
     private bool _isContested;
@@ -33,17 +33,17 @@ internal sealed class Election
         // With lease reads, a leader may hold a lease that this server granted before it restarted, so wait one
         // election timeout. A sole voter must wait too, unless it never had a peer: that leader may have removed
         // itself.
-        bool hadCompany = state.Configuration.UsedIds.Count > 1;
-        _refuseUntil = state.Options.LeaseReads && (!isAlone || hadCompany)
+        bool hadPeers = state.Configuration.UsedIds.Count > 1;
+        _refuseUntil = state.Options.LeaseReads && (!isAlone || hadPeers)
             ? state.Options.ElectionTimeout : TimeSpan.Zero;
-        state.ElectionDeadline = isAlone ? _refuseUntil : state.DrawElectionTimeout();
+        state.ElectionDeadline = isAlone ? _refuseUntil : state.RandomElectionTimeout();
     }
 
     /// <summary>
     /// Whether this server must refuse votes: it is in contact with a leader, or a lease that it granted before a
     /// restart may still be valid.
     /// </summary>
-    private bool IsLoyal => _state.HearsLeader || _state.Now < _refuseUntil;
+    private bool IsSticky => _state.HasLeaderContact || _state.Now < _refuseUntil;
 
     public void Periodic()
     {
@@ -70,7 +70,7 @@ internal sealed class Election
     {
         if (_state.Options.LeaseReads)
         {
-            _state.DoubtQuietLeader();
+            _state.ProbeIdleLeader();
         }
         else if (_state.Role == RaftRole.Follower)
         {
@@ -83,9 +83,9 @@ internal sealed class Election
     /// <summary>
     /// Starts a pre-vote unless leader stickiness forbids it: the rule covers a server's own vote too.
     /// </summary>
-    public void PreVoteUnlessPromised(string reason)
+    public void PreVoteUnlessSticky(string reason)
     {
-        if (!IsLoyal)
+        if (!IsSticky)
             PreVote(reason);
     }
 
@@ -95,14 +95,15 @@ internal sealed class Election
         bool suspected = _state.LeaderSuspected;
         _state.BecomePreCandidate(reason);
         _state.LeaderSuspected = suspected;
-        Ask(new VoteRequest(_state.Term + 1, _state.NodeId, _state.Log.Last, IsPreVote: true, IsTransfer: false));
+        RequestVotes(
+            new VoteRequest(_state.Term + 1, _state.NodeId, _state.Log.Last, IsPreVote: true, IsTransfer: false));
     }
 
     /// <summary>Starts an election. In a leadership transfer, voters grant votes despite a live leader.</summary>
     public void Campaign(bool isTransfer, string reason)
     {
         _state.BecomeCandidate(reason);
-        Ask(new VoteRequest(_state.Term, _state.NodeId, _state.Log.Last, IsPreVote: false, isTransfer));
+        RequestVotes(new VoteRequest(_state.Term, _state.NodeId, _state.Log.Last, IsPreVote: false, isTransfer));
     }
 
     /// <summary>
@@ -125,32 +126,32 @@ internal sealed class Election
     {
         // Leadership is transferred only to voters, so a removed server cannot depose the leader with that flag.
         bool isVoter = _state.Configuration.Find(request.Candidate) is { IsVoter: true };
-        bool isHandedOver = request.IsTransfer && isVoter;
+        bool isTransfer = request.IsTransfer && isVoter;
         if (isVoter)
-            MissLeader(request.Candidate);
+            OnVoterLostLeader(request.Candidate);
 
         // Stickiness also ends when the leader itself requests votes, because it has evidently stepped down.
-        bool isReleased = isHandedOver || (request.Candidate == _state.Leader && _state.Now >= _refuseUntil);
-        bool hasPromise = IsLoyal && !isReleased;
-        bool isUpToDate = request.LastEntry >= _state.Log.Last && request.LastEntry >= _state.Forgotten;
+        bool isReleased = isTransfer || (request.Candidate == _state.Leader && _state.Now >= _refuseUntil);
+        bool mustRefuse = IsSticky && !isReleased;
+        bool isUpToDate = request.LastEntry >= _state.Log.Last && request.LastEntry >= _state.LostEntry;
         if (request.IsPreVote)
         {
-            bool wouldGrant = request.Term > _state.Term && !hasPromise && isUpToDate;
+            bool wouldGrant = request.Term > _state.Term && !mustRefuse && isUpToDate;
             _state.Callbacks.Send(
                 from, new VoteReply(wouldGrant ? request.Term : _state.Term, IsPreVote: true, wouldGrant,
                     _state.StoreId));
-            if (!wouldGrant && !IsLoyal && _state.Role == RaftRole.Follower)
-                StandAgainst(request);
+            if (!wouldGrant && !IsSticky && _state.Role == RaftRole.Follower)
+                CampaignIfMoreUpToDate(request);
             else if (wouldGrant && _state.Role == RaftRole.PreCandidate)
-                StandBackFor(request);
-            else if (!IsLoyal && HasRefused(from) && request.LastEntry < _state.Log.Last && _state.MayCampaign)
+                BreakPreVoteTie(request);
+            else if (!IsSticky && HasRefused(from) && request.LastEntry < _state.Log.Last && _state.MayCampaign)
                 PreVote("a voter that was loyal misses the leader, too"); // its log is too old to get our vote
 
             return;
         }
 
         bool granted = false;
-        if (request.Term >= _state.Term && !hasPromise)
+        if (request.Term >= _state.Term && !mustRefuse)
         {
             bool isNewTerm = request.Term > _state.Term;
             granted = isUpToDate && (isNewTerm || _state.VotedFor == 0 || _state.VotedFor == request.Candidate);
@@ -166,7 +167,7 @@ internal sealed class Election
             if (granted)
                 _state.RestartElectionTimer();
             else if (isNewTerm && request.IsTransfer)
-                StandAgainst(request);
+                CampaignIfMoreUpToDate(request);
         }
 
         _state.Callbacks.Send(from, new VoteReply(_state.Term, IsPreVote: false, granted, _state.StoreId));
@@ -176,12 +177,12 @@ internal sealed class Election
     /// A voter has lost contact with the leader. A leader resumes normal heartbeats to it; a follower stops granting an
     /// idle leader the longer timeout.
     /// </summary>
-    private void MissLeader(int voter)
+    private void OnVoterLostLeader(int voter)
     {
         if (_state.Leadership is { } leadership)
-            leadership.Find(voter)?.EndQuiet();
+            leadership.Find(voter)?.EndQuiescence();
         else
-            _state.DoubtQuietLeader();
+            _state.ProbeIdleLeader();
     }
 
     public void Receive(int from, in VoteReply reply)
@@ -193,7 +194,7 @@ internal sealed class Election
         {
             // The reply may belong to a campaign that has ended. A follower that is in contact with a leader again
             // ignores it, because that leader may hold a lease.
-            if (_state.Role != RaftRole.Follower || !_state.HearsLeader)
+            if (_state.Role != RaftRole.Follower || !_state.HasLeaderContact)
                 _state.BecomeFollower(reply.Term, 0, "a voter is in a later term");
 
             return;
@@ -204,38 +205,38 @@ internal sealed class Election
         bool answersVote = _state.Role == RaftRole.Candidate && !reply.IsPreVote && reply.Term == _state.Term;
         if (answersPreVote || answersVote)
         {
-            _answers[from] = reply.Granted;
-            Count();
+            _votes[from] = reply.Granted;
+            CountVotes();
         }
         else if (_state.Role == RaftRole.Candidate && !reply.IsPreVote && !reply.Granted
-            && _answers.TryAdd(from, false))
+            && _votes.TryAdd(from, false))
         {
             // A voter that sticks to its leader rejects with that leader's term, which is lower than ours.
-            Count();
+            CountVotes();
         }
     }
 
     private bool HasRefused(int voter) =>
-        _state.Role == RaftRole.PreCandidate && _answers.TryGetValue(voter, out bool isGranted) && !isGranted;
+        _state.Role == RaftRole.PreCandidate && _votes.TryGetValue(voter, out bool isGranted) && !isGranted;
 
-    private void Ask(in VoteRequest request)
+    private void RequestVotes(in VoteRequest request)
     {
         _state.RestartElectionTimer();
         _isContested = false;
-        _answers.Clear();
-        _answers[_state.NodeId] = true;
+        _votes.Clear();
+        _votes[_state.NodeId] = true;
         foreach (Member member in _state.Configuration.Members)
         {
             if (member.IsVoter && member.Id != _state.NodeId)
                 _state.Callbacks.Send(member.Id, request);
         }
 
-        Count();
+        CountVotes();
     }
 
-    private void Count()
+    private void CountVotes()
     {
-        switch (OutcomeNow())
+        switch (Tally())
         {
             case VoteOutcome.Won when _state.Role == RaftRole.PreCandidate:
                 Campaign(isTransfer: false, "a majority would vote for this server");
@@ -249,7 +250,7 @@ internal sealed class Election
                 _retryFraction = Math.Min(1, 2 * _retryFraction);
                 break;
             case VoteOutcome.Open when _state.Role == RaftRole.Candidate && !_isContested
-                && _answers.ContainsValue(false):
+                && _votes.ContainsValue(false):
                 // Probably a split vote in which the deciding vote is that of the failed leader. Retry early instead of
                 // waiting for it.
                 _isContested = true;
@@ -262,30 +263,30 @@ internal sealed class Election
     }
 
     /// <summary>Tallies the votes. A joint configuration needs both majorities (thesis, section 4.3).</summary>
-    private VoteOutcome OutcomeNow()
+    private VoteOutcome Tally()
     {
-        VoteOutcome outcome = OutcomeWithout(MemberVote.Outgoing);
+        VoteOutcome outcome = TallyWithout(MemberVote.Outgoing);
         if (!_state.Configuration.IsJoint)
             return outcome;
 
-        VoteOutcome before = OutcomeWithout(MemberVote.Incoming);
+        VoteOutcome before = TallyWithout(MemberVote.Incoming);
         return outcome == before ? outcome
             : outcome == VoteOutcome.Lost || before == VoteOutcome.Lost ? VoteOutcome.Lost
             : VoteOutcome.Open;
     }
 
-    private VoteOutcome OutcomeWithout(MemberVote others)
+    private VoteOutcome TallyWithout(MemberVote excluded)
     {
         int voters = 0;
         int granted = 0;
         int refused = 0;
         foreach (Member member in _state.Configuration.Members)
         {
-            if (!member.IsVoter || member.Vote == others)
+            if (!member.IsVoter || member.Vote == excluded)
                 continue;
 
             voters++;
-            if (_answers.TryGetValue(member.Id, out bool isGranted))
+            if (_votes.TryGetValue(member.Id, out bool isGranted))
             {
                 granted += isGranted ? 1 : 0;
                 refused += isGranted ? 0 : 1;
@@ -299,13 +300,13 @@ internal sealed class Election
     /// Campaigns early if the candidate's log is less up to date than this server's, since it may be unable to win. The
     /// candidate is first given enough time to finish its election.
     /// </summary>
-    private void StandAgainst(in VoteRequest request)
+    private void CampaignIfMoreUpToDate(in VoteRequest request)
     {
         if (request.LastEntry >= _state.Log.Last)
             return;
 
         TimeSpan before = _state.ElectionDeadline;
-        LeaveTimeToOthers();
+        DeferCampaign();
         _state.ElectionDeadline = before < _state.ElectionDeadline ? before : _state.ElectionDeadline;
     }
 
@@ -313,7 +314,7 @@ internal sealed class Election
     /// Breaks the tie between two simultaneous pre-candidates: the more up-to-date log continues, or else the lower id.
     /// Otherwise each would vote for itself, and without the failed leader's vote neither would win.
     /// </summary>
-    private void StandBackFor(in VoteRequest request)
+    private void BreakPreVoteTie(in VoteRequest request)
     {
         if (request.LastEntry <= _state.Log.Last && request.Candidate > _state.NodeId)
             return;
@@ -321,11 +322,11 @@ internal sealed class Election
         bool suspected = _state.LeaderSuspected;
         _state.BecomeFollower(_state.Term, 0, "another server asks, too");
         _state.LeaderSuspected = suspected;
-        LeaveTimeToOthers();
+        DeferCampaign();
     }
 
     /// <summary>Schedules the next campaign late enough for another server's election to finish first.</summary>
-    private void LeaveTimeToOthers()
+    private void DeferCampaign()
     {
         RetryWithin(RetryFraction / 2);
         _state.ElectionDeadline += _state.Options.ElectionTimeout * (RetryFraction / 2);
@@ -337,7 +338,7 @@ internal sealed class Election
     /// </summary>
     private void RetryWithin(double fraction)
     {
-        TimeSpan wait = _state.DrawUpTo(_state.Options.ElectionTimeout * fraction)
+        TimeSpan wait = _state.RandomUpTo(_state.Options.ElectionTimeout * fraction)
             + (_state.PriorityDelay * fraction);
         TimeSpan retry = _state.Now + wait;
         _state.ElectionDeadline = retry > _refuseUntil ? retry : _refuseUntil;

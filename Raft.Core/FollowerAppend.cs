@@ -10,7 +10,7 @@ internal sealed class FollowerAppend(RaftState state)
     private long _verified;
     private long _acknowledged;
     private long _round;
-    private bool _owesReply;
+    private bool _isReplyPending;
 
     /// <summary>The index up to which this log is known to match the log of the current leader.</summary>
     public long Verified => _term == state.Term ? _verified : 0;
@@ -19,19 +19,19 @@ internal sealed class FollowerAppend(RaftState state)
     {
         if (!state.Follow(request.Term, request.Leader))
         {
-            Refuse(from, request.Previous.Index, EntryId.None);
+            Reject(from, request.Previous.Index, EntryId.None);
             return;
         }
 
-        bool isNewRound = NoteRound(request.Round);
+        bool isNewRound = RecordRound(request.Round);
         if (request.Round == _round)
             state.QuietFor = request.QuietFor; // a reordered request must not change the timeout
 
-        state.Remind(request.Acknowledged);
+        state.DetectLostEntries(request.Acknowledged);
         EntryId previous = request.Previous;
         if (previous.Index >= state.Log.Base.Index && !state.Holds(previous))
         {
-            Refuse(from, previous.Index, ConflictHint.ForRefusal(state.Log, previous));
+            Reject(from, previous.Index, ConflictHint.ForRejection(state.Log, previous));
             return;
         }
 
@@ -39,7 +39,7 @@ internal sealed class FollowerAppend(RaftState state)
         _verified = Math.Max(_verified, previous.Index + request.Entries.Length);
         state.Commit(Math.Min(request.Committed, _verified));
 
-        _owesReply = _verified > state.Synced;
+        _isReplyPending = _verified > state.Synced;
         if (!isAppended || isNewRound)
             Acknowledge(from);
     }
@@ -48,7 +48,7 @@ internal sealed class FollowerAppend(RaftState state)
     /// Records the round of an AppendEntries or InstallSnapshot request, and resets the state in a new term.
     /// </summary>
     /// <returns>Whether the round is new.</returns>
-    public bool NoteRound(long round)
+    public bool RecordRound(long round)
     {
         if (_term != state.Term)
         {
@@ -56,7 +56,7 @@ internal sealed class FollowerAppend(RaftState state)
             _verified = 0;
             _acknowledged = 0;
             _round = 0;
-            _owesReply = false;
+            _isReplyPending = false;
         }
 
         bool isNew = round > _round;
@@ -70,12 +70,12 @@ internal sealed class FollowerAppend(RaftState state)
     /// <summary>Sends one acknowledgement for all the appends that a sync has made durable.</summary>
     public void Synced()
     {
-        if (_owesReply && state.Leader != 0 && state.Leader != state.NodeId)
+        if (_isReplyPending && state.Leader != 0 && state.Leader != state.NodeId)
         {
             if (Math.Min(_verified, state.Synced) > _acknowledged)
                 Acknowledge(state.Leader);
 
-            _owesReply = _verified > state.Synced;
+            _isReplyPending = _verified > state.Synced;
         }
     }
 
@@ -113,7 +113,7 @@ internal sealed class FollowerAppend(RaftState state)
     private void Acknowledge(int to)
     {
         _acknowledged = Math.Min(_verified, state.Synced);
-        state.CatchUp(_acknowledged);
+        state.ClearLostEntry(_acknowledged);
         state.Callbacks.Send(
             to,
             new AppendReply(state.Term, Success: true, _acknowledged, EntryId.None, _round, state.StoreId)
@@ -122,6 +122,6 @@ internal sealed class FollowerAppend(RaftState state)
             });
     }
 
-    private void Refuse(int to, long previous, EntryId hint) =>
+    private void Reject(int to, long previous, EntryId hint) =>
         state.Callbacks.Send(to, new AppendReply(state.Term, Success: false, previous, hint, Round, state.StoreId));
 }

@@ -7,35 +7,35 @@ namespace Raft.Core;
 /// </summary>
 internal sealed class FollowerReads(RaftState state)
 {
-    private readonly Ring<(long ReadId, long Index)> _confirmed = new();
+    private readonly RingBuffer<(long ReadId, long Index)> _confirmed = new();
 
     /// <summary>
     /// Id of the latest request. It starts at a random value, so that a reply to a request from before a restart is not
     /// mistaken for a current one.
     /// </summary>
-    private long _question = state.Random.NextInt64(long.MaxValue / 2);
+    private long _requestId = state.Random.NextInt64(long.MaxValue / 2);
 
-    private long _requested;
-    private long _asked;
-    private long _answered;
-    private TimeSpan _askedAt;
-    private bool _isInVain;
+    private long _lastRegistered;
+    private long _lastSent;
+    private long _lastConfirmed;
+    private TimeSpan _sentAt;
+    private bool _mustFail;
 
     /// <summary>Whether a request is outstanding.</summary>
-    public bool IsAsking => _asked > _answered;
+    public bool IsRequestPending => _lastSent > _lastConfirmed;
 
-    private bool HasPending => _requested > _answered || _confirmed.Count > 0;
+    private bool HasPending => _lastRegistered > _lastConfirmed || _confirmed.Count > 0;
 
-    public void Register(long readId) => _requested = readId;
+    public void Register(long readId) => _lastRegistered = readId;
 
     /// <summary>Requests a read index for the waiting reads, unless a request is outstanding.</summary>
-    public void Ask()
+    public void RequestReadIndex()
     {
-        if (!IsAsking && _requested > _answered)
+        if (!IsRequestPending && _lastRegistered > _lastConfirmed)
         {
-            _asked = _requested;
-            _question++;
-            state.DoubtQuietLeader(); // a read must not wait out the idle timeout of a dead leader
+            _lastSent = _lastRegistered;
+            _requestId++;
+            state.ProbeIdleLeader(); // a read must not wait out the idle timeout of a dead leader
             Send();
         }
     }
@@ -48,31 +48,31 @@ internal sealed class FollowerReads(RaftState state)
     public void Periodic()
     {
         // Fail the reads on a tick rather than on the reply, or a host that retries at once would busy-loop.
-        if (_isInVain && Fail())
+        if (_mustFail && Fail())
             state.Callbacks.ReadsFailed();
 
-        if (_confirmed.Count > 0 && state.Now - _askedAt >= state.Options.ElectionTimeout)
+        if (_confirmed.Count > 0 && state.Now - _sentAt >= state.Options.ElectionTimeout)
             Send();
 
-        if ((IsAsking || state.DoubtsLeader) && state.Now - _askedAt >= state.Options.HeartbeatInterval)
+        if ((IsRequestPending || state.IsProbingLeader) && state.Now - _sentAt >= state.Options.HeartbeatInterval)
             Send();
     }
 
     public void Receive(int from, in ReadIndexReply reply)
     {
-        _isInVain |= reply.Index == ReadIndexReply.Wiped && from == state.Leader && reply.ReadId == _question;
-        if (IsAsking && from == state.Leader && reply.Term == state.Term && reply.ReadId == _question
+        _mustFail |= reply.Index == ReadIndexReply.Wiped && from == state.Leader && reply.ReadId == _requestId;
+        if (IsRequestPending && from == state.Leader && reply.Term == state.Term && reply.ReadId == _requestId
             && reply.Index >= 0)
         {
-            _answered = _asked;
-            _confirmed.Add((_asked, reply.Index));
-            Ask();
+            _lastConfirmed = _lastSent;
+            _confirmed.Add((_lastSent, reply.Index));
+            RequestReadIndex();
         }
     }
 
     public void Release()
     {
-        while (_confirmed.Count > 0 && _confirmed[0].Index <= state.Handed)
+        while (_confirmed.Count > 0 && _confirmed[0].Index <= state.Delivered)
             state.Callbacks.ReadReady(_confirmed.Take().ReadId);
     }
 
@@ -81,15 +81,15 @@ internal sealed class FollowerReads(RaftState state)
     public bool Fail()
     {
         bool any = HasPending;
-        _isInVain = false;
+        _mustFail = false;
         _confirmed.Clear();
-        _asked = _answered = _requested;
+        _lastSent = _lastConfirmed = _lastRegistered;
         return any;
     }
 
     private void Send()
     {
-        _askedAt = state.Now;
-        state.Callbacks.Send(state.Leader, new ReadIndexRequest(state.Term, _question));
+        _sentAt = state.Now;
+        state.Callbacks.Send(state.Leader, new ReadIndexRequest(state.Term, _requestId));
     }
 }

@@ -9,23 +9,24 @@ internal sealed class LeaderReads(RaftState state)
 {
     private const long NoRoundYet = long.MaxValue;
 
-    private readonly Ring<Batch> _own = new();
-    private readonly Ring<Batch> _asked = new();
+    private readonly RingBuffer<Batch> _local = new();
+    private readonly RingBuffer<Batch> _remote = new();
 
     /// <summary>Whether to begin a round now: reads are waiting for one and no round is in progress.</summary>
-    public bool NeedsRound => state.Leadership is { IsRoundUnderWay: false } && (IsWaiting(_own) || IsWaiting(_asked));
+    public bool NeedsRound =>
+        state.Leadership is { IsRoundInProgress: false } && (IsWaiting(_local) || IsWaiting(_remote));
 
     /// <summary>Registers this server's own reads, with ids up to <paramref name="readId"/>.</summary>
     public void Register(long readId)
     {
         Leadership leadership = state.Leadership!;
-        Batch batch = New(state.NodeId, readId);
-        if ((leadership.IsSoleVoter || HasLease(leadership)) && !IsWaiting(_own))
+        Batch batch = CreateBatch(state.NodeId, readId);
+        if ((leadership.IsSoleVoter || HasLease(leadership)) && !IsWaiting(_local))
             batch = batch with { Round = leadership.ConfirmedRound };
 
-        if (_own.Count > 0)
+        if (_local.Count > 0)
         {
-            ref Batch last = ref _own[_own.Count - 1];
+            ref Batch last = ref _local[_local.Count - 1];
             if (last == batch with { ReadId = last.ReadId })
             {
                 last = batch;
@@ -33,13 +34,14 @@ internal sealed class LeaderReads(RaftState state)
             }
         }
 
-        _own.Add(batch);
+        _local.Add(batch);
     }
 
     /// <summary>Handles a follower's request for a read index.</summary>
     public void Receive(int from, in ReadIndexRequest request)
     {
-        if (state.Leadership is not { } leadership || request.Term != state.Term || leadership.Find(from) is not { } peer)
+        if (state.Leadership is not { } leadership || request.Term != state.Term
+            || leadership.Find(from) is not { } peer)
         {
             state.Callbacks.Send(from, new ReadIndexReply(state.Term, request.ReadId, -1));
             return;
@@ -51,32 +53,32 @@ internal sealed class LeaderReads(RaftState state)
             return;
         }
 
-        peer.EndQuiet();
-        Batch batch = New(from, request.ReadId);
+        peer.EndQuiescence();
+        Batch batch = CreateBatch(from, request.ReadId);
         if (leadership.IsMajorityWith(peer))
         {
             // The follower was in this term after its reads arrived, and the two servers form a majority. So no later
             // leader had committed anything by then, and no round is needed.
-            Answer(batch);
+            Reply(batch);
         }
         else
         {
-            _asked.Add(batch);
+            _remote.Add(batch);
         }
     }
 
     /// <summary>Assigns the waiting reads to the round that is about to begin.</summary>
     public void JoinRound(long round)
     {
-        Join(_own, round);
-        Join(_asked, round);
+        Join(_local, round);
+        Join(_remote, round);
     }
 
     /// <summary>Answers the followers whose reads are confirmed.</summary>
     public void AnswerFollowers()
     {
-        while (_asked.Count > 0 && _asked[0].Round <= state.Leadership!.ConfirmedRound)
-            Answer(_asked.Take());
+        while (_remote.Count > 0 && _remote[0].Round <= state.Leadership!.ConfirmedRound)
+            Reply(_remote.Take());
     }
 
     /// <summary>
@@ -84,8 +86,11 @@ internal sealed class LeaderReads(RaftState state)
     /// </summary>
     public void Release()
     {
-        while (_own.Count > 0 && _own[0].Round <= state.Leadership!.ConfirmedRound && _own[0].Index <= state.Handed)
-            state.Callbacks.ReadReady(_own.Take().ReadId);
+        while (_local.Count > 0 && _local[0].Round <= state.Leadership!.ConfirmedRound
+            && _local[0].Index <= state.Delivered)
+        {
+            state.Callbacks.ReadReady(_local.Take().ReadId);
+        }
     }
 
     /// <summary>
@@ -94,10 +99,10 @@ internal sealed class LeaderReads(RaftState state)
     /// </summary>
     public void ReleaseBefore(long index)
     {
-        while (_own.Count > 0 && _own[0].LastProposed < index)
+        while (_local.Count > 0 && _local[0].LastProposed < index)
         {
-            Check.That(_own[0].Index <= state.Handed, "a read is released after what was committed before it");
-            state.Callbacks.ReadReady(_own.Take().ReadId);
+            Check.That(_local[0].Index <= state.Delivered, "a read is released after what was committed before it");
+            state.Callbacks.ReadReady(_local.Take().ReadId);
         }
     }
 
@@ -105,22 +110,22 @@ internal sealed class LeaderReads(RaftState state)
     /// <returns>Whether any of them were local.</returns>
     public bool Fail()
     {
-        bool any = _own.Count > 0;
-        _own.Clear();
-        _asked.Clear();
+        bool any = _local.Count > 0;
+        _local.Clear();
+        _remote.Clear();
         return any;
     }
 
-    private void Answer(in Batch batch)
+    private void Reply(in Batch batch)
     {
         state.Leadership!.Find(batch.NodeId)?.ReadIndex = batch.Index;
         state.Callbacks.Send(batch.NodeId, new ReadIndexReply(state.Term, batch.ReadId, batch.Index));
     }
 
-    private static bool IsWaiting(Ring<Batch> batches) =>
+    private static bool IsWaiting(RingBuffer<Batch> batches) =>
         batches.Count > 0 && batches[batches.Count - 1].Round == NoRoundYet;
 
-    private static void Join(Ring<Batch> batches, long round)
+    private static void Join(RingBuffer<Batch> batches, long round)
     {
         for (int i = batches.Count - 1; i >= 0 && batches[i].Round == NoRoundYet; i--)
             batches[i] = batches[i] with { Round = round };
@@ -130,7 +135,7 @@ internal sealed class LeaderReads(RaftState state)
     /// Creates a batch. Its read index is at least the first entry of this term, because a new leader's commit index
     /// may be stale until that entry is committed.
     /// </summary>
-    private Batch New(int nodeId, long readId)
+    private Batch CreateBatch(int nodeId, long readId)
     {
         Leadership leadership = state.Leadership!;
         leadership.LastUsed = state.Now;

@@ -4,7 +4,7 @@ namespace Raft.Core;
 /// The leader's side of AppendEntries: replicates the log, commits the entries that are durable on a majority, and
 /// steps down when it loses contact with the majority (Raft paper, sections 5.3 and 5.4.2; thesis, section 6.2).
 /// </summary>
-internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshots, Witnesses witnesses)
+internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshots, WitnessReplication witnesses)
 {
     private Leadership Leadership => state.Leadership!;
 
@@ -14,7 +14,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// </summary>
     public void Begin()
     {
-        foreach (ReadOnlyMemory<LogEntry> entries in EntriesFrom(state.Handed + 1))
+        foreach (ReadOnlyMemory<LogEntry> entries in EntriesFrom(state.Delivered + 1))
         {
             foreach (ref readonly LogEntry entry in entries.Span)
                 Leadership.WaitingBytes += entry.Payload.Length;
@@ -48,21 +48,24 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         foreach (Peer peer in Leadership.Peers)
             peer.Tick(state.Now, HeartbeatIntervalOf(peer));
 
-        if (state.Now - Leadership.AgreedContact(state.Now) >= state.Options.ElectionTimeout)
+        if (state.Now - Leadership.QuorumContact(state.Now) >= state.Options.ElectionTimeout)
         {
             state.BecomeFollower(state.Term, 0, "no majority was heard within the election timeout");
             return;
         }
 
-        Leadership.NoteEnd(state.Log.Last.Index, state.Now);
-        if (state.Options.LeaseReads && !IsIdle && state.Now - Leadership.LastAsked >= state.Options.HeartbeatInterval)
+        Leadership.RecordLastIndex(state.Log.Last.Index, state.Now);
+        if (state.Options.LeaseReads && !IsIdle
+            && state.Now - Leadership.LastRoundStart >= state.Options.HeartbeatInterval)
+        {
             BeginRound();
+        }
 
         foreach (Peer peer in Leadership.Peers)
         {
             if (peer.State == PeerState.Snapshot)
                 snapshots.Periodic(peer);
-            else if (state.Now - peer.Sent >= HeartbeatIntervalOf(peer) && !(peer.IsWitness && SendTo(peer)))
+            else if (state.Now - peer.LastSent >= HeartbeatIntervalOf(peer) && !(peer.IsWitness && SendTo(peer)))
                 SendHeartbeat(peer);
         }
     }
@@ -76,7 +79,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         TimeSpan due = IsIdle ? TimeSpan.MaxValue : usual;
         foreach (Peer peer in Leadership.Peers)
         {
-            TimeSpan next = peer.IsSettled ? peer.Sent + HeartbeatIntervalOf(peer) - state.Now : usual;
+            TimeSpan next = peer.NeedsNoTimer ? peer.LastSent + HeartbeatIntervalOf(peer) - state.Now : usual;
             due = next < due ? next : due;
         }
 
@@ -85,25 +88,25 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
     public void Receive(int from, in AppendReply reply)
     {
-        if (Leadership.Find(from) is not { } peer || !Accepts(peer, reply.Term, reply.Round, reply.StoreId))
+        if (Leadership.Find(from) is not { } peer || !AcceptReply(peer, reply.Term, reply.Round, reply.StoreId))
             return;
 
         if (reply.Success)
-            Acknowledged(peer, reply.Match, reply.Round);
+            OnAcknowledged(peer, reply.Match, reply.Round);
         else
-            Refused(peer, reply);
+            OnRejected(peer, reply);
 
         if (reply.IsQuiet)
-            peer.AgreeToQuiet(reply.Round);
+            peer.AcceptQuiescence(reply.Round);
 
         SendTo(peer);
-        if (peer.AwaitsCommitted)
-            TellCommitted(peer);
+        if (peer.AwaitsCommitIndex)
+            SendCommitIndex(peer);
     }
 
     public void Receive(int from, in SnapshotReply reply)
     {
-        if (Leadership.Find(from) is { } peer && Accepts(peer, reply.Term, reply.Round, reply.StoreId))
+        if (Leadership.Find(from) is { } peer && AcceptReply(peer, reply.Term, reply.Round, reply.StoreId))
         {
             snapshots.Receive(peer, reply);
             SendTo(peer);
@@ -116,7 +119,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// </summary>
     public void AdvanceCommit()
     {
-        long agreed = Leadership.AgreedMatch(state.Synced);
+        long agreed = Leadership.QuorumMatch(state.Synced);
         if (agreed > state.Committed && state.Log.TermAt(agreed) == state.Term)
             state.Commit(agreed);
     }
@@ -162,19 +165,19 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>Sends a member the commit index, unless it already has the latest.</summary>
-    public void TellCommitted(int id)
+    public void SendCommitIndex(int id)
     {
         if (Leadership.Find(id) is { } peer)
-            TellCommitted(peer);
+            SendCommitIndex(peer);
     }
 
     /// <summary>Sends the commit index to followers whose reads wait for it, ahead of the next heartbeat.</summary>
-    public void TellReaders()
+    public void SendCommitIndexToReaders()
     {
         foreach (Peer peer in Leadership.Peers)
         {
-            if (peer.ToldCommitted < peer.ReadIndex && peer.ReadIndex <= state.Committed)
-                TellCommitted(peer);
+            if (peer.SentCommitIndex < peer.ReadIndex && peer.ReadIndex <= state.Committed)
+                SendCommitIndex(peer);
         }
     }
 
@@ -190,7 +193,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// Before stepping down, sends a peer every entry that it may lack, up to the bytes of a full window. Messages in
     /// flight are disregarded, because there will be no chance to retransmit.
     /// </summary>
-    public void SendRest(Peer peer)
+    public void SendRemainingEntries(Peer peer)
     {
         long end = state.Log.Last.Index;
         if (peer.State != PeerState.Snapshot && (peer.Match > 0 || peer.Next <= end))
@@ -218,7 +221,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         && Leadership.IsUnused(state.Log.Last.Index, state.Now, state.Options.ElectionTimeout);
 
     private TimeSpan HeartbeatIntervalOf(Peer peer) =>
-        peer.IsQuiet && state.Options.IdleHeartbeatInterval > state.Options.HeartbeatInterval
+        peer.IsQuiescent && state.Options.IdleHeartbeatInterval > state.Options.HeartbeatInterval
             ? state.Options.IdleHeartbeatInterval : state.Options.HeartbeatInterval;
 
     /// <summary>
@@ -226,22 +229,23 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// heartbeats until it agrees.
     /// </summary>
     /// <returns>The interval to request, or zero.</returns>
-    private TimeSpan AskForQuiet(Peer peer)
+    private TimeSpan RequestQuiescence(Peer peer)
     {
-        bool isAsked = IsIdle && peer is { State: PeerState.Replicate, IsToVote: false, IsDisconnected: false }
-            && peer.Match == state.Log.Last.Index && (!peer.IsQuietNews || Leadership.MayMarkRound);
-        if (!isAsked)
-            peer.EndQuiet();
-        else if (peer.IsQuietNews)
-            peer.AskForQuiet(Leadership.MarkRound(state.Now));
+        bool shouldQuiesce = IsIdle
+            && peer is { State: PeerState.Replicate, IsPendingVoter: false, IsDisconnected: false }
+            && peer.Match == state.Log.Last.Index && (!peer.IsNewQuiescenceRequest || Leadership.MayMarkRound);
+        if (!shouldQuiesce)
+            peer.EndQuiescence();
+        else if (peer.IsNewQuiescenceRequest)
+            peer.RequestQuiescence(Leadership.MarkRound(state.Now));
 
-        return isAsked ? state.Options.IdleHeartbeatInterval : TimeSpan.Zero;
+        return shouldQuiesce ? state.Options.IdleHeartbeatInterval : TimeSpan.Zero;
     }
 
-    private void TellCommitted(Peer peer)
+    private void SendCommitIndex(Peer peer)
     {
-        peer.AwaitsCommitted = peer.State != PeerState.Replicate;
-        if (!peer.AwaitsCommitted && peer.ToldCommitted < Math.Min(state.Committed, peer.Next - 1))
+        peer.AwaitsCommitIndex = peer.State != PeerState.Replicate;
+        if (!peer.AwaitsCommitIndex && peer.SentCommitIndex < Math.Min(state.Committed, peer.Next - 1))
             SendHeartbeat(peer);
     }
 
@@ -264,7 +268,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     {
         PeerState.Probe => !peer.IsProbeSent,
         PeerState.Replicate => peer.Next <= EndFor(peer) && peer.InFlight < state.Options.MaxAppendsInFlight
-            && IsWorthAMessage(peer),
+            && HasEnoughToBatch(peer),
         _ => false,
     };
 
@@ -275,7 +279,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             return state.Log.Last.Index;
 
         long limit = witnesses.Limit();
-        if (state.Committed < limit || state.Now - peer.Sent >= state.Options.HeartbeatInterval)
+        if (state.Committed < limit || state.Now - peer.LastSent >= state.Options.HeartbeatInterval)
             peer.DueThrough = limit;
 
         return Math.Min(limit, peer.DueThrough);
@@ -285,7 +289,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// While entries are in flight, sends another message only if at least twice as many are waiting. Every message
     /// costs the peer a sync, so many small ones would saturate its disk (compare Nagle's algorithm, RFC 896).
     /// </summary>
-    private bool IsWorthAMessage(Peer peer) => state.Log.Last.Index + 1 - peer.Next >= 2 * (peer.Next - 1 - peer.Match);
+    private bool HasEnoughToBatch(Peer peer) =>
+        state.Log.Last.Index + 1 - peer.Next >= 2 * (peer.Next - 1 - peer.Match);
 
     private void SendAppend(Peer peer, bool withEntries)
     {
@@ -301,16 +306,16 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         ReadOnlyMemory<LogEntry> entries = withEntries && peer.Next <= end
             ? log.Slice(
                 peer.Next, (int)Math.Min(state.Options.MaxAppendEntries, end - previous),
-                Math.Min(peer.Pace.Bytes, state.Options.MaxAppendBytes))
+                Math.Min(peer.Window.Bytes, state.Options.MaxAppendBytes))
             : default;
         if (peer.IsWitness)
-            entries = witnesses.PositionsOf(entries.Span);
+            entries = witnesses.WithoutPayloads(entries.Span);
 
         long last = previous + entries.Length;
-        if (entries.Length > 0 && last < end && peer.Pace.IsIdle && Leadership.MayMarkRound)
-            peer.Pace.Sent(Leadership.MarkRound(state.Now), state.Now);
+        if (entries.Length > 0 && last < end && peer.Window.CanMeasure && Leadership.MayMarkRound)
+            peer.Window.StartMeasurement(Leadership.MarkRound(state.Now), state.Now);
 
-        TimeSpan quietFor = AskForQuiet(peer);
+        TimeSpan quietFor = RequestQuiescence(peer);
         AppendRequest request = new(
             state.Term,
             state.NodeId,
@@ -319,8 +324,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             Leadership.Round,
             entries)
         { Acknowledged = peer.Acknowledged, QuietFor = quietFor };
-        peer.Sent = state.Now;
-        peer.ToldCommitted = request.Committed;
+        peer.LastSent = state.Now;
+        peer.SentCommitIndex = request.Committed;
         if (peer.State == PeerState.Probe)
             peer.IsProbeSent = true;
         else if (entries.Length > 0)
@@ -332,13 +337,13 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// <summary>
     /// Validates a reply's term and store id and records the contact. A later term makes this leader step down.
     /// </summary>
-    private bool Accepts(Peer peer, long term, long round, long storeId)
+    private bool AcceptReply(Peer peer, long term, long round, long storeId)
     {
         // Check the term first: a stale reply says nothing about the member's current disk.
         if (term < state.Term)
             return false;
 
-        if (!peer.Recognises(storeId))
+        if (!peer.AcceptStoreId(storeId))
             return false;
 
         if (term > state.Term)
@@ -347,12 +352,12 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             return false;
         }
 
-        peer.Hear(round);
-        peer.Pace.Answered(round, state.Now, state.Options.ElectionTimeout);
+        peer.OnReply(round);
+        peer.Window.OnReply(round, state.Now, state.Options.ElectionTimeout);
         return true;
     }
 
-    private void Acknowledged(Peer peer, long match, long round)
+    private void OnAcknowledged(Peer peer, long match, long round)
     {
         Check.That(match <= state.Log.Last.Index, "a follower acknowledges only what this leader has");
         peer.Acknowledge(match, match >= state.Log.Base.Index
@@ -361,7 +366,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             peer.BecomeReplicate();
     }
 
-    private void Refused(Peer peer, in AppendReply reply)
+    private void OnRejected(Peer peer, in AppendReply reply)
     {
         long previous = reply.Match;
         long next = Math.Min(ConflictHint.NextToSend(state.Log, reply.Hint), previous);
@@ -370,7 +375,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             // Either the rejection is stale, or the follower lost entries that it had acknowledged. Only a reply to a
             // round that began after the acknowledgement proves the loss.
             if (reply.Round > peer.MatchRound)
-                peer.Forget(next);
+                peer.ResetProgress(next);
             else if (previous == peer.Next - 1 && Leadership.Round <= peer.MatchRound)
                 BeginRound();
         }

@@ -13,11 +13,11 @@ internal sealed class Leadership
     private readonly TimeSpan[] _roundBegan = new TimeSpan[RememberedRounds];
     private readonly List<Peer> _peers = [];
     private long[] _reached = [];
-    private long _askedRound;
-    private bool _ownVote;
-    private MemberVote _ownPart;
+    private long _broadcastRound;
+    private bool _isVoter;
+    private MemberVote _ownVoteKind;
     private bool _isJoint;
-    private long _notedEnd;
+    private long _recordedLastIndex;
 
     public Leadership(RaftState state)
     {
@@ -41,7 +41,7 @@ internal sealed class Leadership
     public long ConfirmedRound { get; private set; }
 
     /// <summary>Whether a round was sent to all voters and a majority has not answered it yet.</summary>
-    public bool IsRoundUnderWay => _askedRound > ConfirmedRound;
+    public bool IsRoundInProgress => _broadcastRound > ConfirmedRound;
 
     /// <summary>
     /// Whether TimeoutNow was sent in this term. If so, another leader may be elected at any time, and no lease is
@@ -50,20 +50,20 @@ internal sealed class Leadership
     public bool LeaseRevoked { get; set; }
 
     /// <summary>Whether any non-voter is to be promoted once it has caught up.</summary>
-    public bool HasNewcomers { get; private set; }
+    public bool HasPendingVoters { get; private set; }
 
     /// <summary>Whether the configuration contains a witness.</summary>
     public bool HasWitnesses { get; private set; }
 
     /// <summary>Members that an operator demoted. They are not promoted automatically.</summary>
-    public HashSet<int> HeldBack { get; } = [];
+    public HashSet<int> Demoted { get; } = [];
 
     /// <summary>Whether this server is the only voter, and so is a majority by itself.</summary>
-    public bool IsSoleVoter => _ownVote && _reached.Length == 1;
+    public bool IsSoleVoter => _isVoter && _reached.Length == 1;
 
     /// <summary>Whether this server and another one are a majority.</summary>
     public bool IsMajorityWith(Peer peer) =>
-        _ownVote && peer.IsVoter && !_isJoint && Quorum.MajorityOf(_reached.Length) <= 2;
+        _isVoter && peer.IsVoter && !_isJoint && Quorum.MajorityOf(_reached.Length) <= 2;
 
     /// <summary>
     /// The last index sent to any voter. Syncing the leader's log beyond it cannot advance the commit index yet. With
@@ -100,12 +100,12 @@ internal sealed class Leadership
     {
         ClusterConfiguration configuration = state.Configuration;
         _peers.RemoveAll(peer => configuration.Find(peer.Id) is null);
-        HasNewcomers = false;
+        HasPendingVoters = false;
         HasWitnesses = false;
         int voters = 0;
         foreach (Member member in configuration.Members)
         {
-            HasNewcomers |= member is { IsVoter: false, Role: not MemberRole.Learner };
+            HasPendingVoters |= member is { IsVoter: false, Role: not MemberRole.Learner };
             HasWitnesses |= member.Role == MemberRole.Witness;
             voters += member.IsVoter ? 1 : 0;
             if (member.Id == state.NodeId)
@@ -119,15 +119,15 @@ internal sealed class Leadership
 
         // A leader that is being removed keeps leading but does not count itself (thesis, section 4.2.2).
         Member? self = configuration.Find(state.NodeId);
-        _ownVote = self is { IsVoter: true };
+        _isVoter = self is { IsVoter: true };
         _reached = new long[voters];
-        _ownPart = self?.Vote ?? MemberVote.Always;
+        _ownVoteKind = self?.Vote ?? MemberVote.Always;
         _isJoint = configuration.IsJoint;
     }
 
     private void Add(Member member, RaftState state)
     {
-        Peer peer = new(member, state.Log.Last.Index + 1, state.Now, state.Memory.Of(member));
+        Peer peer = new(member, state.Log.Last.Index + 1, state.Now, state.AcknowledgedEntries.Of(member));
         if (state.Disconnected.Contains(member.Id))
             peer.Disconnect();
 
@@ -137,8 +137,8 @@ internal sealed class Leadership
     /// <summary>Begins a round that all voters are about to be asked to confirm.</summary>
     public void BeginRound(TimeSpan now)
     {
-        _askedRound = MarkRound(now);
-        LastAsked = now;
+        _broadcastRound = MarkRound(now);
+        LastRoundStart = now;
     }
 
     /// <summary>
@@ -156,28 +156,28 @@ internal sealed class Leadership
     public TimeSpan LastUsed { get; set; }
 
     /// <summary>Updates <see cref="LastUsed"/> if the log has grown since the last call.</summary>
-    public void NoteEnd(long lastIndex, TimeSpan now)
+    public void RecordLastIndex(long lastIndex, TimeSpan now)
     {
-        if (lastIndex != _notedEnd)
-            (_notedEnd, LastUsed) = (lastIndex, now);
+        if (lastIndex != _recordedLastIndex)
+            (_recordedLastIndex, LastUsed) = (lastIndex, now);
     }
 
     /// <summary>Whether nothing was read or written during the last <paramref name="time"/>.</summary>
     public bool IsUnused(long lastIndex, TimeSpan now, TimeSpan time) =>
-        lastIndex == _notedEnd && now - LastUsed >= time;
+        lastIndex == _recordedLastIndex && now - LastUsed >= time;
 
     /// <summary>Advances <see cref="ConfirmedRound"/> from the voters' replies.</summary>
     /// <returns>Whether it advanced.</returns>
     public bool ConfirmRounds()
     {
-        long agreed = Round > ConfirmedRound ? Agreed(Round, static peer => peer.AnsweredRound) : ConfirmedRound;
+        long agreed = Round > ConfirmedRound ? QuorumValue(Round, static peer => peer.AnsweredRound) : ConfirmedRound;
         bool isNew = agreed > ConfirmedRound;
         ConfirmedRound = Math.Max(ConfirmedRound, agreed);
         return isNew;
     }
 
     /// <summary>When all voters were last asked to confirm a round.</summary>
-    public TimeSpan LastAsked { get; private set; }
+    public TimeSpan LastRoundStart { get; private set; }
 
     /// <summary>
     /// Whether <see cref="MarkRound"/> may be used for an optional purpose. Only a limited number of start times are
@@ -194,10 +194,10 @@ internal sealed class Leadership
             ? _roundBegan[ConfirmedRound % RememberedRounds] : null;
 
     /// <summary>The highest index that is durable on a majority of the voters, which may include the leader.</summary>
-    public long AgreedMatch(long ownSynced) => Agreed(ownSynced, static peer => peer.Match);
+    public long QuorumMatch(long ownSynced) => QuorumValue(ownSynced, static peer => peer.Match);
 
     /// <summary>The highest index that is durable on all connected members, non-voters included.</summary>
-    public long LeastMatch(long ownSynced)
+    public long MinMatch(long ownSynced)
     {
         long least = ownSynced;
         foreach (Peer peer in _peers)
@@ -210,26 +210,26 @@ internal sealed class Leadership
     }
 
     /// <summary>The latest time since which a majority of the voters has responded.</summary>
-    public TimeSpan AgreedContact(TimeSpan now) => new(Agreed(now.Ticks, static peer => peer.Contact.Ticks));
+    public TimeSpan QuorumContact(TimeSpan now) => new(QuorumValue(now.Ticks, static peer => peer.LastContact.Ticks));
 
     /// <summary>
     /// The highest value that a quorum has reached. A joint configuration needs both majorities (thesis, section 4.3).
     /// </summary>
-    private long Agreed(long own, Func<Peer, long> reached)
+    private long QuorumValue(long own, Func<Peer, long> reached)
     {
-        long agreed = AgreedWithout(MemberVote.Outgoing, own, reached);
-        return _isJoint ? Math.Min(agreed, AgreedWithout(MemberVote.Incoming, own, reached)) : agreed;
+        long agreed = QuorumValueWithout(MemberVote.Outgoing, own, reached);
+        return _isJoint ? Math.Min(agreed, QuorumValueWithout(MemberVote.Incoming, own, reached)) : agreed;
     }
 
-    private long AgreedWithout(MemberVote others, long own, Func<Peer, long> reached)
+    private long QuorumValueWithout(MemberVote excluded, long own, Func<Peer, long> reached)
     {
         int count = 0;
-        if (_ownVote && _ownPart != others)
+        if (_isVoter && _ownVoteKind != excluded)
             _reached[count++] = own;
 
         foreach (Peer peer in _peers)
         {
-            if (peer.IsVoter && peer.Vote != others)
+            if (peer.IsVoter && peer.Vote != excluded)
                 _reached[count++] = reached(peer);
         }
 

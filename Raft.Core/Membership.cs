@@ -11,18 +11,18 @@ internal sealed class Membership(RaftState state)
     /// Whether both the latest configuration and an entry of this term are committed. Without the second condition, two
     /// leaders could each commit a change with majorities that do not overlap.
     /// </summary>
-    private bool IsSettled =>
+    private bool IsConfigurationCommitted =>
         state.Leadership is { } leadership
         && state.Committed >= leadership.FirstIndex
         && state.Committed >= state.Configurations.LatestIndex;
 
     /// <summary>Whether a new change may begin. A joint configuration must be completed first.</summary>
-    private bool IsChangeAllowed => IsSettled && !state.Configuration.IsJoint;
+    private bool IsChangeAllowed => IsConfigurationCommitted && !state.Configuration.IsJoint;
 
     /// <summary>Makes this server the only member of a new cluster.</summary>
     public void Bootstrap(string address)
     {
-        CheckNew();
+        ThrowIfInCluster();
         state.AdoptTerm(state.Term + 1, 0);
         Append(ClusterConfiguration.Empty.With(new Member(state.NodeId, IsVoter: true, address, state.StoreId)));
     }
@@ -41,14 +41,14 @@ internal sealed class Membership(RaftState state)
             return;
         }
 
-        CheckNew();
+        ThrowIfInCluster();
         if (state.Term == 0)
             state.AdoptTerm(first.Term, 0);
 
         state.Append(new LogEntry(first, EntryType.Configuration, 0, payload));
     }
 
-    private void CheckNew()
+    private void ThrowIfInCluster()
     {
         // A server that knows a leader, or is installing a snapshot, has already been added to a cluster.
         if (state.Log.Last != EntryId.None || state.Configuration.UsedIds.Count > 0 || state.Leader != 0
@@ -116,7 +116,7 @@ internal sealed class Membership(RaftState state)
             return ProposeResult.ChangeInProgress;
 
         ClusterConfiguration rest = state.Configuration.Without(nodeId);
-        if (state.Configuration.Find(nodeId) is null || !CanLead(rest))
+        if (state.Configuration.Find(nodeId) is null || !HasEligibleLeader(rest))
             return ProposeResult.InvalidChange;
 
         id = Append(rest);
@@ -133,12 +133,12 @@ internal sealed class Membership(RaftState state)
             return ProposeResult.ChangeInProgress;
 
         if (state.Configuration.Find(nodeId) is not { IsVoter: true } voter
-            || !CanLead(state.Configuration.Without(nodeId)))
+            || !HasEligibleLeader(state.Configuration.Without(nodeId)))
         {
             return ProposeResult.InvalidChange;
         }
 
-        state.Leadership!.HeldBack.Add(nodeId);
+        state.Leadership!.Demoted.Add(nodeId);
         id = Append(state.Configuration.With(voter with { IsVoter = false, StoreId = 0 }));
         return ProposeResult.Accepted;
     }
@@ -163,13 +163,13 @@ internal sealed class Membership(RaftState state)
         Member changed = member with { Role = role };
         if (role == MemberRole.Learner && member.IsVoter)
         {
-            if (!CanLead(state.Configuration.Without(nodeId)))
+            if (!HasEligibleLeader(state.Configuration.Without(nodeId)))
                 return ProposeResult.InvalidChange;
 
             changed = changed with { IsVoter = false, StoreId = 0 };
         }
 
-        state.Leadership!.HeldBack.Remove(nodeId);
+        state.Leadership!.Demoted.Remove(nodeId);
         id = Append(state.Configuration.With(changed));
         return ProposeResult.Accepted;
     }
@@ -199,7 +199,7 @@ internal sealed class Membership(RaftState state)
             if (joint.Find(nodeId) is not { IsVoter: false } member)
                 return ProposeResult.InvalidChange;
 
-            if (state.Leadership!.Find(nodeId) is not { } peer || !IsReady(peer))
+            if (state.Leadership!.Find(nodeId) is not { } peer || !IsCaughtUp(peer))
                 return ProposeResult.NotCaughtUp;
 
             joint = joint.With(member with
@@ -211,10 +211,10 @@ internal sealed class Membership(RaftState state)
             });
         }
 
-        if (!joint.IsJoint || !joint.Members.Any(each => each.HasDataAndVote && each.Vote != MemberVote.Outgoing))
+        if (!joint.IsJoint || !joint.Members.Any(each => each.IsFullVoter && each.Vote != MemberVote.Outgoing))
             return ProposeResult.InvalidChange;
 
-        state.Leadership!.HeldBack.ExceptWith(incoming);
+        state.Leadership!.Demoted.ExceptWith(incoming);
         id = Append(joint);
         return ProposeResult.Accepted;
     }
@@ -225,7 +225,7 @@ internal sealed class Membership(RaftState state)
     /// <returns>Whether an entry was appended.</returns>
     public bool FinishReplacement()
     {
-        if (!IsSettled || !state.Configuration.IsJoint)
+        if (!IsConfigurationCommitted || !state.Configuration.IsJoint)
             return false;
 
         ClusterConfiguration rest = state.Configuration;
@@ -247,9 +247,9 @@ internal sealed class Membership(RaftState state)
     /// Whether a peer can be promoted: it responds, has reached its catch-up target, and has been sent all committed
     /// entries.
     /// </summary>
-    private bool IsReady(Peer peer) =>
+    private bool IsCaughtUp(Peer peer) =>
         peer is { State: PeerState.Replicate, IsDisconnected: false }
-        && peer.Answers(state.Now, state.Options.ElectionTimeout)
+        && peer.RespondedWithin(state.Now, state.Options.ElectionTimeout)
         && peer.Match >= peer.CatchUpTarget
         && (peer.IsWitness || peer.Next > state.Committed);
 
@@ -269,13 +269,13 @@ internal sealed class Membership(RaftState state)
     /// <returns>Whether an entry was appended.</returns>
     public bool PromoteCaughtUp()
     {
-        if (state.Leadership is not { HasNewcomers: true } leadership)
+        if (state.Leadership is not { HasPendingVoters: true } leadership)
             return false;
 
         foreach (Peer peer in leadership.Peers)
         {
-            if (!peer.IsToVote || leadership.HeldBack.Contains(peer.Id) || peer.StoreId == 0
-                || peer.Match < peer.CatchUpTarget || !peer.Answers(state.Now, TimeSpan.Zero))
+            if (!peer.IsPendingVoter || leadership.Demoted.Contains(peer.Id) || peer.StoreId == 0
+                || peer.Match < peer.CatchUpTarget || !peer.RespondedWithin(state.Now, TimeSpan.Zero))
             {
                 continue;
             }
@@ -296,8 +296,8 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>Whether the configuration has a voter that stores the data and is not known to be wiped.</summary>
-    private bool CanLead(ClusterConfiguration configuration) => configuration.Members.Any(
-        member => member.HasDataAndVote && state.Leadership!.Find(member.Id) is not { IsWiped: true });
+    private bool HasEligibleLeader(ClusterConfiguration configuration) => configuration.Members.Any(
+        member => member.IsFullVoter && state.Leadership!.Find(member.Id) is not { IsWiped: true });
 
     private EntryId Append(ClusterConfiguration configuration) =>
         state.AppendOwn(EntryType.Configuration, configuration.Encode());

@@ -17,25 +17,25 @@ public sealed class MemoryLog : IRaftLog
     public EntryId Last => _count == 0 ? Base : _entries[_first + _count - 1].Id;
 
     /// <inheritdoc/>
-    public long TermAt(long index) => index == Base.Index ? Base.Term : _entries[Place(index)].Term;
+    public long TermAt(long index) => index == Base.Index ? Base.Term : _entries[SlotOf(index)].Term;
 
     /// <inheritdoc/>
     public ReadOnlyMemory<LogEntry> Slice(long first, int maxCount, long maxBytes)
     {
-        int place = Place(first);
-        int available = Math.Min(_first + _count - place, maxCount);
+        int slot = SlotOf(first);
+        int available = Math.Min(_first + _count - slot, maxCount);
         int count = 0;
         long bytes = 0;
         while (count < available)
         {
-            bytes += _entries[place + count].Payload.Length;
+            bytes += _entries[slot + count].Payload.Length;
             if (count > 0 && bytes > maxBytes)
                 break;
 
             count++;
         }
 
-        return _entries.AsMemory(place, count);
+        return _entries.AsMemory(slot, count);
     }
 
     /// <inheritdoc/>
@@ -43,7 +43,7 @@ public sealed class MemoryLog : IRaftLog
     {
         ArgumentOutOfRangeException.ThrowIfNotEqual(entry.Index, Last.Index + 1, nameof(entry));
         if (_first + _count == _entries.Length)
-            MakeRoom();
+            EnsureCapacity();
 
         _entries[_first + _count++] = entry;
     }
@@ -51,18 +51,18 @@ public sealed class MemoryLog : IRaftLog
     /// <inheritdoc/>
     public void TruncateFrom(long index)
     {
-        int place = Place(index);
-        Array.Clear(_entries, place, _first + _count - place);
-        _count = place - _first;
+        int slot = SlotOf(index);
+        Array.Clear(_entries, slot, _first + _count - slot);
+        _count = slot - _first;
     }
 
     /// <inheritdoc/>
     public void CompactThrough(EntryId through)
     {
-        int forgotten = Place(through.Index) - _first + 1;
-        Array.Clear(_entries, _first, forgotten);
-        _first += forgotten;
-        _count -= forgotten;
+        int discarded = SlotOf(through.Index) - _first + 1;
+        Array.Clear(_entries, _first, discarded);
+        _first += discarded;
+        _count -= discarded;
         Base = through;
     }
 
@@ -73,7 +73,7 @@ public sealed class MemoryLog : IRaftLog
         (_first, _count, Base) = (0, 0, snapshot);
     }
 
-    private int Place(long index)
+    private int SlotOf(long index)
     {
         ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(index, Base.Index);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(index, Last.Index);
@@ -81,7 +81,7 @@ public sealed class MemoryLog : IRaftLog
     }
 
     /// <summary>Moves the entries to the front of the array, doubling the array if it is more than half full.</summary>
-    private void MakeRoom()
+    private void EnsureCapacity()
     {
         LogEntry[] target = _count > _entries.Length / 2 ? new LogEntry[_entries.Length * 2] : _entries;
         Array.Copy(_entries, _first, target, 0, _count);

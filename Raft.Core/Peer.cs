@@ -20,9 +20,9 @@ public enum PeerState
 /// <param name="acknowledged">The last entry that the member acknowledged to this server in an earlier term.</param>
 internal sealed class Peer(Member member, long next, TimeSpan now, EntryId acknowledged)
 {
-    private readonly Ring<long> _inFlight = new();
-    private bool _heard = true; // a new peer counts as in contact for its first election timeout
-    private long _quietRound;
+    private readonly RingBuffer<long> _inFlight = new();
+    private bool _repliedThisTick = true; // a new peer counts as in contact for its first election timeout
+    private long _quiescenceRound;
 
     public int Id { get; } = member.Id;
 
@@ -35,7 +35,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public bool IsWitness { get; } = member.Role == MemberRole.Witness;
 
     /// <summary>Whether the peer is a non-voter that is to be promoted once it has caught up.</summary>
-    public bool IsToVote { get; private set; } = IsToBeVoter(member);
+    public bool IsPendingVoter { get; private set; } = AwaitsPromotion(member);
 
     /// <summary>The store id that replies must carry to count. For a non-voter it is 0 until the first reply.</summary>
     public long StoreId { get; private set; } = member.StoreId;
@@ -57,7 +57,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public long MatchRound { get; private set; }
 
     /// <summary>Whether the peer lost entries that it had acknowledged and has not yet received them again.</summary>
-    public bool HasForgotten { get; private set; }
+    public bool HasLostEntries { get; private set; }
 
     /// <summary>The index of the next entry to send (nextIndex).</summary>
     public long Next { get; private set; } = next;
@@ -69,16 +69,16 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public bool IsProbeSent { get; set; }
 
     /// <summary>Time of the last message sent to the peer.</summary>
-    public TimeSpan Sent { get; set; } = now;
+    public TimeSpan LastSent { get; set; } = now;
 
     /// <summary>Time of the last reply, rounded up to the end of the tick in which it arrived.</summary>
-    public TimeSpan Contact { get; private set; } = now;
+    public TimeSpan LastContact { get; private set; } = now;
 
     /// <summary>
     /// Whether the peer accepted the idle heartbeat interval and has answered the last heartbeat. Its silence until the
     /// next one does not count as lost contact.
     /// </summary>
-    public bool IsQuiet { get; private set; }
+    public bool IsQuiescent { get; private set; }
 
     /// <summary>Whether the connection closed and the peer has not replied since.</summary>
     public bool IsDisconnected { get; private set; }
@@ -86,10 +86,10 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public long AnsweredRound { get; private set; }
 
     /// <summary>The commit index last sent to the peer; 0 if that message may have been lost.</summary>
-    public long ToldCommitted { get; set; }
+    public long SentCommitIndex { get; set; }
 
     /// <summary>Whether to send the peer the commit index as soon as it is in the Replicate state.</summary>
-    public bool AwaitsCommitted { get; set; }
+    public bool AwaitsCommitIndex { get; set; }
 
     /// <summary>The last read index given to the peer. Its reads wait until it learns that this is committed.</summary>
     public long ReadIndex { get; set; }
@@ -98,14 +98,14 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public int InFlight => _inFlight.Count;
 
     /// <summary>The limit on bytes in flight to the peer.</summary>
-    public LinkPace Pace { get; } = new();
+    public SendWindow Window { get; } = new();
 
     /// <summary>The snapshot transfer in progress; non-null only in the Snapshot state.</summary>
     public SnapshotProgress? Snapshot { get; private set; }
 
     /// <summary>
     /// The index that ends the current catch-up round (thesis, section 4.2.1). A non-voter that reaches it within an
-    /// election timeout is promoted. For a voter, <see cref="Witnesses"/> uses it to detect lag.
+    /// election timeout is promoted. For a voter, <see cref="WitnessReplication"/> uses it to detect lag.
     /// </summary>
     public long CatchUpTarget { get; private set; } = next - 1;
 
@@ -115,7 +115,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     {
         IsVoter = changed.IsVoter;
         Vote = changed.Vote;
-        IsToVote = IsToBeVoter(changed);
+        IsPendingVoter = AwaitsPromotion(changed);
         if (changed.StoreId != 0)
             StoreId = changed.StoreId;
     }
@@ -124,7 +124,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// Checks the store id of a reply. A voter's must match the configuration. A non-voter's is learned from its
     /// replies, and its progress is reset when it changes.
     /// </summary>
-    public bool Recognises(long storeId)
+    public bool AcceptStoreId(long storeId)
     {
         if (!IsVoter && StoreId != storeId)
         {
@@ -142,9 +142,9 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         return !IsWiped;
     }
 
-    public void Hear(long round)
+    public void OnReply(long round)
     {
-        _heard = true;
+        _repliedThisTick = true;
         IsDisconnected = false;
         AnsweredRound = Math.Max(AnsweredRound, round);
     }
@@ -152,38 +152,38 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public void Disconnect()
     {
         IsDisconnected = true;
-        ToldCommitted = 0;
-        EndQuiet();
+        SentCommitIndex = 0;
+        EndQuiescence();
     }
 
     /// <summary>
     /// Whether asking the peer to quiesce is a new request, which needs its own round number, rather than the
     /// repetition of an unanswered one.
     /// </summary>
-    public bool IsQuietNews => _quietRound == 0 || IsQuiet;
+    public bool IsNewQuiescenceRequest => _quiescenceRound == 0 || IsQuiescent;
 
     /// <summary>Whether the peer is quiescent and a tick has recorded its last reply, so it needs no timer.</summary>
-    public bool IsSettled => IsQuiet && !_heard;
+    public bool NeedsNoTimer => IsQuiescent && !_repliedThisTick;
 
-    public void AskForQuiet(long round) => (_quietRound, IsQuiet) = (round, false);
+    public void RequestQuiescence(long round) => (_quiescenceRound, IsQuiescent) = (round, false);
 
     /// <summary>Returns the peer to the normal heartbeat interval.</summary>
-    public void EndQuiet() => (_quietRound, IsQuiet) = (0, false);
+    public void EndQuiescence() => (_quiescenceRound, IsQuiescent) = (0, false);
 
-    public void AgreeToQuiet(long round) => IsQuiet |= _quietRound > 0 && round >= _quietRound;
+    public void AcceptQuiescence(long round) => IsQuiescent |= _quiescenceRound > 0 && round >= _quiescenceRound;
 
     /// <summary>Whether the peer replied in the current tick or within the given time.</summary>
-    public bool Answers(TimeSpan now, TimeSpan within) => _heard || now - Contact < within;
+    public bool RespondedWithin(TimeSpan now, TimeSpan within) => _repliedThisTick || now - LastContact < within;
 
-    /// <summary>Advances <see cref="Contact"/> at the end of a tick.</summary>
+    /// <summary>Advances <see cref="LastContact"/> at the end of a tick.</summary>
     /// <param name="time">The current monotonic time.</param>
     /// <param name="quietFor">How long a quiescent peer counts as in contact after the last message sent to it.</param>
     public void Tick(TimeSpan time, TimeSpan quietFor)
     {
-        if (_heard)
-            (_heard, Contact) = (false, time);
-        else if (IsQuiet && Sent + quietFor > Contact)
-            Contact = time < Sent + quietFor ? time : Sent + quietFor;
+        if (_repliedThisTick)
+            (_repliedThisTick, LastContact) = (false, time);
+        else if (IsQuiescent && LastSent + quietFor > LastContact)
+            LastContact = time < LastSent + quietFor ? time : LastSent + quietFor;
     }
 
     /// <summary>Records that the peer's log is durable up to an index.</summary>
@@ -197,7 +197,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
 
         Match = Math.Max(Match, match);
         Acknowledged = last > Acknowledged ? last : Acknowledged;
-        HasForgotten &= Match < Acknowledged.Index;
+        HasLostEntries &= Match < Acknowledged.Index;
         Next = Math.Max(Next, Match + 1);
         while (_inFlight.Count > 0 && _inFlight[0] <= Match)
             _inFlight.Take();
@@ -218,10 +218,10 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     }
 
     /// <summary>Resets the progress of a peer that has lost entries it had acknowledged, and probes it again.</summary>
-    public void Forget(long next)
+    public void ResetProgress(long next)
     {
         Match = 0;
-        HasForgotten = true;
+        HasLostEntries = true;
         BecomeProbe(next);
     }
 
@@ -239,14 +239,14 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         CatchUpBegan = time;
     }
 
-    private static bool IsToBeVoter(Member member) => member is { IsVoter: false, Role: not MemberRole.Learner };
+    private static bool AwaitsPromotion(Member member) => member is { IsVoter: false, Role: not MemberRole.Learner };
 
     private void Enter(PeerState state)
     {
-        EndQuiet();
+        EndQuiescence();
         State = state;
         Snapshot = null;
         _inFlight.Clear();
-        Pace.Forget();
+        Window.CancelMeasurement();
     }
 }

@@ -20,7 +20,7 @@ public enum ProposalFate
 /// <typeparam name="T">The host's state for a proposal, such as the client to reply to.</typeparam>
 public sealed class PendingProposals<T>
 {
-    private readonly Ring<(EntryId Id, T Item)> _pending = new();
+    private readonly RingBuffer<(EntryId Id, T Item)> _pending = new();
 
     /// <summary>The number of pending proposals.</summary>
     public int Count => _pending.Count;

@@ -17,14 +17,14 @@ internal static class Quorum
         {
             // Insertion sort, highest first: a cluster has few voters.
             long value = reached[i];
-            int place = i;
-            while (place > 0 && reached[place - 1] < value)
+            int slot = i;
+            while (slot > 0 && reached[slot - 1] < value)
             {
-                reached[place] = reached[place - 1];
-                place--;
+                reached[slot] = reached[slot - 1];
+                slot--;
             }
 
-            reached[place] = value;
+            reached[slot] = value;
         }
 
         return reached[MajorityOf(reached.Length) - 1];

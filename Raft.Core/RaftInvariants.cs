@@ -9,7 +9,7 @@ internal sealed class RaftInvariants(RaftServer server)
     private readonly RaftState _state = server.State;
     private readonly Dictionary<int, (long StoreId, long Match)> _matches = [];
     private (long Term, int VotedFor) _vote = (server.Term, server.VotedFor);
-    private (long Committed, long Handed, long Applied) _progress;
+    private (long Committed, long Delivered, long Applied) _progress;
     private Leadership? _leadership;
 
     /// <exception cref="RaftInvariantException">An invariant is violated.</exception>
@@ -49,16 +49,16 @@ internal sealed class RaftInvariants(RaftServer server)
         long snapshot = _state.Snapshot?.Id.Last.Index ?? 0;
         Check.That(log.Base.Index <= snapshot, "what is compacted is in a snapshot");
         Check.That(snapshot <= _state.Committed, "a snapshot is of committed entries");
-        Check.That(_state.Applied <= _state.Handed, "only what was handed over is applied");
-        Check.That(_state.Handed <= _state.Committed, "only what is committed is handed over");
+        Check.That(_state.Applied <= _state.Delivered, "only what was handed over is applied");
+        Check.That(_state.Delivered <= _state.Committed, "only what is committed is handed over");
         Check.That(_state.Committed <= log.Last.Index, "only what is held is committed");
         Check.That(_state.Synced >= log.Base.Index && _state.Synced <= log.Last.Index, "only what is held is synced");
         Check.That(log.Last.Term <= _state.Term, "no entry is of a term to come");
         Check.That(log.TermAt(_state.Committed) <= log.Last.Term, "terms never fall along the log");
         Check.That(_state.Committed >= _progress.Committed, "the commit index never falls");
-        Check.That(_state.Handed >= _progress.Handed, "nothing is handed over twice");
+        Check.That(_state.Delivered >= _progress.Delivered, "nothing is handed over twice");
         Check.That(_state.Applied >= _progress.Applied, "nothing is applied twice");
-        _progress = (_state.Committed, _state.Handed, _state.Applied);
+        _progress = (_state.Committed, _state.Delivered, _state.Applied);
     }
 
     private void VerifyConfigurations()
@@ -108,7 +108,7 @@ internal sealed class RaftInvariants(RaftServer server)
             "messages are in flight in state Replicate only");
         Check.That(peer.InFlight <= _state.Options.MaxAppendsInFlight, "no more messages are in flight than allowed");
         if (_matches.TryGetValue(peer.Id, out (long StoreId, long Match) before) && before.StoreId == peer.StoreId)
-            Check.That(peer.Match >= before.Match || peer.HasForgotten, "what a disk holds stays there");
+            Check.That(peer.Match >= before.Match || peer.HasLostEntries, "what a disk holds stays there");
 
         _matches[peer.Id] = (peer.StoreId, peer.Match);
     }

@@ -22,10 +22,10 @@ public sealed class RaftServer
     private readonly FollowerReads _followerReads;
     private readonly StateMachineFeed _feed;
     private readonly Membership _membership;
-    private readonly Transfer _transfer;
+    private readonly LeadershipTransfer _transfer;
     private readonly Admission _admission;
     private readonly Compaction _compaction;
-    private readonly Settlement _settlement;
+    private readonly InputFinalizer _finalizer;
 
     private bool _isBusy;
 
@@ -52,17 +52,17 @@ public sealed class RaftServer
 
         _state = new RaftState(nodeId, options, log, callbacks, random, restart);
         _election = new Election(_state);
-        _replication = new LeaderReplication(_state, new SnapshotSender(_state), new Witnesses(_state));
+        _replication = new LeaderReplication(_state, new SnapshotSender(_state), new WitnessReplication(_state));
         _append = new FollowerAppend(_state);
         _snapshots = new SnapshotReceiver(_state, _append);
         _leaderReads = new LeaderReads(_state);
         _followerReads = new FollowerReads(_state);
         _feed = new StateMachineFeed(_state, _leaderReads, _followerReads);
         _membership = new Membership(_state);
-        _transfer = new Transfer(_state);
+        _transfer = new LeadershipTransfer(_state);
         _admission = new Admission(_state, _transfer);
         _compaction = new Compaction(_state);
-        _settlement = new Settlement(
+        _finalizer = new InputFinalizer(
             _state, _replication, _membership, _transfer, _leaderReads, _followerReads, _feed);
     }
 
@@ -102,7 +102,7 @@ public sealed class RaftServer
     /// it is the highest index that is durable on all members, and elsewhere the commit index. A member that has not
     /// replied since <see cref="PeerDisconnected"/> is left out: it may be down for long, and can catch up from disk.
     /// </summary>
-    public long HeldByAll => _state.Leadership?.LeastMatch(_state.Synced) ?? _state.Committed;
+    public long HeldByAll => _state.Leadership?.MinMatch(_state.Synced) ?? _state.Committed;
 
     /// <summary>
     /// Whether a responsive member is receiving a snapshot. A new snapshot would restart that transfer, so the host
@@ -161,8 +161,8 @@ public sealed class RaftServer
         {
             TimeSpan usual = Options.HeartbeatInterval / 4;
             TimeSpan due = _state.Role == RaftRole.Leader
-                ? (_transfer.IsUnderWay ? usual : _replication.UntilDue(usual))
-                : _followerReads.IsAsking || _state.HeardLeader || _state.QuietFor == TimeSpan.Zero ? usual
+                ? (_transfer.IsInProgress ? usual : _replication.UntilDue(usual))
+                : _followerReads.IsRequestPending || _state.HeardLeader || _state.QuietFor == TimeSpan.Zero ? usual
                 : TimeSpan.MaxValue;
             return due < UntilCampaign ? due : UntilCampaign;
         }
@@ -172,7 +172,7 @@ public sealed class RaftServer
     internal RaftState State => _state;
 
     /// <summary>Returns a copy of the server's state for monitoring.</summary>
-    public RaftStatus Status() => StatusReport.Of(_state, _transfer.IsUnderWay);
+    public RaftStatus Status() => StatusReport.Of(_state, _transfer.IsInProgress);
 
     /// <summary>
     /// Returns the configuration in effect at an index, to store with a snapshot taken at that index.
@@ -203,7 +203,7 @@ public sealed class RaftServer
             _election.Periodic();
         }
 
-        Settle();
+        FinishInput();
     }
 
     /// <summary>Handles a message from another server.</summary>
@@ -216,7 +216,7 @@ public sealed class RaftServer
     {
         Enter(from);
         _election.Receive(from, message);
-        Settle();
+        FinishInput();
     }
 
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
@@ -224,7 +224,7 @@ public sealed class RaftServer
     {
         Enter(from);
         _election.Receive(from, message);
-        Settle();
+        FinishInput();
     }
 
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
@@ -232,7 +232,7 @@ public sealed class RaftServer
     {
         Enter(from);
         _append.Receive(from, message);
-        Settle();
+        FinishInput();
     }
 
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
@@ -242,7 +242,7 @@ public sealed class RaftServer
         if (_state.Role == RaftRole.Leader)
             _replication.Receive(from, message);
 
-        Settle();
+        FinishInput();
     }
 
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
@@ -250,7 +250,7 @@ public sealed class RaftServer
     {
         Enter(from);
         _snapshots.Receive(from, message);
-        Settle();
+        FinishInput();
     }
 
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
@@ -260,7 +260,7 @@ public sealed class RaftServer
         if (_state.Role == RaftRole.Leader)
             _replication.Receive(from, message);
 
-        Settle();
+        FinishInput();
     }
 
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
@@ -268,7 +268,7 @@ public sealed class RaftServer
     {
         Enter(from);
         _election.Receive(from, message);
-        Settle();
+        FinishInput();
     }
 
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
@@ -277,9 +277,9 @@ public sealed class RaftServer
         Enter(from);
         _leaderReads.Receive(from, message);
         if (_leaderReads.NeedsRound)
-            _settlement.BeginRound();
+            _finalizer.BeginRound();
 
-        Settle();
+        FinishInput();
     }
 
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
@@ -287,7 +287,7 @@ public sealed class RaftServer
     {
         Enter(from);
         _followerReads.Receive(from, message);
-        Settle();
+        FinishInput();
     }
 
     /// <summary>
@@ -301,7 +301,7 @@ public sealed class RaftServer
     public ProposeResult Propose(ReadOnlyMemory<byte> payload, out EntryId id)
     {
         Enter();
-        ProposeResult result = _admission.Judge(payload.Length);
+        ProposeResult result = _admission.CheckProposal(payload.Length);
         id = default;
         if (result == ProposeResult.Accepted)
             id = _state.AppendOwn(EntryType.Application, payload);
@@ -318,13 +318,13 @@ public sealed class RaftServer
     {
         Enter();
         if (_leaderReads.NeedsRound)
-            _settlement.BeginRound();
+            _finalizer.BeginRound();
         else if (_state.Role == RaftRole.Leader)
             _replication.SendToAll();
         else
-            _followerReads.Ask();
+            _followerReads.RequestReadIndex();
 
-        Settle();
+        FinishInput();
     }
 
     /// <summary>
@@ -337,9 +337,9 @@ public sealed class RaftServer
     {
         Enter();
         if (_state.Role == RaftRole.Leader)
-            _replication.TellCommitted(nodeId);
+            _replication.SendCommitIndex(nodeId);
 
-        Settle();
+        FinishInput();
     }
 
     /// <summary>
@@ -357,7 +357,7 @@ public sealed class RaftServer
         else if (isServed)
             _followerReads.Register(readId);
 
-        Settle();
+        FinishInput();
         return isServed;
     }
 
@@ -370,9 +370,9 @@ public sealed class RaftServer
     {
         Enter();
         if (_state.Role == RaftRole.Leader)
-            _settlement.BeginRound();
+            _finalizer.BeginRound();
 
-        Settle();
+        FinishInput();
         return _state.Leadership?.Round ?? 0;
     }
 
@@ -388,7 +388,7 @@ public sealed class RaftServer
         if (_state.Sync(synced))
             _append.Synced();
 
-        Settle();
+        FinishInput();
     }
 
     /// <summary>Reports that the state machine has applied all entries up to an index.</summary>
@@ -399,7 +399,7 @@ public sealed class RaftServer
     {
         Enter();
         _feed.Applied(index);
-        Settle();
+        FinishInput();
     }
 
     /// <summary>
@@ -413,11 +413,11 @@ public sealed class RaftServer
         Enter();
         _state.StalledUntil = _state.Now + (2 * _state.Options.ElectionTimeout);
         if (_state.Role == RaftRole.Leader && _transfer.MostUpToDate() is { } successor)
-            _settlement.HandOverTo(successor, reason);
+            _finalizer.StepDownFor(successor, reason);
         else if (_state.Role is RaftRole.PreCandidate or RaftRole.Candidate)
             _state.BecomeFollower(_state.Term, 0, reason);
 
-        Settle();
+        FinishInput();
     }
 
     /// <summary>
@@ -434,7 +434,7 @@ public sealed class RaftServer
         else if (nodeId == _state.Leader)
             _election.SuspectLeader();
 
-        Settle();
+        FinishInput();
     }
 
     /// <summary>Bootstraps a new cluster with this server as its only member.</summary>
@@ -447,7 +447,7 @@ public sealed class RaftServer
         ArgumentNullException.ThrowIfNull(address);
         EnterWith(() => _membership.Bootstrap(address));
         _election.Campaign(isTransfer: false, "began a cluster");
-        Settle();
+        FinishInput();
     }
 
     /// <summary>
@@ -470,8 +470,9 @@ public sealed class RaftServer
         ArgumentNullException.ThrowIfNull(founders);
         ClusterConfiguration configuration = founders.Aggregate(
             ClusterConfiguration.Empty, static (all, founder) => all.With(founder));
-        if (configuration.Members.Count != founders.Count || !founders.Any(founder => founder.HasDataAndVote)
-            || founders.Any(f => f is { Id: <= 0 } or { IsVoter: false } or { StoreId: 0 } or { Vote: not MemberVote.Always })
+        if (configuration.Members.Count != founders.Count || !founders.Any(founder => founder.IsFullVoter)
+            || founders.Any(f => f is { Id: <= 0 } or { IsVoter: false } or { StoreId: 0 }
+                or { Vote: not MemberVote.Always })
             || configuration.Find(NodeId)?.StoreId != _state.StoreId)
         {
             throw new ArgumentException(
@@ -480,7 +481,7 @@ public sealed class RaftServer
         }
 
         EnterWith(() => _membership.BootstrapTogether(configuration));
-        Settle();
+        FinishInput();
     }
 
     /// <summary>
@@ -495,7 +496,7 @@ public sealed class RaftServer
     {
         EnterWith(() => _membership.RecoverAlone());
         _election.Campaign(isTransfer: false, "goes on alone by an operator's order");
-        Settle();
+        FinishInput();
     }
 
     /// <summary>Adds a non-voting member, which is promoted when it has caught up (thesis, section 4.2.1).</summary>
@@ -589,8 +590,8 @@ public sealed class RaftServer
     public void AllowPromotion(int nodeId)
     {
         Enter();
-        _state.Leadership?.HeldBack.Remove(nodeId);
-        Settle();
+        _state.Leadership?.Demoted.Remove(nodeId);
+        FinishInput();
     }
 
     /// <summary>Sends a member the latest snapshot although it may not need it: for operators and tests.</summary>
@@ -600,7 +601,7 @@ public sealed class RaftServer
     {
         Enter();
         bool begun = _state.Leadership is not null && _replication.SendSnapshot(nodeId);
-        Settle();
+        FinishInput();
         return begun;
     }
 
@@ -617,7 +618,7 @@ public sealed class RaftServer
     {
         Enter();
         bool begun = _state.Role == RaftRole.Leader && _transfer.Begin(target);
-        Settle();
+        FinishInput();
         return begun;
     }
 
@@ -631,12 +632,12 @@ public sealed class RaftServer
         if (_state.Role != RaftRole.Leader && _state.MayCampaign)
         {
             if (_state.Options.LeaseReads)
-                _election.PreVoteUnlessPromised("was told to campaign");
+                _election.PreVoteUnlessSticky("was told to campaign");
             else
                 _election.Campaign(isTransfer: true, "was told to campaign");
         }
 
-        Settle();
+        FinishInput();
     }
 
     /// <summary>
@@ -660,7 +661,7 @@ public sealed class RaftServer
             _append.Synced();
         }
 
-        Settle();
+        FinishInput();
     }
 
     /// <summary>
@@ -673,7 +674,7 @@ public sealed class RaftServer
         Enter();
         _snapshots.Installed(snapshot);
         _feed.Applied(_state.Applied);
-        Settle();
+        FinishInput();
     }
 
     /// <summary>
@@ -685,7 +686,7 @@ public sealed class RaftServer
     {
         Enter();
         _snapshots.Rejected(snapshot);
-        Settle();
+        FinishInput();
     }
 
     private static void ThrowIfUnknown(MemberRole role)
@@ -697,12 +698,12 @@ public sealed class RaftServer
     private ProposeResult Change(MembershipChange change, out EntryId id)
     {
         Enter();
-        ProposeResult result = _admission.JudgeChange();
+        ProposeResult result = _admission.CheckMembershipChange();
         id = default;
         if (result == ProposeResult.Accepted)
             result = change(_membership, out id);
 
-        Settle();
+        FinishInput();
         return result;
     }
 
@@ -710,7 +711,7 @@ public sealed class RaftServer
     /// Begins an input. The busy flag rejects reentrant calls, and it stays set after an exception because the state
     /// may then be inconsistent.
     /// </summary>
-    private void Enter(int heard = 0)
+    private void Enter(int sender = 0)
     {
         if (_isBusy)
         {
@@ -719,7 +720,7 @@ public sealed class RaftServer
         }
 
         if (_state.Disconnected.Count > 0)
-            _state.Disconnected.Remove(heard);
+            _state.Disconnected.Remove(sender);
 
         _isBusy = true;
     }
@@ -742,9 +743,9 @@ public sealed class RaftServer
         }
     }
 
-    private void Settle()
+    private void FinishInput()
     {
-        _settlement.Settle();
+        _finalizer.FinishInput();
         _isBusy = false;
     }
 

@@ -6,7 +6,7 @@ namespace Raft.Core;
 /// </summary>
 internal sealed class RaftState
 {
-    private RaftChange _announced;
+    private RaftChange _notified;
     private string _reason = "started";
 
     public RaftState(
@@ -22,7 +22,7 @@ internal sealed class RaftState
         VotedFor = restart.VotedFor;
         Snapshot = restart.Snapshot;
         RestoreLog(restart.Snapshot);
-        _announced = new RaftChange(Role, Term, Leader, "");
+        _notified = new RaftChange(Role, Term, Leader, "");
         Check.That(log.Last.Term <= Term, "the persisted term is at least the log's");
     }
 
@@ -51,17 +51,17 @@ internal sealed class RaftState
     public Leadership? Leadership { get; private set; }
 
     /// <summary>The entries that voters acknowledged while this server was the leader.</summary>
-    public AcknowledgedMemory Memory { get; } = new();
+    public AcknowledgedEntries AcknowledgedEntries { get; } = new();
 
     /// <summary>
     /// An entry that this server acknowledged but no longer has, because it was restored from an older copy of its
     /// data. Until it has caught up, it does not campaign and votes as if its log ended here (Raft paper, section
     /// 5.4.1). Otherwise it could elect a leader that lacks a committed entry.
     /// </summary>
-    public EntryId Forgotten { get; private set; }
+    public EntryId LostEntry { get; private set; }
 
-    /// <summary>The last value of <see cref="Forgotten"/>, kept for status reports after catching up.</summary>
-    public EntryId LastForgotten { get; private set; }
+    /// <summary>The last value of <see cref="LostEntry"/>, kept for status reports after catching up.</summary>
+    public EntryId LastLostEntry { get; private set; }
 
     /// <summary>Index of the last entry known to be durable on this server.</summary>
     public long Synced { get; private set; }
@@ -69,7 +69,7 @@ internal sealed class RaftState
     public long Committed { get; private set; }
 
     /// <summary>Index of the last entry passed to <see cref="IRaftCallbacks.Apply"/>.</summary>
-    public long Handed { get; set; }
+    public long Delivered { get; set; }
 
     /// <summary>Index of the last entry that the state machine reported as applied.</summary>
     public long Applied { get; set; }
@@ -114,7 +114,7 @@ internal sealed class RaftState
     public TimeSpan QuietFor { get; set; }
 
     /// <summary>Whether the idle leader may have failed, so that this follower probes it.</summary>
-    public bool DoubtsLeader { get; private set; }
+    public bool IsProbingLeader { get; private set; }
 
     /// <summary>Whether the connection to the leader closed, so that the election timeout can be skipped.</summary>
     public bool LeaderSuspected { get; set; }
@@ -133,13 +133,13 @@ internal sealed class RaftState
         (IsVoter || (Configurations.LatestIndex > Committed && IsVoterIn(Configurations.Previous)))
         && !IsWitness
         && Now >= StalledUntil
-        && Forgotten == EntryId.None
+        && LostEntry == EntryId.None
         && Installing is null;
 
     /// <summary>
     /// Whether this server leads, or heard from the leader within the minimum election timeout (thesis, section 4.2.3).
     /// </summary>
-    public bool HearsLeader => Role == RaftRole.Leader
+    public bool HasLeaderContact => Role == RaftRole.Leader
         || (Leader != 0 && !LeaderSuspected
             && (HeardLeader || Now - LeaderContact < Options.ElectionTimeout + QuietFor));
 
@@ -198,7 +198,7 @@ internal sealed class RaftState
 
         HeardLeader = true;
         LeaderSuspected = false;
-        DoubtsLeader = false;
+        IsProbingLeader = false;
         return true;
     }
 
@@ -206,12 +206,12 @@ internal sealed class RaftState
     /// Cancels the extended timeout of an idle leader that may have failed. The leader has one election timeout from
     /// now to respond.
     /// </summary>
-    public void DoubtQuietLeader()
+    public void ProbeIdleLeader()
     {
         if (QuietFor > TimeSpan.Zero)
         {
             QuietFor = TimeSpan.Zero;
-            DoubtsLeader = true;
+            IsProbingLeader = true;
             LeaderContact = Now;
             RestartElectionTimer();
         }
@@ -233,15 +233,15 @@ internal sealed class RaftState
         }
     }
 
-    public void RestartElectionTimer() => ElectionDeadline = Now + QuietFor + DrawElectionTimeout();
+    public void RestartElectionTimer() => ElectionDeadline = Now + QuietFor + RandomElectionTimeout();
 
     /// <summary>
     /// Returns a random time between one and two election timeouts, plus <see cref="PriorityDelay"/>.
     /// </summary>
-    public TimeSpan DrawElectionTimeout()
+    public TimeSpan RandomElectionTimeout()
     {
         TimeSpan timeout = Options.ElectionTimeout;
-        return timeout + DrawUpTo(timeout) + PriorityDelay;
+        return timeout + RandomUpTo(timeout) + PriorityDelay;
     }
 
     /// <summary>How much longer than a server of the highest priority this one waits before it campaigns.</summary>
@@ -249,7 +249,7 @@ internal sealed class RaftState
         Options.ElectionTimeout *
             ((RaftOptions.HighestPriority - Options.Priority) / (double)RaftOptions.HighestPriority);
 
-    public TimeSpan DrawUpTo(TimeSpan limit) => new(Random.NextInt64(limit.Ticks + 1));
+    public TimeSpan RandomUpTo(TimeSpan limit) => new(Random.NextInt64(limit.Ticks + 1));
 
     /// <summary>Appends an entry of this leader's term.</summary>
     public EntryId AppendOwn(EntryType type, ReadOnlyMemory<byte> payload)
@@ -303,24 +303,24 @@ internal sealed class RaftState
     /// <summary>
     /// Detects lost entries by comparing the log with the last entry that the leader says this server acknowledged.
     /// </summary>
-    public void Remind(EntryId acknowledged)
+    public void DetectLostEntries(EntryId acknowledged)
     {
-        if (acknowledged.Index <= Log.Base.Index || acknowledged <= Forgotten
+        if (acknowledged.Index <= Log.Base.Index || acknowledged <= LostEntry
             || (acknowledged.Index <= Synced && Holds(acknowledged)))
         {
             return;
         }
 
-        Forgotten = LastForgotten = acknowledged;
+        LostEntry = LastLostEntry = acknowledged;
         if (VotedFor == 0)
             AdoptTerm(Term, Leader); // this term's vote may be lost too, so prevent a second one
     }
 
-    /// <summary>Clears <see cref="Forgotten"/> once the durable, verified log has reached it again.</summary>
-    public void CatchUp(long index)
+    /// <summary>Clears <see cref="LostEntry"/> once the durable, verified log has reached it again.</summary>
+    public void ClearLostEntry(long index)
     {
-        if (Forgotten != EntryId.None && index >= Log.Base.Index && new EntryId(Log.TermAt(index), index) >= Forgotten)
-            Forgotten = EntryId.None;
+        if (LostEntry != EntryId.None && index >= Log.Base.Index && new EntryId(Log.TermAt(index), index) >= LostEntry)
+            LostEntry = EntryId.None;
     }
 
     public bool Holds(EntryId id) =>
@@ -330,7 +330,7 @@ internal sealed class RaftState
     public void Install(RaftSnapshot snapshot)
     {
         EntryId last = snapshot.Id.Last;
-        Check.That(Handed < last.Index, "an installed snapshot is ahead of the state machine");
+        Check.That(Delivered < last.Index, "an installed snapshot is ahead of the state machine");
         bool isHeld = Holds(last);
         if (isHeld)
         {
@@ -348,44 +348,44 @@ internal sealed class RaftState
         Snapshot = snapshot;
         Synced = Math.Max(isHeld ? Synced : 0, last.Index);
         Committed = Math.Max(Committed, last.Index);
-        Handed = last.Index;
+        Delivered = last.Index;
         Applied = last.Index;
         LastEntryTime = Math.Max(LastEntryTime, snapshot.Time);
     }
 
     /// <summary>Notifies the host if the role, term or leader has changed since the last notification.</summary>
-    public void Announce()
+    public void NotifyStateChange()
     {
-        if (Role != _announced.Role || Term != _announced.Term || Leader != _announced.Leader)
+        if (Role != _notified.Role || Term != _notified.Term || Leader != _notified.Leader)
         {
-            _announced = new RaftChange(Role, Term, Leader, _reason);
-            Callbacks.StateChanged(_announced);
+            _notified = new RaftChange(Role, Term, Leader, _reason);
+            Callbacks.StateChanged(_notified);
         }
     }
 
     private void Enter(RaftRole role, int leader, string reason)
     {
         if (Leadership is not null)
-            Memory.Keep(Leadership.Peers, new EntryId(Log.TermAt(Committed), Committed));
+            AcknowledgedEntries.Record(Leadership.Peers, new EntryId(Log.TermAt(Committed), Committed));
 
         Role = role;
         Leader = leader;
         LeaderSuspected = false;
         HeardLeader = false;
         QuietFor = TimeSpan.Zero;
-        DoubtsLeader = false;
+        IsProbingLeader = false;
         Leadership = null;
         _reason = reason;
     }
 
     private void ConfigurationTookEffect()
     {
-        NoteOwnVote();
+        UpdateOwnRole();
         Leadership?.Reconfigure(this);
         Callbacks.ConfigurationChanged(Configuration);
     }
 
-    private void NoteOwnVote()
+    private void UpdateOwnRole()
     {
         IsVoter = IsVoterIn(Configuration);
         IsWitness = Configuration.Find(NodeId) is { Role: MemberRole.Witness };
@@ -406,7 +406,7 @@ internal sealed class RaftState
             Log.ResetTo(covered);
 
         Synced = Log.Last.Index;
-        Committed = Handed = Applied = covered.Index;
+        Committed = Delivered = Applied = covered.Index;
         LastEntryTime = snapshot?.Time ?? 0;
         Configurations = new ConfigurationHistory(covered.Index, snapshot?.Configuration ?? ClusterConfiguration.Empty);
         for (long next = covered.Index + 1; next <= Log.Last.Index;)
@@ -422,6 +422,6 @@ internal sealed class RaftState
             next += entries.Length;
         }
 
-        NoteOwnVote();
+        UpdateOwnRole();
     }
 }

@@ -17,7 +17,7 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
             return;
         }
 
-        append.NoteRound(request.Round);
+        append.RecordRound(request.Round);
         state.QuietFor = TimeSpan.Zero;
         SnapshotId snapshot = request.Snapshot;
         if (snapshot.Last.Index <= state.Committed)
@@ -47,15 +47,15 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
 
     public void Installed(SnapshotId snapshot)
     {
-        state.Install(Answered(snapshot));
+        state.Install(EndInstall(snapshot));
         if (state.Leader != 0 && state.Leader != state.NodeId)
             Reply(state.Leader, snapshot, snapshot.Size, isInstalled: true);
     }
 
     /// <summary>Discards a corrupt snapshot. The next reply reports offset 0, so the leader starts again.</summary>
-    public void Rejected(SnapshotId snapshot) => Answered(snapshot);
+    public void Rejected(SnapshotId snapshot) => EndInstall(snapshot);
 
-    private RaftSnapshot Answered(SnapshotId snapshot)
+    private RaftSnapshot EndInstall(SnapshotId snapshot)
     {
         if (state.Installing is not { } installing || installing.Id != snapshot)
             throw new InvalidOperationException("This snapshot was not given to install.");

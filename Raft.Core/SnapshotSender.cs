@@ -10,7 +10,7 @@ internal sealed class SnapshotSender(RaftState state)
     public void Begin(Peer peer)
     {
         peer.BecomeSnapshot(
-            peer.IsWitness ? Witnesses.PositionOf(state.Snapshot!) : state.Snapshot!, state.Now);
+            peer.IsWitness ? WitnessReplication.WithoutData(state.Snapshot!) : state.Snapshot!, state.Now);
         SendHeartbeat(peer);
     }
 
@@ -44,7 +44,7 @@ internal sealed class SnapshotSender(RaftState state)
     {
         SnapshotProgress progress = peer.Snapshot!;
         long window = Math.Min(
-            peer.Pace.Bytes, (long)state.Options.MaxSnapshotChunksInFlight * state.Options.MaxSnapshotChunkBytes);
+            peer.Window.Bytes, (long)state.Options.MaxSnapshotChunksInFlight * state.Options.MaxSnapshotChunkBytes);
         int size = (int)Math.Min(window, state.Options.MaxSnapshotChunkBytes);
         bool sent = false;
         while (progress.IsOpen && progress.Sent < progress.Id.Size && progress.Sent - progress.Received < window)
@@ -57,8 +57,8 @@ internal sealed class SnapshotSender(RaftState state)
                 return true;
             }
 
-            if (peer.Pace.IsIdle && state.Leadership!.MayMarkRound)
-                peer.Pace.Sent(state.Leadership.MarkRound(state.Now), state.Now);
+            if (peer.Window.CanMeasure && state.Leadership!.MayMarkRound)
+                peer.Window.StartMeasurement(state.Leadership.MarkRound(state.Now), state.Now);
 
             Send(peer, chunk);
             progress.SentChunk(chunk.Length, state.Leadership!.Round);
@@ -87,7 +87,7 @@ internal sealed class SnapshotSender(RaftState state)
     private void Send(Peer peer, ReadOnlyMemory<byte> chunk)
     {
         SnapshotProgress progress = peer.Snapshot!;
-        peer.Sent = state.Now;
+        peer.LastSent = state.Now;
         state.Callbacks.Send(
             peer.Id,
             new SnapshotRequest(

@@ -11,17 +11,18 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
     private const long BatchBytes = 1024 * 1024;
 
     /// <summary>Bytes counted for each entry in addition to its payload.</summary>
-    private const long EntryWeight = 64;
+    private const long EntryOverhead = 64;
 
-    private readonly Ring<(long Last, long Weight)> _batches = new();
-    private long _weight;
+    private readonly RingBuffer<(long Last, long Bytes)> _batches = new();
+    private long _unappliedBytes;
 
-    public void HandOver()
+    public void DeliverCommitted()
     {
-        while (state.Handed < state.Committed && _weight < state.Options.MaxUnappliedBytes && state.Installing is null)
+        while (state.Delivered < state.Committed && _unappliedBytes < state.Options.MaxUnappliedBytes
+            && state.Installing is null)
         {
-            int count = (int)Math.Min(state.Committed - state.Handed, BatchEntries);
-            HandOver(state.Log.Slice(state.Handed + 1, count, BatchBytes).Span);
+            int count = (int)Math.Min(state.Committed - state.Delivered, BatchEntries);
+            DeliverCommitted(state.Log.Slice(state.Delivered + 1, count, BatchBytes).Span);
         }
 
         leaderReads.Release();
@@ -31,13 +32,13 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
     /// <summary>Records that the state machine has applied the entries up to an index.</summary>
     public void Applied(long index)
     {
-        Check.That(index <= state.Handed, "only what was handed over can be applied");
+        Check.That(index <= state.Delivered, "only what was handed over can be applied");
         state.Applied = Math.Max(state.Applied, index);
         while (_batches.Count > 0 && _batches[0].Last <= state.Applied)
-            _weight -= _batches.Take().Weight;
+            _unappliedBytes -= _batches.Take().Bytes;
     }
 
-    private void HandOver(ReadOnlySpan<LogEntry> entries)
+    private void DeliverCommitted(ReadOnlySpan<LogEntry> entries)
     {
         long bytes = 0;
         foreach (ref readonly LogEntry entry in entries)
@@ -45,14 +46,14 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
             leaderReads.ReleaseBefore(entry.Index);
             bytes += entry.Payload.Length;
             state.Callbacks.Apply(entry);
-            state.Handed = entry.Index;
+            state.Delivered = entry.Index;
         }
 
         if (state.Leadership is { } leadership)
             leadership.WaitingBytes -= bytes;
 
-        long weight = bytes + (entries.Length * EntryWeight);
-        _batches.Add((state.Handed, weight));
-        _weight += weight;
+        long batchBytes = bytes + (entries.Length * EntryOverhead);
+        _batches.Add((state.Delivered, batchBytes));
+        _unappliedBytes += batchBytes;
     }
 }

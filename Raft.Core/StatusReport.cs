@@ -25,7 +25,7 @@ internal static class StatusReport
             follows && !state.HeardLeader ? state.Now - state.LeaderContact : TimeSpan.Zero,
             isTransferring,
             peers)
-        { HasForgotten = state.Forgotten != EntryId.None, Forgotten = state.LastForgotten };
+        { HasForgotten = state.LostEntry != EntryId.None, Forgotten = state.LastLostEntry };
     }
 
     private static PeerStatus Of(RaftState state, Peer peer) => new(
@@ -38,11 +38,11 @@ internal static class StatusReport
         peer.InFlight,
         state.Log.Last.Index - peer.Match,
         LagTime(state, peer.Match),
-        state.Now - peer.Contact,
+        state.Now - peer.LastContact,
         peer.Snapshot?.Received,
         peer.Snapshot?.Id.Size,
         peer.IsWiped)
-    { HasForgotten = peer.HasForgotten, AnsweredRound = peer.AnsweredRound };
+    { HasForgotten = peer.HasLostEntries, AnsweredRound = peer.AnsweredRound };
 
     private static TimeSpan? LagTime(RaftState state, long match)
     {

@@ -33,10 +33,10 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     }
 
     /// <summary>Discards the window. Call it when the log is truncated, compacted or reset.</summary>
-    public void Forget() => _slice = [];
+    public void Invalidate() => _slice = [];
 
     /// <summary>Reads the header of an entry's record without its payload.</summary>
-    public LogRecord HeadOf(long index)
+    public LogRecord HeaderOf(long index)
     {
         LogPosition position = entries.PositionAt(index);
         IDiskFile file = SegmentOf(position, index).File;

@@ -12,7 +12,7 @@ internal sealed class EntryTable
     private const int ChunkSize = 1 << ChunkBits;
     private const int EntryOverhead = 64;
     private const int MaxSpares = 16;
-    private const int MostRetiredBytes = 4 * 1024 * 1024;
+    private const int MaxRetiredBytes = 4 * 1024 * 1024;
 
     private readonly List<Chunk> _chunks = [];
     private readonly List<TermRun> _terms = [];
@@ -66,7 +66,7 @@ internal sealed class EntryTable
     /// <summary>Adds the next entry to the index and the cache.</summary>
     public void Add(in LogEntry entry, LogPosition position)
     {
-        Chunk chunk = AddPlace(entry.Id, position);
+        Chunk chunk = AddPosition(entry.Id, position);
         chunk.Entries ??= _spareEntries.TryPop(out LogEntry[]? spare) ? spare : new LogEntry[ChunkSize];
         chunk.Entries[Slot(entry.Index)] = entry;
         PayloadBlock.Retain(entry.Payload);
@@ -74,9 +74,9 @@ internal sealed class EntryTable
     }
 
     /// <summary>Adds the next entry to the index only, during recovery. The cache must be empty.</summary>
-    public void AddOnFile(EntryId id, LogPosition position)
+    public void AddUncached(EntryId id, LogPosition position)
     {
-        AddPlace(id, position);
+        AddPosition(id, position);
         _firstCached = id.Index + 1;
     }
 
@@ -164,23 +164,23 @@ internal sealed class EntryTable
     public void ReleaseRetired()
     {
         if (_retired.TryDequeue(out LogEntry[]? entries))
-            LetGo(entries);
+            ReleaseEntries(entries);
     }
 
-    private void LetGo(LogEntry[] entries)
+    private void ReleaseEntries(LogEntry[] entries)
     {
         foreach (ref readonly LogEntry entry in entries.AsSpan())
             PayloadBlock.Release(entry.Payload);
 
         Array.Clear(entries);
-        Keep(entries);
+        AddSpare(entries);
     }
 
     private static int Slot(long index) => (int)index & (ChunkSize - 1);
 
     private Chunk ChunkOf(long index) => _chunks[(int)((index >> ChunkBits) - _firstChunk)];
 
-    private Chunk AddPlace(EntryId id, LogPosition position)
+    private Chunk AddPosition(EntryId id, LogPosition position)
     {
         long number = id.Index >> ChunkBits;
         if (_chunks.Count == 0)
@@ -232,8 +232,8 @@ internal sealed class EntryTable
     {
         if (chunk.CacheEntries > 0)
         {
-            if (chunk.CacheBytes > MostRetiredBytes)
-                LetGo(chunk.Entries!); // too much memory to hold until the next write
+            if (chunk.CacheBytes > MaxRetiredBytes)
+                ReleaseEntries(chunk.Entries!); // too much memory to hold until the next write
             else
                 _retired.Enqueue(chunk.Entries!);
 
@@ -263,12 +263,12 @@ internal sealed class EntryTable
     private void RecycleEntries(Chunk chunk)
     {
         if (chunk.Entries is { } entries)
-            Keep(entries);
+            AddSpare(entries);
 
         chunk.Entries = null;
     }
 
-    private void Keep(LogEntry[] entries)
+    private void AddSpare(LogEntry[] entries)
     {
         if (_spareEntries.Count < MaxSpares)
             _spareEntries.Push(entries);

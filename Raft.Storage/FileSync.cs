@@ -16,7 +16,7 @@ internal static class FileSync
         Sync(file.SafeFileHandle, file.Name);
     }
 
-    /// <summary>Syncs the file's data and length. On Linux this skips time stamps, which cost a journal commit.</summary>
+    /// <summary>Syncs the data and length. On Linux this skips timestamps, which cost a journal commit.</summary>
     /// <exception cref="IOException">The data may not be on the disk.</exception>
     public static void SyncData(SafeFileHandle file, string path)
     {

@@ -60,7 +60,7 @@ internal sealed class GradualRemoval
         try
         {
             using SafeFileHandle file = File.OpenHandle(_name, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
-            if (!LibC.HasOneName(file) || !LibC.IsOnlyOneOpen(file))
+            if (!LibC.HasSingleLink(file) || !LibC.IsOpenExclusively(file))
                 return false;
 
             for (long left = RandomAccess.GetLength(file) - Step; left > 0; left -= Step)

@@ -72,7 +72,7 @@ internal static partial class LibC
             || Marshal.GetLastPInvokeError() != WouldBlock;
 
     /// <summary>Whether the file is known to have exactly one hard link. Linux only.</summary>
-    public static bool HasOneName(SafeFileHandle file)
+    public static bool HasSingleLink(SafeFileHandle file)
     {
         const int ofDescriptor = 0x1000, links = 4;
         Span<uint> status = stackalloc uint[64]; // struct statx: [0] is stx_mask, [4] is stx_nlink
@@ -83,7 +83,7 @@ internal static partial class LibC
     /// Whether the file is known to be open nowhere else, in any process. It tests this by taking a write lease, which
     /// the kernel grants only in that case (fcntl(2)). Linux only.
     /// </summary>
-    public static bool IsOnlyOneOpen(SafeFileHandle file)
+    public static bool IsOpenExclusively(SafeFileHandle file)
     {
         const int setSignal = 10, urgent = 23, setLease = 1024, write = 1, none = 2;
 
@@ -172,6 +172,6 @@ internal static partial class LibC
     {
         public int Descriptor;
         public short Events;
-        public short Happened;
+        public short ReturnedEvents;
     }
 }

@@ -58,61 +58,61 @@ internal readonly record struct LogRecord(
     public LogPosition End => Position.Plus(Size);
 
     /// <summary>Writes the header except for the durable position and the CRC, which <see cref="Seal"/> adds.</summary>
-    public void Write(Span<byte> head)
+    public void Write(Span<byte> header)
     {
-        BinaryPrimitives.WriteInt32LittleEndian(head[4..], PayloadLength);
-        BinaryPrimitives.WriteUInt64LittleEndian(head[8..], Position.Packed);
-        BinaryPrimitives.WriteInt64LittleEndian(head[24..], Id.Term);
-        BinaryPrimitives.WriteInt64LittleEndian(head[32..], Id.Index);
-        BinaryPrimitives.WriteInt64LittleEndian(head[40..], Time);
-        BinaryPrimitives.WriteInt32LittleEndian(head[48..], (byte)Kind);
+        BinaryPrimitives.WriteInt32LittleEndian(header[4..], PayloadLength);
+        BinaryPrimitives.WriteUInt64LittleEndian(header[8..], Position.Packed);
+        BinaryPrimitives.WriteInt64LittleEndian(header[24..], Id.Term);
+        BinaryPrimitives.WriteInt64LittleEndian(header[32..], Id.Index);
+        BinaryPrimitives.WriteInt64LittleEndian(header[40..], Time);
+        BinaryPrimitives.WriteInt32LittleEndian(header[48..], (byte)Kind);
     }
 
     /// <summary>Completes a header in place with the durable position and the CRC.</summary>
-    /// <param name="head">The header, followed by the payload unless that is passed separately.</param>
+    /// <param name="header">The header, followed by the payload unless that is passed separately.</param>
     /// <param name="durable">The position up to which the log is durable now.</param>
-    /// <param name="elsewhere">The payload, if it does not follow the header in memory.</param>
+    /// <param name="separatePayload">The payload, if it does not follow the header in memory.</param>
     /// <param name="salt">The segment's checksum seed.</param>
-    public static void Seal(Span<byte> head, LogPosition durable, ReadOnlySpan<byte> elsewhere, uint salt)
+    public static void Seal(Span<byte> header, LogPosition durable, ReadOnlySpan<byte> separatePayload, uint salt)
     {
-        BinaryPrimitives.WriteUInt64LittleEndian(head[16..], durable.Packed);
-        uint crc = Crc32C.Append(Crc32C.Append(salt, head[CrcSize..]), elsewhere);
-        BinaryPrimitives.WriteUInt32LittleEndian(head, crc);
+        BinaryPrimitives.WriteUInt64LittleEndian(header[16..], durable.Packed);
+        uint crc = Crc32C.Append(Crc32C.Append(salt, header[CrcSize..]), separatePayload);
+        BinaryPrimitives.WriteUInt32LittleEndian(header, crc);
     }
 
     /// <summary>
     /// Reads the position and payload length of a header that this process wrote, without validation.
     /// </summary>
-    public static (LogPosition Position, int PayloadLength) Peek(ReadOnlySpan<byte> head) => (
-        LogPosition.Unpack(BinaryPrimitives.ReadUInt64LittleEndian(head[8..])),
-        BinaryPrimitives.ReadInt32LittleEndian(head[4..]));
+    public static (LogPosition Position, int PayloadLength) Peek(ReadOnlySpan<byte> header) => (
+        LogPosition.Unpack(BinaryPrimitives.ReadUInt64LittleEndian(header[8..])),
+        BinaryPrimitives.ReadInt32LittleEndian(header[4..]));
 
     /// <summary>
     /// Parses a header, and returns false if it is not valid for this position. The CRC is not checked.
     /// </summary>
-    public static bool TryRead(ReadOnlySpan<byte> head, LogPosition expected, out LogRecord record)
+    public static bool TryRead(ReadOnlySpan<byte> header, LogPosition expected, out LogRecord record)
     {
         record = default;
-        if (BinaryPrimitives.ReadUInt64LittleEndian(head[8..]) != expected.Packed)
+        if (BinaryPrimitives.ReadUInt64LittleEndian(header[8..]) != expected.Packed)
             return false;
 
-        int kind = BinaryPrimitives.ReadInt32LittleEndian(head[48..]);
+        int kind = BinaryPrimitives.ReadInt32LittleEndian(header[48..]);
         record = new LogRecord(
             expected,
-            LogPosition.Unpack(BinaryPrimitives.ReadUInt64LittleEndian(head[16..])),
-            new EntryId(BinaryPrimitives.ReadInt64LittleEndian(head[24..]),
-                BinaryPrimitives.ReadInt64LittleEndian(head[32..])),
-            BinaryPrimitives.ReadInt64LittleEndian(head[40..]),
+            LogPosition.Unpack(BinaryPrimitives.ReadUInt64LittleEndian(header[16..])),
+            new EntryId(BinaryPrimitives.ReadInt64LittleEndian(header[24..]),
+                BinaryPrimitives.ReadInt64LittleEndian(header[32..])),
+            BinaryPrimitives.ReadInt64LittleEndian(header[40..]),
             (RecordKind)kind,
-            BinaryPrimitives.ReadInt32LittleEndian(head[4..]));
+            BinaryPrimitives.ReadInt32LittleEndian(header[4..]));
         return IsKnown(kind) && record.PayloadLength >= 0 && record.Durable <= expected
             && record.Id is { Term: >= 0, Index: >= 0 };
     }
 
-    public static uint ChecksumIn(ReadOnlySpan<byte> head) => BinaryPrimitives.ReadUInt32LittleEndian(head);
+    public static uint ChecksumIn(ReadOnlySpan<byte> header) => BinaryPrimitives.ReadUInt32LittleEndian(header);
 
-    public static uint ChecksumOf(ReadOnlySpan<byte> headAndPayload, uint salt) =>
-        Crc32C.Append(salt, headAndPayload[CrcSize..]);
+    public static uint ChecksumOf(ReadOnlySpan<byte> headerAndPayload, uint salt) =>
+        Crc32C.Append(salt, headerAndPayload[CrcSize..]);
 
     public static void WriteBase(Span<byte> payload, EntryId @base)
     {

@@ -52,7 +52,7 @@ internal sealed class LogRecovery
             recovery.OpenSegments(DiskOpen.ReadWrite);
             if (recovery._segments.Count == 0)
             {
-                recovery._segments.Add(SegmentFile.Create(directory, options, 1, isFilled: true));
+                recovery._segments.Add(SegmentFile.Create(directory, options, 1, preallocate: true));
                 recovery.Tail = new LogTail(new LogPosition(1, SegmentFile.HeaderSize), []);
                 return recovery;
             }
@@ -163,7 +163,7 @@ internal sealed class LogRecovery
     /// <returns>True if the log ends there.</returns>
     private bool IsTail(int at, RecordReader reader, LogPosition stop)
     {
-        bool goesOn = false;
+        bool hasTornTail = false;
         for (int i = at; i < _segments.Count; i++)
         {
             if (i > at)
@@ -173,17 +173,17 @@ internal sealed class LogRecovery
             if (i > at && reader.TryRead(from, out LogRecord start) && start.Durable == stop)
                 return false; // the segment is full, and was synced before the next one was started
 
-            if (reader.TryFind(from, record => record.Durable > stop, out LogRecord witness))
+            if (reader.TryFind(from, record => record.Durable > stop, out LogRecord later))
             {
-                throw new LogDamagedException(_segments[at].File.Path, stop.Offset, witness == default
+                throw new LogDamagedException(_segments[at].File.Path, stop.Offset, later == default
                     ? "what follows cannot be read."
-                    : $"there is no valid record, although entry {witness.Id} was written later.");
+                    : $"there is no valid record, although entry {later.Id} was written later.");
             }
 
-            goesOn |= reader.HasContent(from);
+            hasTornTail |= reader.HasContent(from);
         }
 
-        if (goesOn)
+        if (hasTornTail)
         {
             _warnings.Add(
                 $"The log ends in a record that was not completely written: '{_segments[at].File.Path}' was cut off at offset "
@@ -235,7 +235,7 @@ internal sealed class LogRecovery
         if (record.Id.Index != last.Index + 1 || record.Id.Term < last.Term)
             return false;
 
-        _entries.AddOnFile(record.Id, record.Position);
+        _entries.AddUncached(record.Id, record.Position);
         return true;
     }
 
@@ -290,7 +290,7 @@ internal sealed class LogRecovery
 
         foreach (SegmentFile segment in _segments.Where(s => s.Sequence >= _proven.Segment))
         {
-            WriteAgain(segment);
+            RewriteUnproven(segment);
             segment.File.Sync();
         }
 
@@ -302,7 +302,7 @@ internal sealed class LogRecovery
     /// Rewrites the records that are not proven durable. They may exist only in the page cache, marked clean by an
     /// fsync that failed in an earlier run. A sync alone would then report success and write nothing.
     /// </summary>
-    private void WriteAgain(SegmentFile segment)
+    private void RewriteUnproven(SegmentFile segment)
     {
         long from = segment.Sequence == _proven.Segment
             ? Math.Max(_proven.Offset, SegmentFile.HeaderSize) : SegmentFile.HeaderSize;

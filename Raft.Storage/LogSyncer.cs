@@ -18,7 +18,7 @@ internal sealed class LogSyncer : IDisposable
     private readonly RaftLogOptions _options;
     private readonly LogWriter _writer;
     private readonly SegmentSet _segments;
-    private readonly LogRoom _room;
+    private readonly FreeSpaceTracker _freeSpace;
     private readonly Wakeup _wakeup = new();
     private readonly Func<bool> _hasWork;
     private readonly Thread? _thread;
@@ -29,18 +29,18 @@ internal sealed class LogSyncer : IDisposable
     private ulong _durable;
     private bool _isMarked;
     private long _presenceChecked;
-    private long _entered;
+    private long _segmentStarted;
     private long _writtenBytes;
     private int _unsynced;
     private int _isPreparing;
-    private int _isAsked;
+    private int _isRequested;
     private volatile bool _stop;
     private volatile bool _failed;
 
     public LogSyncer(DataDirectory directory, RaftLogOptions options, LogWriter writer, SegmentSet segments,
-        LogRoom room, LogPosition next)
+        FreeSpaceTracker freeSpace, LogPosition next)
     {
-        _room = room;
+        _freeSpace = freeSpace;
         _directory = directory;
         _options = options;
         _writer = writer;
@@ -50,7 +50,7 @@ internal sealed class LogSyncer : IDisposable
         _durable = next.Packed;
         _isMarked = true;
         DoesSync = options.Fsync;
-        _hasWork = () => _stop || _isAsked != 0;
+        _hasWork = () => _stop || _isRequested != 0;
         if (options.HasThread)
         {
             _thread = new Thread(Run) { Name = "LogSyncer", IsBackground = true };
@@ -78,13 +78,13 @@ internal sealed class LogSyncer : IDisposable
     {
         if (_writer.HasPending)
         {
-            Volatile.Write(ref _isAsked, 1);
+            Volatile.Write(ref _isRequested, 1);
             _wakeup.Signal();
         }
     }
 
     /// <summary>Returns and clears the request flag that <see cref="Signal"/> sets.</summary>
-    public bool TakeRequest() => Interlocked.Exchange(ref _isAsked, 0) != 0;
+    public bool TakeRequest() => Interlocked.Exchange(ref _isRequested, 0) != 0;
 
     /// <summary>Writes and syncs one batch.</summary>
     /// <returns>False when there was nothing to do or the log has failed.</returns>
@@ -101,15 +101,15 @@ internal sealed class LogSyncer : IDisposable
             Synced?.Invoke();
 
         PrepareNextSegment();
-        GiveBackSpares();
+        DeleteSpares();
         return true;
     }
 
     /// <summary>Deletes the spare files if disk space is low. Callable from any thread.</summary>
-    public void GiveBackSpares()
+    public void DeleteSpares()
     {
-        if (_segments.IsWasteful)
-            InBackground(_segments.GiveBackSpares);
+        if (_segments.ShouldDeleteSpares)
+            InBackground(_segments.DeleteSpares);
     }
 
     /// <summary>
@@ -150,8 +150,8 @@ internal sealed class LogSyncer : IDisposable
             while (TakeRequest())
                 SyncOnce();
 
-            bool rests = _isMarked || _failed;
-            if (!_wakeup.Wait(_hasWork, rests ? Timeout.Infinite : (int)_options.IdleMark.TotalMilliseconds))
+            bool isIdle = _isMarked || _failed;
+            if (!_wakeup.Wait(_hasWork, isIdle ? Timeout.Infinite : (int)_options.IdleMark.TotalMilliseconds))
                 MarkIdle();
         }
 
@@ -214,7 +214,7 @@ internal sealed class LogSyncer : IDisposable
             {
                 WriteRange(block[start..end]);
                 start = end;
-                Enter(position);
+                SwitchSegment(position);
             }
 
             if (length < WriteBatch.ReferencedPayload)
@@ -226,12 +226,12 @@ internal sealed class LogSyncer : IDisposable
             }
 
             ReadOnlyMemory<byte> payload = _batch.NextReferenced();
-            int headEnd = end + LogRecord.HeadSize;
-            LogRecord.Seal(block[end..headEnd], _synced, payload.Span, _segment!.Salt);
-            WriteRange(block[start..headEnd]);
+            int headerEnd = end + LogRecord.HeadSize;
+            LogRecord.Seal(block[end..headerEnd], _synced, payload.Span, _segment!.Salt);
+            WriteRange(block[start..headerEnd]);
             WriteRange(payload.Span);
             PayloadBlock.Release(payload);
-            start = end = headEnd;
+            start = end = headerEnd;
         }
 
         WriteRange(block[start..]);
@@ -245,7 +245,7 @@ internal sealed class LogSyncer : IDisposable
             long growth = _written.Offset + count - _segment!.Length;
             if (growth > 0)
             {
-                _room.Take(growth);
+                _freeSpace.Allocate(growth);
                 _segment.Length += growth;
             }
 
@@ -269,13 +269,13 @@ internal sealed class LogSyncer : IDisposable
         Statistics.Begin();
     }
 
-    private void Enter(LogPosition position)
+    private void SwitchSegment(LogPosition position)
     {
         if (_segment is not null)
             SyncSegment(); // even with fsync off, because recovery relies on it
 
         _segment = _segments.GetOrCreate(position.Segment);
-        _entered = Platform.Timestamp;
+        _segmentStarted = Platform.Timestamp;
         _written = position;
     }
 
@@ -301,7 +301,7 @@ internal sealed class LogSyncer : IDisposable
         if (Platform.ElapsedSince(_presenceChecked) >= PresenceCheckInterval)
         {
             _directory.EnsurePresent();
-            _room.Look();
+            _freeSpace.Refresh();
             _presenceChecked = Platform.Timestamp;
         }
     }
@@ -323,16 +323,17 @@ internal sealed class LogSyncer : IDisposable
             return;
 
         uint next = _segment.Sequence + 1;
-        bool isFilled = _written.Offset <= _options.MaxFillRate * Platform.ElapsedSince(_entered).TotalSeconds;
+        bool preallocate =
+            _written.Offset <= _options.MaxFillRate * Platform.ElapsedSince(_segmentStarted).TotalSeconds;
         if (_segments.Find(next) is null && Interlocked.Exchange(ref _isPreparing, 1) == 0)
-            Prepare(next, isFilled);
+            Prepare(next, preallocate);
     }
 
-    private void Prepare(uint next, bool isFilled) => InBackground(() =>
+    private void Prepare(uint next, bool preallocate) => InBackground(() =>
     {
         try
         {
-            _segments.Prepare(next, isFilled);
+            _segments.Prepare(next, preallocate);
         }
         finally
         {

@@ -109,7 +109,8 @@ public static class LogTool
                 if (bytes.Length < record.PayloadLength)
                 {
                     payload = payload.Length < record.PayloadLength ? new byte[record.PayloadLength] : payload;
-                    bytes = payload.AsSpan(0, file.Read(payload.AsSpan(0, record.PayloadLength), offset + LogRecord.HeadSize));
+                    bytes = payload.AsSpan(0, file.Read(payload.AsSpan(0, record.PayloadLength),
+                        offset + LogRecord.HeadSize));
                 }
 
                 text = describe(bytes);

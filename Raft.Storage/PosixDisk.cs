@@ -56,21 +56,21 @@ public sealed class PosixDisk : IDisk
     }
 
     /// <inheritdoc/>
-    public long FreeBytes(string directory) => Ask(directory, static disk => disk.AvailableFreeSpace);
+    public long FreeBytes(string directory) => QueryDrive(directory, static disk => disk.AvailableFreeSpace);
 
     /// <inheritdoc/>
-    public long TotalBytes(string directory) => Ask(directory, static disk => disk.TotalSize);
+    public long TotalBytes(string directory) => QueryDrive(directory, static disk => disk.TotalSize);
 
     /// <summary>Whether the file is a real one, as opposed to a simulated one.</summary>
     internal static bool Has(IDiskFile? file) => file is PosixFile;
 
-    private static long Ask(string directory, Func<DriveInfo, long> question)
+    private static long QueryDrive(string directory, Func<DriveInfo, long> query)
     {
         try
         {
             // ramfs, tmpfs without a limit and some FUSE mounts report no blocks at all. They are not full.
             DriveInfo disk = new(directory);
-            long bytes = question(disk);
+            long bytes = query(disk);
             return bytes == 0 && disk.TotalSize == 0 ? long.MaxValue : bytes;
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or ArgumentException)
@@ -87,7 +87,7 @@ public sealed class PosixDisk : IDisk
         {
             file = new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None, bufferSize: 0);
         }
-        catch (IOException exception) when (IsTaken(exception))
+        catch (IOException exception) when (IsLockedByOther(exception))
         {
             return null;
         }
@@ -104,7 +104,7 @@ public sealed class PosixDisk : IDisk
     /// <summary>
     /// Whether the error means that another process holds the lock, not that the disk is read-only, say.
     /// </summary>
-    private static bool IsTaken(IOException exception)
+    private static bool IsLockedByOther(IOException exception)
     {
         const int sharingViolation = unchecked((int)0x80070020);
         return exception.HResult == (OperatingSystem.IsWindows() ? sharingViolation : LibC.WouldBlock);

@@ -23,7 +23,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     private readonly LogSyncer _syncer;
     private readonly SegmentSet _segments;
     private readonly EntryReader _reader;
-    private readonly LogRoom _room;
+    private readonly FreeSpaceTracker _freeSpace;
     private long _maxCacheBytes;
     private long _released;
     private long _durable;
@@ -31,12 +31,12 @@ public sealed class RaftLog : IRaftLog, IDisposable
     private RaftLog(DataDirectory directory, RaftLogOptions options, LogRecovery recovery)
     {
         _entries = recovery.Entries;
-        _room = new LogRoom(directory, options);
-        _segments = new SegmentSet(directory, options, _room, recovery.Segments);
+        _freeSpace = new FreeSpaceTracker(directory, options);
+        _segments = new SegmentSet(directory, options, _freeSpace, recovery.Segments);
         _reader = new EntryReader(_segments, _entries);
         _writer = new LogWriter(options.SegmentBytes, recovery.Tail, _entries.Last, _entries.Base,
             _entries.FirstPosition);
-        _syncer = new LogSyncer(directory, options, _writer, _segments, _room, recovery.Tail.Next);
+        _syncer = new LogSyncer(directory, options, _writer, _segments, _freeSpace, recovery.Tail.Next);
         _maxCacheBytes = options.MaxCacheBytes;
         _durable = _entries.Last.Index;
         Warnings = recovery.Warnings;
@@ -96,7 +96,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// The estimated free disk space once all appended entries are written, or {long.MaxValue} if unknown. It makes no
     /// system call; writes and <see cref="LookForRoom"/> refresh the estimate. Readable from any thread.
     /// </summary>
-    public long FreeBytes => _room.Free is var free && free == long.MaxValue
+    public long FreeBytes => _freeSpace.Free is var free && free == long.MaxValue
         ? free : Math.Max(0, free - (_writer.Appended - _syncer.Written));
 
     /// <summary>Bytes of the cached entries. Readable from any thread.</summary>
@@ -172,19 +172,19 @@ public sealed class RaftLog : IRaftLog, IDisposable
     {
         if (index > Base.Index && index < Last.Index)
         {
-            LogPosition place = _entries.PositionAt(index);
+            LogPosition position = _entries.PositionAt(index);
             LogPosition next = _entries.PositionAt(index + 1);
-            if (place.Segment == next.Segment)
-                return next.Offset - place.Offset - LogRecord.HeadSize;
+            if (position.Segment == next.Segment)
+                return next.Offset - position.Offset - LogRecord.HeadSize;
         }
 
-        return IsOnFile(index) ? _reader.HeadOf(index).PayloadLength
+        return IsUncached(index) ? _reader.HeaderOf(index).PayloadLength
             : Slice(index, 1, long.MaxValue).Span[0].Payload.Length;
     }
 
     /// <inheritdoc/>
-    public long TimeAt(long index) => IsOnFile(index) && SizeOf(index) > EntryReader.WindowSize
-        ? _reader.HeadOf(index).Time // skips the checksum, which would need the whole payload
+    public long TimeAt(long index) => IsUncached(index) && SizeOf(index) > EntryReader.WindowSize
+        ? _reader.HeaderOf(index).Time // skips the checksum, which would need the whole payload
         : Slice(index, 1, long.MaxValue).Span[0].Time;
 
     /// <inheritdoc/>
@@ -203,13 +203,13 @@ public sealed class RaftLog : IRaftLog, IDisposable
             return;
 
         EntryId last = _entries.IdAt(index - 1);
-        _reader.Forget();
+        _reader.Invalidate();
         _durable = Math.Min(_durable, last.Index);
         _entries.TruncateAfter(last);
         _writer.Truncate(last);
     }
 
-    private bool IsOnFile(long index) => _entries.Holds(index) && !_entries.IsCached(index);
+    private bool IsUncached(long index) => _entries.Holds(index) && !_entries.IsCached(index);
 
     /// <inheritdoc/>
     public void CompactThrough(EntryId through)
@@ -220,7 +220,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
         if (_entries.TermAt(through.Index) != through.Term)
             throw new ArgumentException($"The log does not hold entry {through}.", nameof(through));
 
-        _reader.Forget();
+        _reader.Invalidate();
         _durable = Math.Max(_durable, through.Index);
         _entries.CompactThrough(through);
         _writer.Compact(through, _entries.FirstPosition);
@@ -230,7 +230,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// <inheritdoc/>
     public void ResetTo(EntryId snapshot)
     {
-        _reader.Forget();
+        _reader.Invalidate();
         _durable = snapshot.Index;
         _entries.ResetTo(snapshot);
         _writer.Reset(snapshot);
@@ -263,8 +263,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// </summary>
     public void LookForRoom()
     {
-        _room.Look();
-        _syncer.GiveBackSpares();
+        _freeSpace.Refresh();
+        _syncer.DeleteSpares();
     }
 
     /// <summary>Writes and syncs what is left, marks the end and closes the files.</summary>

@@ -23,16 +23,16 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt)
     /// <returns>False if there is no complete, valid record at the offset.</returns>
     public bool TryRead(long offset, out LogRecord record)
     {
-        ReadOnlySpan<byte> head = At(offset, LogRecord.HeadSize);
-        if (head.Length < LogRecord.HeadSize
-            || !LogRecord.TryRead(head, new LogPosition(segment, (uint)offset), out record)
+        ReadOnlySpan<byte> header = At(offset, LogRecord.HeadSize);
+        if (header.Length < LogRecord.HeadSize
+            || !LogRecord.TryRead(header, new LogPosition(segment, (uint)offset), out record)
             || offset + record.Size > _length)
         {
             record = default;
             return false;
         }
 
-        return LogRecord.ChecksumIn(head) == Checksum(offset, record.Size);
+        return LogRecord.ChecksumIn(header) == Checksum(offset, record.Size);
     }
 
     /// <summary>Returns the payload of a record that was read, truncated to the buffer size.</summary>

@@ -72,18 +72,18 @@ internal sealed class SegmentFile : IDisposable
     /// <param name="directory">The data directory.</param>
     /// <param name="options">The log's file name, owner and segment size.</param>
     /// <param name="sequence">The segment's sequence number.</param>
-    /// <param name="isFilled">Whether to preallocate the full size with zeros.</param>
-    public static SegmentFile Create(DataDirectory directory, RaftLogOptions options, uint sequence, bool isFilled)
+    /// <param name="preallocate">Whether to preallocate the full size with zeros.</param>
+    public static SegmentFile Create(DataDirectory directory, RaftLogOptions options, uint sequence, bool preallocate)
     {
         string path = directory.PathOf(NameOf(options.FileName, sequence));
         string temporary = path + UnfinishedSuffix;
         using (IDiskFile file = directory.Disk.Open(temporary, DiskOpen.Create))
         {
-            FillWithZeros(file, isFilled ? options.SegmentBytes : HeaderSize);
+            FillWithZeros(file, preallocate ? options.SegmentBytes : HeaderSize);
             WriteHeader(file, options, sequence, salt: 0);
         }
 
-        return Name(directory, temporary, path, sequence, salt: 0);
+        return RenameAndOpen(directory, temporary, path, sequence, salt: 0);
     }
 
     /// <summary>Recycles a spare file as a new segment. Its renaming to a spare must already be durable.</summary>
@@ -93,7 +93,7 @@ internal sealed class SegmentFile : IDisposable
         using (IDiskFile file = directory.Disk.Open(spare, DiskOpen.ReadWrite))
             WriteHeader(file, options, sequence, salt);
 
-        return Name(directory, spare, directory.PathOf(NameOf(options.FileName, sequence)), sequence, salt);
+        return RenameAndOpen(directory, spare, directory.PathOf(NameOf(options.FileName, sequence)), sequence, salt);
     }
 
     /// <summary>Opens a segment and validates its header.</summary>
@@ -166,7 +166,8 @@ internal sealed class SegmentFile : IDisposable
 
     public void Dispose() => File.Dispose();
 
-    private static SegmentFile Name(DataDirectory directory, string from, string path, uint sequence, uint salt)
+    private static SegmentFile RenameAndOpen(
+        DataDirectory directory, string from, string path, uint sequence, uint salt)
     {
         directory.Disk.Rename(from, path);
         directory.Disk.SyncDirectory(directory.Path);

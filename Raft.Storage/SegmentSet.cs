@@ -13,7 +13,7 @@ internal sealed class SegmentSet : IDisposable
 
     private readonly DataDirectory _directory;
     private readonly RaftLogOptions _options;
-    private readonly LogRoom _room;
+    private readonly FreeSpaceTracker _freeSpace;
     private readonly Lock _creation = new();
     private readonly Lock _gate = new();
     private readonly SortedList<uint, SegmentFile> _segments = [];
@@ -21,11 +21,12 @@ internal sealed class SegmentSet : IDisposable
     private bool _hasSpares;
     private bool _isDisposed;
 
-    public SegmentSet(DataDirectory directory, RaftLogOptions options, LogRoom room, IEnumerable<SegmentFile> segments)
+    public SegmentSet(
+        DataDirectory directory, RaftLogOptions options, FreeSpaceTracker freeSpace, IEnumerable<SegmentFile> segments)
     {
         _directory = directory;
         _options = options;
-        _room = room;
+        _freeSpace = freeSpace;
         foreach (SegmentFile segment in segments)
             _segments.Add(segment.Sequence, segment);
     }
@@ -40,15 +41,15 @@ internal sealed class SegmentSet : IDisposable
     /// Returns a segment, creating it if it was not prepared. If the segment exists, this does not wait for a
     /// concurrent removal.
     /// </summary>
-    public SegmentFile GetOrCreate(uint sequence) => Find(sequence) ?? GetOrCreate(sequence, isFilled: false);
+    public SegmentFile GetOrCreate(uint sequence) => Find(sequence) ?? GetOrCreate(sequence, preallocate: false);
 
     /// <summary>Creates a segment in advance, unless the log has been closed.</summary>
-    public void Prepare(uint sequence, bool isFilled)
+    public void Prepare(uint sequence, bool preallocate)
     {
         lock (_creation)
         {
             if (!_isDisposed)
-                GetOrCreate(sequence, isFilled);
+                GetOrCreate(sequence, preallocate);
         }
     }
 
@@ -67,15 +68,15 @@ internal sealed class SegmentSet : IDisposable
                 _directory.Disk.SyncDirectory(_directory.Path);
             }
 
-            _room.Look();
+            _freeSpace.Refresh();
         }
     }
 
     /// <summary>Whether spare files exist although disk space is low. Readable from any thread.</summary>
-    public bool IsWasteful => Volatile.Read(ref _hasSpares) && _room.IsShort;
+    public bool ShouldDeleteSpares => Volatile.Read(ref _hasSpares) && _freeSpace.IsLow;
 
     /// <summary>Removes the spare files.</summary>
-    public void GiveBackSpares()
+    public void DeleteSpares()
     {
         lock (_creation)
         {
@@ -83,7 +84,7 @@ internal sealed class SegmentSet : IDisposable
                 _directory.Disk.Delete(spare);
 
             _hasSpares = false;
-            _room.Look();
+            _freeSpace.Refresh();
         }
     }
 
@@ -102,7 +103,7 @@ internal sealed class SegmentSet : IDisposable
         }
     }
 
-    private SegmentFile GetOrCreate(uint sequence, bool isFilled)
+    private SegmentFile GetOrCreate(uint sequence, bool preallocate)
     {
         lock (_creation)
         {
@@ -116,8 +117,8 @@ internal sealed class SegmentSet : IDisposable
             }
             else
             {
-                created = SegmentFile.Create(_directory, _options, sequence, isFilled && !_room.IsShort);
-                _room.Look();
+                created = SegmentFile.Create(_directory, _options, sequence, preallocate && !_freeSpace.IsLow);
+                _freeSpace.Refresh();
             }
 
             lock (_gate)
@@ -130,7 +131,7 @@ internal sealed class SegmentSet : IDisposable
     private void Remove(SegmentFile old)
     {
         // A file longer than a segment, made for one large entry, would waste disk space as a spare.
-        if (_spares.Count < MaxSpares && old.File.Length <= _options.SegmentBytes && !_room.IsShort)
+        if (_spares.Count < MaxSpares && old.File.Length <= _options.SegmentBytes && !_freeSpace.IsLow)
         {
             string spare = old.File.Path + SegmentFile.SpareSuffix;
             _directory.Disk.Rename(old.File.Path, spare);

@@ -187,7 +187,7 @@ public sealed class SnapshotStore : IDisposable
     /// <see cref="SnapshotStream.Commit"/>. Only one may be in progress at a time.
     /// </summary>
     public SnapshotStream Create(EntryId last) =>
-        new(this, last, Path + TakenSuffix, _directory, Reserve) { WaitsForDisk = true };
+        new(this, last, Path + TakenSuffix, _directory, Reserve) { IsThrottled = true };
 
     /// <summary>
     /// Stores a received chunk. Chunks must arrive in order and without gaps; offset 0 starts a new snapshot.

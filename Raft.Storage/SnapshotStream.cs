@@ -12,7 +12,7 @@ public sealed class SnapshotStream : Stream
 
     // Bounds the unsynced bytes. A sync of the log waits for all writes queued before it, and a snapshot is produced
     // faster than many disks can write.
-    private const int MostUnsynced = 2 * 1024 * 1024;
+    private const int MaxUnsyncedBytes = 2 * 1024 * 1024;
 
     private readonly SnapshotStore _store;
     private readonly EntryId _last;
@@ -39,7 +39,7 @@ public sealed class SnapshotStream : Stream
     /// <summary>
     /// Whether writing is throttled by periodic syncs. False on the consensus thread, which must not block.
     /// </summary>
-    internal bool WaitsForDisk { get; init; }
+    internal bool IsThrottled { get; init; }
 
     /// <summary>The temporary file.</summary>
     internal string Path => _temporary;
@@ -85,13 +85,13 @@ public sealed class SnapshotStream : Stream
     {
         ObjectDisposedException.ThrowIf(_file is null, this);
         if (_reserve > 0)
-            LeaveRoom();
+            ThrowIfBelowReserve();
 
         _file.Write(_buffer.AsSpan(0, _buffered), _written);
         _file.BeginSync(_written, _buffered);
         _written += _buffered;
         _buffered = 0;
-        if (WaitsForDisk && _written - _synced >= MostUnsynced)
+        if (IsThrottled && _written - _synced >= MaxUnsyncedBytes)
         {
             _file.Sync();
             _synced = _written;
@@ -165,7 +165,7 @@ public sealed class SnapshotStream : Stream
         base.Dispose(disposing);
     }
 
-    private void LeaveRoom()
+    private void ThrowIfBelowReserve()
     {
         long free = _directory.Disk.FreeBytes(_directory.Path);
         if (free - _buffered < _reserve)

@@ -12,7 +12,7 @@ internal sealed class Wakeup : IDisposable
 {
     private readonly SafeFileHandle? _eventFile;
     private readonly AutoResetEvent? _event;
-    private int _sleeps;
+    private int _isSleeping;
 
     public Wakeup()
     {
@@ -26,7 +26,7 @@ internal sealed class Wakeup : IDisposable
     public void Signal()
     {
         Interlocked.MemoryBarrier(); // a thread that is about to sleep must see what was published before
-        if (_sleeps != 0 && Interlocked.Exchange(ref _sleeps, 0) != 0)
+        if (_isSleeping != 0 && Interlocked.Exchange(ref _isSleeping, 0) != 0)
             Set();
     }
 
@@ -37,12 +37,12 @@ internal sealed class Wakeup : IDisposable
     /// <returns>False on timeout.</returns>
     public bool Wait(Func<bool> hasWork, int milliseconds)
     {
-        Interlocked.Exchange(ref _sleeps, 1);
+        Interlocked.Exchange(ref _isSleeping, 1);
         if (!hasWork() && Sleep(milliseconds))
             return true;
 
         // There is work, or the wait timed out. If a signal raced with that, consume its event so the next wait blocks.
-        bool isSignalled = Interlocked.Exchange(ref _sleeps, 0) == 0;
+        bool isSignalled = Interlocked.Exchange(ref _isSleeping, 0) == 0;
         if (isSignalled)
             Sleep(Timeout.Infinite);
 

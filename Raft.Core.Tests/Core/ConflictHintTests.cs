@@ -30,7 +30,7 @@ public sealed class ConflictHintTests
         while (!Holds(follower, IdAt(leader, next - 1)))
         {
             long before = next;
-            next = ConflictHint.NextToSend(leader, ConflictHint.ForRefusal(follower, IdAt(leader, next - 1)));
+            next = ConflictHint.NextToSend(leader, ConflictHint.ForRejection(follower, IdAt(leader, next - 1)));
             NUnit.Framework.Assert.That(next, Is.LessThan(before).And.GreaterThan(common));
             refusals++;
         }
@@ -45,7 +45,7 @@ public sealed class ConflictHintTests
         MemoryLog leader = LogOf([1, 1, 4, 4, 4, 4]);
         MemoryLog follower = LogOf([1, 1, 2, 2, 3, 3, 3]);
 
-        EntryId hint = ConflictHint.ForRefusal(follower, leader.Last);
+        EntryId hint = ConflictHint.ForRejection(follower, leader.Last);
 
         Assert.That(hint, Is.EqualTo(new EntryId(3, 5)));
         Assert.That(ConflictHint.NextToSend(leader, hint), Is.EqualTo(3));

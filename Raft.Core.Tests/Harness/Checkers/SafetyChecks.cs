@@ -54,8 +54,8 @@ internal sealed class SafetyChecks
 
         node.Invariants.Verify();
         Rule.Holds(
-            server.State.Forgotten == EntryId.None || !node.HasWholeDisk,
-            $"n{node.Id} believes that its disk has lost {server.State.Forgotten}");
+            server.State.LostEntry == EntryId.None || !node.HasWholeDisk,
+            $"n{node.Id} believes that its disk has lost {server.State.LostEntry}");
         NodeHistory history = node.History;
         LogCursors cursors = server.Cursors;
         CheckVoteAndTerm(node, server, history);

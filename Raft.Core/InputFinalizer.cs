@@ -4,11 +4,11 @@ namespace Raft.Core;
 /// Runs at the end of every input: advances the commit index, passes entries to the state machine, and answers reads,
 /// in the order that <see cref="IRaftCallbacks"/> guarantees. The dependencies between these steps are all here.
 /// </summary>
-internal sealed class Settlement(
+internal sealed class InputFinalizer(
     RaftState state,
     LeaderReplication replication,
     Membership membership,
-    Transfer transfer,
+    LeadershipTransfer transfer,
     LeaderReads leaderReads,
     FollowerReads followerReads,
     StateMachineFeed feed)
@@ -16,17 +16,17 @@ internal sealed class Settlement(
     private Leadership? _leadership;
     private (long Term, int Leader) _followed = (state.Term, state.Leader);
 
-    public void Settle()
+    public void FinishInput()
     {
-        NoteLeadership();
+        HandleLeaderChange();
         if (state.Role == RaftRole.Leader)
         {
             Lead(state.Leadership!);
-            NoteLeadership();
+            HandleLeaderChange();
         }
 
-        feed.HandOver();
-        state.Announce();
+        feed.DeliverCommitted();
+        state.NotifyStateChange();
     }
 
     /// <summary>Begins a confirmation round for the reads that wait.</summary>
@@ -39,10 +39,10 @@ internal sealed class Settlement(
     /// <summary>
     /// Steps down after sending a successor its missing entries and TimeoutNow (thesis, section 3.10).
     /// </summary>
-    public void HandOverTo(Peer successor, string reason)
+    public void StepDownFor(Peer successor, string reason)
     {
-        replication.SendRest(successor);
-        transfer.AskToCampaign(successor);
+        replication.SendRemainingEntries(successor);
+        transfer.SendTimeoutNow(successor);
         state.BecomeFollower(state.Term, 0, reason);
     }
 
@@ -54,26 +54,26 @@ internal sealed class Settlement(
             BeginRound();
 
         leaderReads.AnswerFollowers();
-        replication.TellReaders();
+        replication.SendCommitIndexToReaders();
         if (membership.IsLeaderRemoved)
         {
-            LeaveOffice(membership.IsMember ? "its vote was taken" : "removed from the cluster");
+            StepDown(membership.IsMember ? "its vote was taken" : "removed from the cluster");
             return;
         }
 
-        if (!transfer.IsUnderWay && membership.FinishReplacement())
+        if (!transfer.IsInProgress && membership.FinishReplacement())
             replication.SendToAll();
 
-        if (!transfer.IsUnderWay && membership.PromoteCaughtUp())
+        if (!transfer.IsInProgress && membership.PromoteCaughtUp())
             replication.SendToAll();
 
         transfer.Advance();
     }
 
-    private void LeaveOffice(string reason)
+    private void StepDown(string reason)
     {
         if (transfer.MostUpToDate() is { } successor)
-            HandOverTo(successor, reason);
+            StepDownFor(successor, reason);
         else
             state.BecomeFollower(state.Term, 0, reason);
     }
@@ -82,7 +82,7 @@ internal sealed class Settlement(
     /// Handles a change of leader: fails the reads that depended on the old one, and starts replication if this server
     /// was elected.
     /// </summary>
-    private void NoteLeadership()
+    private void HandleLeaderChange()
     {
         bool lostReads = false;
         if (!ReferenceEquals(_leadership, state.Leadership))

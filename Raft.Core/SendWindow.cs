@@ -9,45 +9,45 @@ namespace Raft.Core;
 /// The delay is measured with a round number, which a peer echoes on receipt without waiting for a sync. A slow disk is
 /// therefore not mistaken for a slow link.
 /// </remarks>
-internal sealed class LinkPace
+internal sealed class SendWindow
 {
-    private const long First = 16 * 1024;
-    private const long Least = 1024;
-    private const long Most = 1L << 40;
+    private const long InitialBytes = 16 * 1024;
+    private const long MinBytes = 1024;
+    private const long MaxBytes = 1L << 40;
 
     private TimeSpan _latency = TimeSpan.MaxValue;
     private long _round;
     private TimeSpan _sent;
 
     /// <summary>The window size in bytes.</summary>
-    public long Bytes { get; private set; } = First;
+    public long Bytes { get; private set; } = InitialBytes;
 
     /// <summary>Whether no measurement is in progress.</summary>
-    public bool IsIdle => _round == 0;
+    public bool CanMeasure => _round == 0;
 
     /// <summary>
     /// Starts a measurement with the first message of a round. Called only when more data is waiting.
     /// </summary>
-    public void Sent(long round, TimeSpan now) => (_round, _sent) = (round, now);
+    public void StartMeasurement(long round, TimeSpan now) => (_round, _sent) = (round, now);
 
     /// <summary>Completes the measurement if the peer has echoed its round, and adjusts the window.</summary>
-    public void Answered(long round, TimeSpan now, TimeSpan electionTimeout)
+    public void OnReply(long round, TimeSpan now, TimeSpan electionTimeout)
     {
-        if (IsIdle || round < _round)
+        if (CanMeasure || round < _round)
             return;
 
         // At the minimum window nothing queues, so the delay is the link's base latency, which may have increased.
         TimeSpan delay = now - _sent;
-        _latency = delay < _latency || Bytes == Least ? delay : _latency;
+        _latency = delay < _latency || Bytes == MinBytes ? delay : _latency;
         TimeSpan queued = delay - _latency;
         if (queued > electionTimeout / 4 || delay > electionTimeout / 2)
-            Bytes = Math.Max(Least, Bytes / 2);
+            Bytes = Math.Max(MinBytes, Bytes / 2);
         else if (queued <= electionTimeout / 8)
-            Bytes = Math.Min(Most, Bytes * 2);
+            Bytes = Math.Min(MaxBytes, Bytes * 2);
 
         _round = 0;
     }
 
     /// <summary>Abandons the measurement, because its message may have been lost.</summary>
-    public void Forget() => _round = 0;
+    public void CancelMeasurement() => _round = 0;
 }

@@ -10,9 +10,9 @@ namespace Raft.Core;
 /// them can win. A voter that is disconnected, or lags for an election timeout, is no longer waited for and cannot win
 /// until it has caught up.
 /// </remarks>
-internal sealed class Witnesses(RaftState state)
+internal sealed class WitnessReplication(RaftState state)
 {
-    private LogEntry[] _positions = [];
+    private LogEntry[] _stripped = [];
 
     /// <summary>Returns the last index that may be sent to witnesses.</summary>
     public long Limit()
@@ -24,7 +24,7 @@ internal sealed class Witnesses(RaftState state)
             if (!peer.IsVoter || peer.IsWitness || peer.IsWiped || peer.IsDisconnected)
                 continue;
 
-            bool answers = peer.Answers(state.Now, state.Options.ElectionTimeout);
+            bool answers = peer.RespondedWithin(state.Now, state.Options.ElectionTimeout);
             if (answers && peer.Vote != MemberVote.Outgoing)
                 latest = Math.Max(latest, peer.Match);
 
@@ -43,21 +43,21 @@ internal sealed class Witnesses(RaftState state)
     /// <summary>
     /// Returns the entries without payloads, except for configurations. The result is valid until the next call.
     /// </summary>
-    public ReadOnlyMemory<LogEntry> PositionsOf(ReadOnlySpan<LogEntry> entries)
+    public ReadOnlyMemory<LogEntry> WithoutPayloads(ReadOnlySpan<LogEntry> entries)
     {
-        if (_positions.Length < entries.Length)
-            _positions = new LogEntry[Math.Max(entries.Length, 64)];
+        if (_stripped.Length < entries.Length)
+            _stripped = new LogEntry[Math.Max(entries.Length, 64)];
 
         for (int i = 0; i < entries.Length; i++)
         {
-            _positions[i] = entries[i].Type == EntryType.Configuration
+            _stripped[i] = entries[i].Type == EntryType.Configuration
                 ? entries[i] : entries[i] with { Payload = default };
         }
 
-        return _positions.AsMemory(0, entries.Length);
+        return _stripped.AsMemory(0, entries.Length);
     }
 
     /// <summary>Returns the snapshot as it is sent to a witness: metadata only, with a size of 0.</summary>
-    public static RaftSnapshot PositionOf(RaftSnapshot snapshot) =>
+    public static RaftSnapshot WithoutData(RaftSnapshot snapshot) =>
         snapshot with { Id = new SnapshotId(snapshot.Id.Last, 0, 0) };
 }

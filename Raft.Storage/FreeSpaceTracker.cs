@@ -4,26 +4,26 @@ namespace Raft.Storage;
 /// Tracks the free disk space available to the log. The file system is queried only occasionally; in between, the
 /// growth of the log's files is subtracted.
 /// </summary>
-internal sealed class LogRoom
+internal sealed class FreeSpaceTracker
 {
     // Query the file system again after the files have grown by this many bytes.
-    private const int LookAfter = 1024 * 1024;
+    private const int RefreshAfterBytes = 1024 * 1024;
 
     // With less free space than this many segments, files are neither preallocated nor kept as spares.
-    private const int AmpleFiles = 8;
+    private const int LowSpaceSegments = 8;
 
     private readonly DataDirectory _directory;
-    private readonly long _ample;
+    private readonly long _lowThreshold;
     private readonly long _reserve;
     private long _grown;
-    private long _lookedAt;
+    private long _refreshedAt;
     private long _end;
 
-    public LogRoom(DataDirectory directory, RaftLogOptions options)
+    public FreeSpaceTracker(DataDirectory directory, RaftLogOptions options)
     {
         _directory = directory;
-        _ample = (long)AmpleFiles * options.SegmentBytes;
-        Look();
+        _lowThreshold = (long)LowSpaceSegments * options.SegmentBytes;
+        Refresh();
         _reserve = Math.Min(options.Reserve, Free / 2);
     }
 
@@ -32,10 +32,10 @@ internal sealed class LogRoom
         ? end : Math.Max(0, end - Volatile.Read(ref _grown));
 
     /// <summary>Whether free space is too low for preallocated and spare files. Readable from any thread.</summary>
-    public bool IsShort => Free < _ample;
+    public bool IsLow => Free < _lowThreshold;
 
     /// <summary>Queries the file system for its free space. Callable from any thread.</summary>
-    public void Look()
+    public void Refresh()
     {
         long grown = Volatile.Read(ref _grown);
         long free = _directory.Disk.FreeBytes(_directory.Path);
@@ -44,12 +44,12 @@ internal sealed class LogRoom
 
     /// <summary>Accounts for a file that is about to grow. Called on the syncer's thread.</summary>
     /// <exception cref="IOException">The free space has fallen below the reserve.</exception>
-    public void Take(long bytes)
+    public void Allocate(long bytes)
     {
-        if (_grown - _lookedAt >= LookAfter || Free < _reserve)
+        if (_grown - _refreshedAt >= RefreshAfterBytes || Free < _reserve)
         {
-            _lookedAt = _grown;
-            Look();
+            _refreshedAt = _grown;
+            Refresh();
             if (Free < _reserve)
                 throw new IOException($"No space left on device but {Free} bytes, which the next start needs");
         }

@@ -4,13 +4,13 @@ namespace Raft.Core;
 /// Leadership transfer (thesis, section 3.10): the leader stops accepting proposals, brings the target's log up to
 /// date, and then sends it TimeoutNow.
 /// </summary>
-internal sealed class Transfer(RaftState state)
+internal sealed class LeadershipTransfer(RaftState state)
 {
     private int _target;
     private TimeSpan _deadline;
-    private TimeSpan? _asked;
+    private TimeSpan? _timeoutNowSent;
 
-    public bool IsUnderWay => _target != 0;
+    public bool IsInProgress => _target != 0;
 
     /// <summary>
     /// Starts a transfer to a voter, or to the most up-to-date one if <paramref name="target"/> is 0.
@@ -18,19 +18,19 @@ internal sealed class Transfer(RaftState state)
     /// <returns>False if there is no such voter or it is unresponsive.</returns>
     public bool Begin(int target)
     {
-        if (target == 0 && IsUnderWay)
+        if (target == 0 && IsInProgress)
             return true;
 
         Peer? peer = target == 0 ? MostUpToDate() : state.Leadership!.Find(target);
-        if (peer is not { IsVoter: true, IsWiped: false, IsWitness: false } || !IsThere(peer))
+        if (peer is not { IsVoter: true, IsWiped: false, IsWitness: false } || !IsResponsive(peer))
             return false;
 
         // A repeated request must not extend the time during which proposals are rejected.
-        if (!IsUnderWay)
+        if (!IsInProgress)
             _deadline = state.Now + state.Options.TransferTimeout;
 
         if (_target != peer.Id)
-            _asked = null;
+            _timeoutNowSent = null;
 
         _target = peer.Id;
         return true;
@@ -42,18 +42,19 @@ internal sealed class Transfer(RaftState state)
     /// </summary>
     public void Advance()
     {
-        if (!IsUnderWay)
+        if (!IsInProgress)
             return;
 
-        if (state.Now >= _deadline || state.Leadership!.Find(_target) is not { IsVoter: true } peer || !IsThere(peer))
+        if (state.Now >= _deadline || state.Leadership!.Find(_target) is not { IsVoter: true } peer
+            || !IsResponsive(peer))
         {
             Clear();
         }
         else if (peer.Match == state.Log.Last.Index
-            && (_asked is null || state.Now - _asked >= state.Options.HeartbeatInterval))
+            && (_timeoutNowSent is null || state.Now - _timeoutNowSent >= state.Options.HeartbeatInterval))
         {
-            _asked = state.Now;
-            AskToCampaign(peer);
+            _timeoutNowSent = state.Now;
+            SendTimeoutNow(peer);
         }
     }
 
@@ -66,7 +67,7 @@ internal sealed class Transfer(RaftState state)
         foreach (Peer peer in state.Leadership!.Peers)
         {
             bool answers = peer is { IsVoter: true, IsWiped: false, IsWitness: false }
-                && peer.Answers(state.Now, state.Options.ElectionTimeout);
+                && peer.RespondedWithin(state.Now, state.Options.ElectionTimeout);
             if (answers && (best is null || IsBetter(peer, best)))
                 best = peer;
         }
@@ -76,15 +77,15 @@ internal sealed class Transfer(RaftState state)
 
     /// <summary>Compares successors. A disconnected or outgoing voter is chosen only as a last resort.</summary>
     private static bool IsBetter(Peer peer, Peer best) =>
-        IsLastChoice(peer) == IsLastChoice(best) ? peer.Match > best.Match : IsLastChoice(best);
+        IsLastResort(peer) == IsLastResort(best) ? peer.Match > best.Match : IsLastResort(best);
 
-    private static bool IsLastChoice(Peer peer) => peer.IsDisconnected || peer.Vote == MemberVote.Outgoing;
+    private static bool IsLastResort(Peer peer) => peer.IsDisconnected || peer.Vote == MemberVote.Outgoing;
 
-    private bool IsThere(Peer peer) =>
-        !peer.IsDisconnected && peer.Answers(state.Now, state.Options.ElectionTimeout);
+    private bool IsResponsive(Peer peer) =>
+        !peer.IsDisconnected && peer.RespondedWithin(state.Now, state.Options.ElectionTimeout);
 
     /// <summary>Sends TimeoutNow and revokes the lease, because the target may now win at any time.</summary>
-    public void AskToCampaign(Peer peer)
+    public void SendTimeoutNow(Peer peer)
     {
         state.Leadership!.LeaseRevoked = true;
         state.Callbacks.Send(peer.Id, new TimeoutNow(state.Term, state.NodeId));

@@ -5,13 +5,13 @@ using PropertyAttribute = FsCheck.NUnit.PropertyAttribute;
 
 namespace Raft.Core.Tests.Core;
 
-public sealed class RingTests
+public sealed class RingBufferTests
 {
     /// <summary>Positive: add that number; 0: take; negative: clear, now and then.</summary>
     [Property(MaxTest = 500)]
     public Property BehavesLikeAQueue() => Prop.ForAll(Gen.Choose(-1, 12).ListOf().ToArbitrary(), steps =>
     {
-        Ring<int> ring = new();
+        RingBuffer<int> ring = new();
         Queue<int> queue = new();
         foreach (int step in steps)
         {
@@ -36,5 +36,5 @@ public sealed class RingTests
 
     [Test]
     public void APositionOutsideIsRefused() =>
-        Assert.That(() => new Ring<int>()[0], Throws.TypeOf<RaftInvariantException>());
+        Assert.That(() => new RingBuffer<int>()[0], Throws.TypeOf<RaftInvariantException>());
 }

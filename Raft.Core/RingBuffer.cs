@@ -3,7 +3,7 @@ using System.Numerics;
 namespace Raft.Core;
 
 /// <summary>A growable ring buffer: a queue with indexed access that does not allocate in the steady state.</summary>
-internal sealed class Ring<T>
+internal sealed class RingBuffer<T>
 {
     private T[] _items = new T[4];
     private int _head;
