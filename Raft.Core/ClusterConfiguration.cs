@@ -189,7 +189,7 @@ public sealed class ClusterConfiguration
             int packed = Take(ref bytes, 1)[0];
             (MemberRole role, MemberVote vote) = ((MemberRole)(packed & 15), (MemberVote)(packed >> 4));
             if (index < 0 || !Enum.IsDefined(role) || !Enum.IsDefined(vote))
-                throw new FormatException("A cluster configuration with an unknown role.");
+                throw new FormatException("The cluster configuration contains an unknown role.");
 
             members[index] = members[index] with { Role = role, Vote = vote };
         }
@@ -208,7 +208,7 @@ public sealed class ClusterConfiguration
         int count = ReadInt(ref bytes);
         return count >= 0 && count <= bytes.Length / minimumSize
             ? count
-            : throw new FormatException("A cluster configuration with an impossible count.");
+            : throw new FormatException("The cluster configuration contains an invalid count.");
     }
 
     private static int ReadInt(ref ReadOnlySpan<byte> bytes) =>
@@ -217,7 +217,7 @@ public sealed class ClusterConfiguration
     private static ReadOnlySpan<byte> Take(ref ReadOnlySpan<byte> bytes, int count)
     {
         if (count < 0 || bytes.Length < count)
-            throw new FormatException("A cluster configuration that ends too early.");
+            throw new FormatException("The cluster configuration is truncated.");
 
         ReadOnlySpan<byte> taken = bytes[..count];
         bytes = bytes[count..];

@@ -24,7 +24,7 @@ internal sealed class ConfigurationHistory(long baseIndex, ClusterConfiguration 
 
     public void Append(long index, ClusterConfiguration configuration)
     {
-        Check.That(index > LatestIndex, "configurations follow the log");
+        Check.That(index > LatestIndex, "configuration indexes increase");
         _entries.Add((index, configuration));
     }
 
@@ -32,7 +32,7 @@ internal sealed class ConfigurationHistory(long baseIndex, ClusterConfiguration 
     /// <returns>Whether <see cref="Latest"/> changed.</returns>
     public bool TruncateFrom(long index)
     {
-        Check.That(index > BaseIndex, "what a snapshot covers is never truncated");
+        Check.That(index > BaseIndex, "entries covered by a snapshot are never truncated");
         return _entries.RemoveAll(entry => entry.Index >= index) > 0;
     }
 

@@ -145,7 +145,7 @@ internal sealed class Election
             else if (wouldGrant && _state.Role == RaftRole.PreCandidate)
                 BreakPreVoteTie(request);
             else if (!IsSticky && HasRefused(from) && request.LastEntry < _state.Log.Last && _state.MayCampaign)
-                PreVote("a voter that was loyal misses the leader, too"); // its log is too old to get our vote
+                PreVote("a voter that refused has also lost the leader"); // its log is too old to get our vote
 
             return;
         }

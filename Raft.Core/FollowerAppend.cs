@@ -97,7 +97,7 @@ internal sealed class FollowerAppend(RaftState state)
 
             if (entry.Index <= state.Log.Last.Index)
             {
-                Check.That(entry.Index > _verified, "what was verified against a leader stays verified in its term");
+                Check.That(entry.Index > _verified, "entries that match the current leader are never truncated");
                 state.TruncateFrom(entry.Index);
             }
 

@@ -101,7 +101,7 @@ internal sealed class LeaderReads(RaftState state)
     {
         while (_local.Count > 0 && _local[0].LastProposed < index)
         {
-            Check.That(_local[0].Index <= state.Delivered, "a read is released after what was committed before it");
+            Check.That(_local[0].Index <= state.Delivered, "a read is released only at or after its read index");
             state.Callbacks.ReadReady(_local.Take().ReadId);
         }
     }

@@ -359,7 +359,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
     private void OnAcknowledged(Peer peer, long match, long round)
     {
-        Check.That(match <= state.Log.Last.Index, "a follower acknowledges only what this leader has");
+        Check.That(match <= state.Log.Last.Index, "the match index is within the leader's log");
         peer.Acknowledge(match, match >= state.Log.Base.Index
             ? new EntryId(state.Log.TermAt(match), match) : EntryId.None, round);
         if (peer.State == PeerState.Probe || (peer.State == PeerState.Snapshot && peer.Match >= state.Log.Base.Index))

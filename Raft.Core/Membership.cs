@@ -54,7 +54,7 @@ internal sealed class Membership(RaftState state)
         if (state.Log.Last != EntryId.None || state.Configuration.UsedIds.Count > 0 || state.Leader != 0
             || state.Installing is not null)
         {
-            throw new InvalidOperationException("Only a server that never belonged to a cluster can begin one.");
+            throw new InvalidOperationException("Only a server that never belonged to a cluster can bootstrap one.");
         }
     }
 
@@ -62,15 +62,15 @@ internal sealed class Membership(RaftState state)
     public void RecoverAlone()
     {
         if (state.Configuration.UsedIds.Count == 0)
-            throw new InvalidOperationException("Only a server that belongs to a cluster can go on alone.");
+            throw new InvalidOperationException("Only a member of a cluster can be recovered alone.");
 
         if (state.IsWitness)
-            throw new InvalidOperationException("A witness has no data to go on with.");
+            throw new InvalidOperationException("A witness has no data to recover from.");
 
         if (state.Installing is not null)
         {
             throw new InvalidOperationException(
-                "A snapshot is being installed: first answer that it is, or that it is damaged.");
+                "A snapshot is being installed. Call SnapshotInstalled or SnapshotRejected first.");
         }
 
         string address = state.Configuration.Find(state.NodeId)?.Address ?? "";
@@ -78,7 +78,7 @@ internal sealed class Membership(RaftState state)
         foreach (Member member in state.Configuration.Members)
             alone = alone.Without(member.Id);
 
-        state.BecomeFollower(state.Term + 1, 0, "was told to go on alone");
+        state.BecomeFollower(state.Term + 1, 0, "forced recovery as the only member");
         Append(alone.With(new Member(state.NodeId, IsVoter: true, address, state.StoreId)));
     }
 

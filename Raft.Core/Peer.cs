@@ -205,7 +205,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
 
     public void SentThrough(long last)
     {
-        Check.That(State == PeerState.Replicate && last >= Next, "entries in flight follow each other");
+        Check.That(State == PeerState.Replicate && last >= Next, "entries in flight are consecutive");
         _inFlight.Add(last);
         Next = last + 1;
     }

@@ -24,20 +24,20 @@ internal sealed class RaftInvariants(RaftServer server)
         }
         else
         {
-            Check.That(_state.Leadership is null, "only a leader has what only a leader knows");
-            Check.That(_state.Leader != _state.NodeId, "only a leader is its own leader");
+            Check.That(_state.Leadership is null, "only a leader has leader state");
+            Check.That(_state.Leader != _state.NodeId, "only a leader names itself as leader");
         }
     }
 
     private void VerifyVote()
     {
-        Check.That(_state.Term >= _vote.Term, "the term never falls");
+        Check.That(_state.Term >= _vote.Term, "the term never decreases");
         bool isSameTerm = _state.Term == _vote.Term;
         Check.That(!isSameTerm || _vote.VotedFor == 0 || _state.VotedFor == _vote.VotedFor,
             "a vote is not changed in its term");
         Check.That(
             _state.Role is not (RaftRole.Candidate or RaftRole.Leader) || _state.VotedFor == _state.NodeId,
-            "who asks for votes has voted for itself");
+            "a candidate or leader has voted for itself");
         Check.That(_state.Role is RaftRole.Follower or RaftRole.Leader || _state.Leader == 0,
             "a candidate knows no leader");
         _vote = (_state.Term, _state.VotedFor);
@@ -47,16 +47,17 @@ internal sealed class RaftInvariants(RaftServer server)
     {
         IRaftLog log = _state.Log;
         long snapshot = _state.Snapshot?.Id.Last.Index ?? 0;
-        Check.That(log.Base.Index <= snapshot, "what is compacted is in a snapshot");
-        Check.That(snapshot <= _state.Committed, "a snapshot is of committed entries");
-        Check.That(_state.Applied <= _state.Delivered, "only what was handed over is applied");
-        Check.That(_state.Delivered <= _state.Committed, "only what is committed is handed over");
-        Check.That(_state.Committed <= log.Last.Index, "only what is held is committed");
-        Check.That(_state.Synced >= log.Base.Index && _state.Synced <= log.Last.Index, "only what is held is synced");
-        Check.That(log.Last.Term <= _state.Term, "no entry is of a term to come");
-        Check.That(log.TermAt(_state.Committed) <= log.Last.Term, "terms never fall along the log");
-        Check.That(_state.Committed >= _progress.Committed, "the commit index never falls");
-        Check.That(_state.Delivered >= _progress.Delivered, "nothing is handed over twice");
+        Check.That(log.Base.Index <= snapshot, "a snapshot covers all compacted entries");
+        Check.That(snapshot <= _state.Committed, "a snapshot covers only committed entries");
+        Check.That(_state.Applied <= _state.Delivered, "only delivered entries are applied");
+        Check.That(_state.Delivered <= _state.Committed, "only committed entries are delivered");
+        Check.That(_state.Committed <= log.Last.Index, "the commit index is within the log");
+        Check.That(_state.Synced >= log.Base.Index && _state.Synced <= log.Last.Index,
+            "the synced index is within the log");
+        Check.That(log.Last.Term <= _state.Term, "no entry is from a future term");
+        Check.That(log.TermAt(_state.Committed) <= log.Last.Term, "terms never decrease along the log");
+        Check.That(_state.Committed >= _progress.Committed, "the commit index never decreases");
+        Check.That(_state.Delivered >= _progress.Delivered, "no entry is delivered twice");
         Check.That(_state.Applied >= _progress.Applied, "nothing is applied twice");
         _progress = (_state.Committed, _state.Delivered, _state.Applied);
     }
@@ -65,27 +66,27 @@ internal sealed class RaftInvariants(RaftServer server)
     {
         ConfigurationHistory history = _state.Configurations;
         Check.That(history.LatestIndex <= _state.Log.Last.Index, "a configuration is in the log or in the snapshot");
-        Check.That(history.BaseIndex <= _state.Committed, "what the history begins with is final");
+        Check.That(history.BaseIndex <= _state.Committed, "the oldest configuration kept is committed");
         Check.That(
             _state.IsVoter ==
                 (_state.Configuration.Find(_state.NodeId) is { IsVoter: true } self && self.StoreId == _state.StoreId),
-            "a server votes as the configuration in effect says");
+            "the voter flag agrees with the current configuration");
         foreach (Member member in _state.Configuration.Members)
         {
-            Check.That(_state.Configuration.UsedIds.Contains(member.Id), "a member's id is a used one");
-            Check.That(!member.IsVoter || member.StoreId != 0, "a voter's disk is known");
+            Check.That(_state.Configuration.UsedIds.Contains(member.Id), "every member's id is recorded as used");
+            Check.That(!member.IsVoter || member.StoreId != 0, "every voter has a store id");
         }
     }
 
     private void VerifyLeadership(Leadership leadership)
     {
-        Check.That(_state.Leader == _state.NodeId, "a leader knows who leads");
+        Check.That(_state.Leader == _state.NodeId, "a leader names itself as leader");
         Check.That(_state.Installing is null, "a leader receives no snapshot");
         Check.That(
             leadership.FirstIndex <= _state.Log.Base.Index || _state.Log.TermAt(leadership.FirstIndex) == _state.Term,
             "a leader's term begins with an entry of its own");
         Check.That(leadership.ConfirmedRound <= leadership.Round, "no round is confirmed before it began");
-        Check.That(leadership.WaitingBytes >= 0, "no more bytes are handed over than waited");
+        Check.That(leadership.WaitingBytes >= 0, "the count of waiting bytes is not negative");
         if (!ReferenceEquals(_leadership, leadership))
         {
             _leadership = leadership;
@@ -99,16 +100,16 @@ internal sealed class RaftInvariants(RaftServer server)
     private void VerifyPeer(Peer peer)
     {
         Check.That(_state.Configuration.Find(peer.Id) is { } member && member.IsVoter == peer.IsVoter,
-            "peers are the members");
-        Check.That(peer.Match < peer.Next, "what matches is not sent again");
-        Check.That(peer.Next <= _state.Log.Last.Index + 1, "only what is held is sent");
+            "the peers agree with the configuration");
+        Check.That(peer.Match < peer.Next, "the next index is above the match index");
+        Check.That(peer.Next <= _state.Log.Last.Index + 1, "the next index is at most one past the log");
         Check.That(peer.State == PeerState.Snapshot == peer.Snapshot is not null,
-            "a snapshot is under way in state Snapshot only");
+            "a snapshot transfer exists only in state Snapshot");
         Check.That(peer.State == PeerState.Replicate || peer.InFlight == 0,
             "messages are in flight in state Replicate only");
         Check.That(peer.InFlight <= _state.Options.MaxAppendsInFlight, "no more messages are in flight than allowed");
         if (_matches.TryGetValue(peer.Id, out (long StoreId, long Match) before) && before.StoreId == peer.StoreId)
-            Check.That(peer.Match >= before.Match || peer.HasLostEntries, "what a disk holds stays there");
+            Check.That(peer.Match >= before.Match || peer.HasLostEntries, "the match index never decreases");
 
         _matches[peer.Id] = (peer.StoreId, peer.Match);
     }

@@ -446,7 +446,7 @@ public sealed class RaftServer
     {
         ArgumentNullException.ThrowIfNull(address);
         EnterWith(() => _membership.Bootstrap(address));
-        _election.Campaign(isTransfer: false, "began a cluster");
+        _election.Campaign(isTransfer: false, "bootstrapped a cluster");
         FinishInput();
     }
 
@@ -476,7 +476,7 @@ public sealed class RaftServer
             || configuration.Find(NodeId)?.StoreId != _state.StoreId)
         {
             throw new ArgumentException(
-                "Founders are voters with different ids and known disks, and this server is one of them.",
+                "The founders must be voters with distinct ids and known store ids, and include this server.",
                 nameof(founders));
         }
 
@@ -495,7 +495,7 @@ public sealed class RaftServer
     public void RecoverAlone()
     {
         EnterWith(() => _membership.RecoverAlone());
-        _election.Campaign(isTransfer: false, "goes on alone by an operator's order");
+        _election.Campaign(isTransfer: false, "forced recovery as the only member");
         FinishInput();
     }
 

@@ -146,8 +146,8 @@ internal sealed class RaftState
     /// <summary>Persists a term and a vote. Call it before sending any message that depends on them.</summary>
     public void AdoptTerm(long term, int votedFor)
     {
-        Check.That(term >= Term, "the term never falls");
-        Check.That(term > Term || VotedFor == 0 || VotedFor == votedFor, "one vote a term");
+        Check.That(term >= Term, "the term never decreases");
+        Check.That(term > Term || VotedFor == 0 || VotedFor == votedFor, "at most one vote per term");
         if (term == Term && votedFor == VotedFor)
             return;
 
@@ -296,7 +296,7 @@ internal sealed class RaftState
 
     public void Commit(long index)
     {
-        Check.That(index <= Log.Last.Index, "only held entries are committed");
+        Check.That(index <= Log.Last.Index, "the commit index is within the log");
         Committed = Math.Max(Committed, index);
     }
 

@@ -15,7 +15,7 @@ internal sealed class RingBuffer<T>
     {
         get
         {
-            Check.That((uint)position < (uint)Count, "a position within the ring");
+            Check.That((uint)position < (uint)Count, "the position is within the buffer");
             return ref _items[(_head + position) & (_items.Length - 1)];
         }
     }

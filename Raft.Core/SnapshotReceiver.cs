@@ -58,7 +58,7 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
     private RaftSnapshot EndInstall(SnapshotId snapshot)
     {
         if (state.Installing is not { } installing || installing.Id != snapshot)
-            throw new InvalidOperationException("This snapshot was not given to install.");
+            throw new InvalidOperationException("This snapshot is not being installed.");
 
         state.Installing = null;
         return installing;
@@ -76,7 +76,7 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
         {
             state.Callbacks.StoreSnapshotChunk(request.Snapshot, request.Offset, request.Chunk);
             _received += request.Chunk.Length;
-            Check.That(_received <= request.Snapshot.Size, "a snapshot has the size its name says");
+            Check.That(_received <= request.Snapshot.Size, "a snapshot does not exceed the size in its id");
         }
     }
 

@@ -32,7 +32,7 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
     /// <summary>Records that the state machine has applied the entries up to an index.</summary>
     public void Applied(long index)
     {
-        Check.That(index <= state.Delivered, "only what was handed over can be applied");
+        Check.That(index <= state.Delivered, "only delivered entries can be applied");
         state.Applied = Math.Max(state.Applied, index);
         while (_batches.Count > 0 && _batches[0].Last <= state.Applied)
             _unappliedBytes -= _batches.Take().Bytes;

@@ -65,13 +65,13 @@ internal ref struct ByteReader
         int count = Int();
         return count >= 0 && (long)count * itemSize <= _span.Length - _position
             ? count
-            : throw new FormatException($"A frame or entry that claims {count} items.");
+            : throw new FormatException($"The frame or entry has an invalid item count: {count}.");
     }
 
     private int Advance(int length)
     {
         if (length < 0 || length > _span.Length - _position)
-            throw new FormatException("A frame or entry that ends too early.");
+            throw new FormatException("The frame or entry is truncated.");
 
         int start = _position;
         _position += length;

@@ -40,6 +40,6 @@ internal readonly ref struct ByteWriter(Span<byte> rest)
     public void End()
     {
         if (!_rest.IsEmpty)
-            throw new InvalidOperationException($"A length was computed {_rest.Length} bytes too long.");
+            throw new InvalidOperationException($"The computed length is {_rest.Length} bytes too long.");
     }
 }

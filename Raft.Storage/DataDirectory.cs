@@ -51,7 +51,11 @@ public sealed class DataDirectory : IDisposable
     public void EnsurePresent()
     {
         if (!Disk.Exists(PathOf(LockName)))
-            throw new StorageException($"The data directory '{Path}' vanished, and what is written there would be lost. Bring it back, then start the node.");
+        {
+            throw new StorageException(
+                $"The data directory '{Path}' vanished, and what is written there would be lost. "
+                + "Bring it back, then start the node.");
+        }
     }
 
     /// <summary>Releases the lock.</summary>

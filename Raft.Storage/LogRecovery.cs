@@ -186,8 +186,9 @@ internal sealed class LogRecovery
         if (hasTornTail)
         {
             _warnings.Add(
-                $"The log ends in a record that was not completely written: '{_segments[at].File.Path}' was cut off at offset "
-                + $"{stop.Offset}. The last entry is {_entries.Last}. Nothing that was acknowledged is lost.");
+                $"The log ends in a record that was not completely written: '{_segments[at].File.Path}' was cut "
+                + $"off at offset {stop.Offset}. The last entry is {_entries.Last}. "
+                + "Nothing that was acknowledged is lost.");
         }
 
         return true;

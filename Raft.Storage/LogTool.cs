@@ -124,7 +124,8 @@ public static class LogTool
                     Math.Clamp(record.Time, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds())).ToString("u")
                 : record.Kind == RecordKind.Start ? $"base {LogRecord.ReadBase(reader.Payload(record))}" : "";
             output.WriteLine(
-                $"{offset,10} {record.Kind,-13} {record.Id.Term,8} {record.Id.Index,12} {record.PayloadLength,10}  {time}"
+                $"{offset,10} {record.Kind,-13} {record.Id.Term,8} {record.Id.Index,12} "
+                + $"{record.PayloadLength,10}  {time}"
                 + (text.Length > 0 ? $"  {text}" : ""));
         }
 

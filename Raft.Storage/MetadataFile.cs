@@ -186,7 +186,11 @@ public sealed class MetadataFile : IDisposable
 
         ushort version = BinaryPrimitives.ReadUInt16LittleEndian(copy[8..]);
         if (version is not (Version or VersionWithProtocol))
-            throw new StorageException($"'{file.Path}' has format {version}; this program reads formats up to {VersionWithProtocol}. Start the newer version that wrote it.");
+        {
+            throw new StorageException(
+                $"'{file.Path}' has format {version}; this program reads formats up to {VersionWithProtocol}. "
+                + "Start the newer version that wrote it.");
+        }
 
         generation = BinaryPrimitives.ReadUInt64LittleEndian(copy[12..]);
         metadata = new Metadata(

@@ -106,7 +106,7 @@ public sealed class PayloadBlock : MemoryManager<byte>
     public override Span<byte> GetSpan() => Volatile.Read(ref _references) > 0
         ? _bytes
         : throw new ObjectDisposedException(nameof(PayloadBlock),
-            "A payload was read after its last reference was given back.");
+            "A payload was read after its last reference was released.");
 
     /// <inheritdoc/>
     public override MemoryHandle Pin(int elementIndex = 0) => _bytes.AsMemory(elementIndex).Pin();

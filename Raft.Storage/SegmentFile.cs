@@ -140,7 +140,11 @@ internal sealed class SegmentFile : IDisposable
 
         uint version = BinaryPrimitives.ReadUInt32LittleEndian(header[8..]);
         if (version is not (VersionOfNew or VersionOfReused))
-            throw new StorageException($"'{file.Path}' has format {version}; this program reads formats 1 and 2. Start the newer version that wrote it.");
+        {
+            throw new StorageException(
+                $"'{file.Path}' has format {version}; this program reads formats 1 and 2. "
+                + "Start the newer version that wrote it.");
+        }
 
         return new SegmentHeader(
             BinaryPrimitives.ReadUInt32LittleEndian(header[12..]),

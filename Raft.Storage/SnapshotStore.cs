@@ -208,7 +208,8 @@ public sealed class SnapshotStore : IDisposable
 
             if (_receiving is null || _receiving.Id != snapshot || _receiving.Content.Length != offset)
             {
-                throw new InvalidOperationException($"A chunk of snapshot {snapshot} at {offset} does not follow what was received.");
+                throw new InvalidOperationException(
+                    $"A chunk of snapshot {snapshot} at {offset} does not follow what was received.");
             }
 
             try

@@ -20,7 +20,9 @@ public class StorageException : Exception
 
 /// <summary>Another process uses the data directory.</summary>
 public sealed class DataDirectoryLockedException(string directory)
-    : StorageException($"The data directory '{directory}' is in use by another process. Stop that process, or give this node a directory of its own.")
+    : StorageException(
+        $"The data directory '{directory}' is in use by another process. "
+        + "Stop that process, or give this node a directory of its own.")
 {
     /// <summary>The path of the locked directory.</summary>
     public string Directory { get; } = directory;
@@ -28,7 +30,8 @@ public sealed class DataDirectoryLockedException(string directory)
 
 /// <summary>A file belongs to another cluster or another node.</summary>
 public sealed class ForeignFileException(string file, string belongsTo, string expected)
-    : StorageException($"'{file}' belongs to {belongsTo}, but this is {expected}. Start the node with its own data directory.")
+    : StorageException(
+        $"'{file}' belongs to {belongsTo}, but this is {expected}. Start the node with its own data directory.")
 {
     /// <summary>The path of the foreign file.</summary>
     public string File { get; } = file;
@@ -39,9 +42,9 @@ public sealed class ForeignFileException(string file, string belongsTo, string e
 /// the node must not start.
 /// </summary>
 public sealed class LogDamagedException(string file, long offset, string what) : StorageException(
-    $"'{file}' is damaged at offset {offset}: {what} Entries that this node acknowledged may be lost, so it does not start, "
-    + "and nothing was changed. Check the disk. Then replace the node: remove it from the cluster, and let a new one join with an "
-    + "empty directory. This needs a majority of the other nodes.")
+    $"'{file}' is damaged at offset {offset}: {what} Entries that this node acknowledged may be lost, so it does "
+    + "not start, and nothing was changed. Check the disk. Then replace the node: remove it from the cluster, and let "
+    + "a new one join with an empty directory. This needs a majority of the other nodes.")
 {
     /// <summary>The path of the damaged file.</summary>
     public string File { get; } = file;
@@ -54,8 +57,8 @@ public sealed class LogDamagedException(string file, long offset, string what) :
 public sealed class SnapshotDamagedException : StorageException
 {
     private const string Advice =
-        " Nothing was changed. Put the right file back, if you have it. Otherwise replace the node: remove it from the cluster, and let "
-        + "a new one join with an empty directory. This needs a majority of the other nodes.";
+        " Nothing was changed. Put the right file back, if you have it. Otherwise replace the node: remove it from the "
+        + "cluster, and let a new one join with an empty directory. This needs a majority of the other nodes.";
 
     /// <summary>Creates the exception for a snapshot whose content cannot be read.</summary>
     public SnapshotDamagedException(string file, Exception cause)
