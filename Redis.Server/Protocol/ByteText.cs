@@ -5,9 +5,9 @@ using System.Text.Unicode;
 namespace Redis.Server.Protocol;
 
 /// <summary>
-/// Bytes as a string that loses none of them. UTF-8 becomes the characters that it means, so names and paths look
-/// right. Any other byte becomes the lone surrogate U+DC00 + byte (surrogateescape of PEP 383), so a password has the
-/// same bytes on every way in and out.
+/// Converts between bytes and strings without loss. Valid UTF-8 is decoded, so names and paths are readable. Any other
+/// byte becomes the lone surrogate U+DC00 + byte (surrogateescape, PEP 383), so that a binary password, for example,
+/// survives the round trip.
 /// </summary>
 internal static class ByteText
 {
@@ -36,7 +36,9 @@ internal static class ByteText
         return text.ToString();
     }
 
-    /// <summary>The bytes again. A surrogate that stands for no byte becomes U+FFFD, as in .NET's UTF-8.</summary>
+    /// <summary>
+    /// Converts a string back to bytes. A lone surrogate that escapes no byte becomes U+FFFD, as in .NET's UTF-8.
+    /// </summary>
     public static byte[] Bytes(string text)
     {
         if (!text.AsSpan().ContainsAnyInRange(FirstByte, LastByte))
@@ -63,12 +65,12 @@ internal static class ByteText
     }
 
     /// <summary>
-    /// Whether the char stands for a byte that is no UTF-8, and is not the second half of a character.
+    /// Whether the char at an index is an escaped byte rather than the second half of a surrogate pair.
     /// </summary>
     public static bool IsByte(string text, int at) =>
         text[at] is >= FirstByte and <= LastByte && (at == 0 || !char.IsHighSurrogate(text[at - 1]));
 
-    /// <summary>Whether it contains bytes that are not UTF-8.</summary>
+    /// <summary>Whether the string contains escaped bytes, which were not valid UTF-8.</summary>
     public static bool HasBytes(string text)
     {
         for (int i = 0; i < text.Length; i++)

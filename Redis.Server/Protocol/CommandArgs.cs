@@ -1,6 +1,6 @@
 namespace Redis.Server.Protocol;
 
-/// <summary>Where one argument lies in its frame.</summary>
+/// <summary>The offset and length of one argument in its request frame.</summary>
 internal readonly record struct ArgRange(int Offset, int Length);
 
 /// <summary>
@@ -26,13 +26,15 @@ internal readonly ref struct CommandArgs
     /// <summary>The bytes the arguments are views of: the whole request as a RESP array.</summary>
     public ReadOnlySpan<byte> Frame => _frame;
 
-    /// <summary>Whether these are all arguments of the frame.</summary>
+    /// <summary>
+    /// Whether this covers all arguments of the frame, which is not so after <see cref="From"/> skipped some.
+    /// </summary>
     public bool IsWhole { get; }
 
     /// <summary>Number of arguments, the command's name included.</summary>
     public int Count => _ranges.Length;
 
-    /// <summary>Bytes of all arguments.</summary>
+    /// <summary>The total length of the arguments in bytes.</summary>
     public int TotalLength
     {
         get
@@ -69,7 +71,7 @@ internal readonly ref struct CommandArgs
     {
         const int caseBit = 0x20;
         ReadOnlySpan<byte> argument = this[index];
-        // Mostly it is another word: its length or first letter tells.
+        // Fast path: most mismatches differ in length or in the first letter.
         return argument.Length == lowerCase.Length
             && (argument.IsEmpty || ((argument[0] ^ lowerCase[0]) & ~caseBit) == 0)
             && System.Text.Ascii.EqualsIgnoreCase(argument, lowerCase);

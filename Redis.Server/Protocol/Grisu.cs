@@ -3,9 +3,9 @@ using System.Numerics;
 namespace Redis.Server.Protocol;
 
 /// <summary>
-/// Grisu2, by which Redis has written doubles since 7.2 (Loitsch, "Printing Floating-Point Numbers Quickly and
-/// Accurately with Integers", 2010). Its digits always read as the same number, and in one of a thousand cases they are
-/// not the fewest.
+/// Grisu2, the algorithm with which Redis has formatted doubles since 7.2 (Loitsch, "Printing Floating-Point Numbers
+/// Quickly and Accurately with Integers", 2010). Its digits always round-trip, but for about one double in a thousand
+/// they are not the shortest.
 /// </summary>
 internal static class Grisu
 {
@@ -15,7 +15,7 @@ internal static class Grisu
     private const int FractionBits = 52;
     private const ulong HiddenBit = 1UL << FractionBits;
 
-    // Powers of ten are at hand in steps of 8; one of them brings any number's exponent between these two.
+    // Powers of ten are cached in steps of 8, so that one of them scales any binary exponent into the target range.
     private const int FirstPower = -348;
     private const int PowerStep = 8;
     private const int PowerCount = 87;
@@ -26,7 +26,8 @@ internal static class Grisu
         [.. Enumerable.Range(0, PowerCount).Select(static i => PowerOfTen(FirstPower + (i * PowerStep)))];
 
     /// <summary>
-    /// The digits of a positive number, and the power of ten of the last one; there may be zeros at the end.
+    /// Writes the decimal digits of a positive number, possibly with trailing zeros, and returns their count.
+    /// <paramref name="exponent"/> is the power of ten of the last digit.
     /// </summary>
     public static int Write(double value, Span<byte> digits, out int exponent)
     {
@@ -35,7 +36,7 @@ internal static class Grisu
         ulong fraction = (bits & (HiddenBit - 1)) | (biased > 0 ? HiddenBit : 0);
         int power = Math.Max(biased, 1) - 1075;
 
-        // Half-way to the next number on either side, as far to the left as they go.
+        // The boundaries are the midpoints to the neighbouring doubles, normalized to the upper one's exponent.
         ulong upper = (2 * fraction) + 1;
         int shift = BitOperations.LeadingZeroCount(upper);
         upper <<= shift;
@@ -50,12 +51,13 @@ internal static class Grisu
         return Generate(upper, upper - lower, upper - exact, -(upperExponent + scaleExponent + 64), digits, ref exponent);
     }
 
-    /// <param name="upper">What the digits must not exceed.</param>
-    /// <param name="room">How far below it they may be.</param>
-    /// <param name="distance">How far below it the number is.</param>
-    /// <param name="pointAt">How many bits stand behind the point.</param>
-    /// <param name="digits">Gets them.</param>
-    /// <param name="exponent">Of the last digit; begins as that of the scale.</param>
+    /// <summary>Generates digits until they lie between the boundaries, and returns their count.</summary>
+    /// <param name="upper">The scaled upper boundary.</param>
+    /// <param name="room">The distance from the upper boundary to the lower one.</param>
+    /// <param name="distance">The distance from the upper boundary to the exact value.</param>
+    /// <param name="pointAt">The number of fractional bits.</param>
+    /// <param name="digits">Receives the digits.</param>
+    /// <param name="exponent">The decimal exponent of the scale on entry, and of the last digit on return.</param>
     private static int Generate(ulong upper, ulong room, ulong distance, int pointAt, Span<byte> digits,
         ref int exponent)
     {
@@ -95,7 +97,7 @@ internal static class Grisu
             digits[count++] = (byte)('0' + digit);
     }
 
-    /// <summary>Lowers the last digit while that comes closer to the number.</summary>
+    /// <summary>Decrements the last digit while that brings the result closer to the exact value.</summary>
     private static void Approach(ref byte last, ulong remainder, ulong unit, ulong room, ulong distance)
     {
         while (remainder < distance && room - remainder >= unit
@@ -123,13 +125,13 @@ internal static class Grisu
         return high + (low >> 63);
     }
 
-    /// <summary>Rounded to 64 bits, the first of which is set.</summary>
+    /// <summary>Computes a power of ten as a normalized, rounded 64-bit significand and a binary exponent.</summary>
     private static (ulong Significand, int Exponent) PowerOfTen(int power)
     {
         BigInteger magnitude = BigInteger.Pow(10, Math.Abs(power));
         int length = (int)magnitude.GetBitLength();
         int exponent = power < 0 ? -length - 63 : length - 64;
-        // Twice the number, for rounding.
+        // Compute one extra bit, for rounding.
         BigInteger twice = power < 0 ? (BigInteger.One << (1 - exponent)) / magnitude
             : exponent > 0 ? magnitude >> (exponent - 1) : magnitude << (1 - exponent);
         return ((ulong)((twice + 1) >> 1), exponent);

@@ -41,7 +41,7 @@ internal static class HexFloat
             return false;
         if (i < text.Length && !TryParseExponent(text[i..], ref exponent))
             return false;
-        // A sticky bit below 59 or more significant bits keeps the one rounding right.
+        // The sticky bit records dropped digits below at least 59 significant bits, so a single rounding is correct.
         value = Scale(mantissa << 1 | (sticky ? 1u : 0), exponent - 1);
         return true;
     }

@@ -10,7 +10,7 @@ internal static class InlineCommand
     public static bool TrySplit(ReadOnlySpan<byte> line, out List<byte[]> words)
     {
         words = [];
-        // The C string ends at a NUL byte.
+        // Redis treats the line as a C string, which ends at a NUL byte.
         int end = line.IndexOf((byte)0);
         if (end >= 0)
             line = line[..end];

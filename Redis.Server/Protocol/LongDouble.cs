@@ -4,9 +4,9 @@ using System.Numerics;
 namespace Redis.Server.Protocol;
 
 /// <summary>
-/// The 80-bit floating point of x87, which C calls long double and INCRBYFLOAT and HINCRBYFLOAT calculate with: 64 bits
-/// of mantissa, rounded once to nearest even. In software, so that every replica on every processor gets Redis's
-/// digits.
+/// The x87 80-bit floating-point type (C's long double), which INCRBYFLOAT and HINCRBYFLOAT compute with: a 64-bit
+/// mantissa, rounded to nearest even. It is emulated so that every replica, on any processor, produces the same digits
+/// as Redis.
 /// </summary>
 internal readonly struct LongDouble
 {
@@ -14,7 +14,7 @@ internal readonly struct LongDouble
     private const int MinExponent = -16445;
     private const int MaxExponent = 16384 - MantissaBits;
 
-    /// <summary>Redis's MAX_LONG_DOUBLE_CHARS: longer texts are no numbers.</summary>
+    /// <summary>Redis's MAX_LONG_DOUBLE_CHARS: text of this length or more is not a number.</summary>
     private const int MaxTextLength = 5 * 1024;
 
     private readonly BigInteger _mantissa;
@@ -28,23 +28,23 @@ internal readonly struct LongDouble
         _infinity = infinity;
     }
 
-    /// <summary>An integer, exact as long double has 64 bits.</summary>
+    /// <summary>Converts an integer. This is exact, because the mantissa has 64 bits.</summary>
     public static LongDouble FromInteger(long value) => new(value, 0);
 
-    /// <summary>The greatest one that is not infinite.</summary>
+    /// <summary>The largest finite value.</summary>
     public static LongDouble MaxValue { get; } = new((BigInteger.One << MantissaBits) - 1, MaxExponent);
 
-    /// <summary>The same on the other side of 0.</summary>
+    /// <summary>This value with the opposite sign.</summary>
     public LongDouble Negated => new(-_mantissa, _exponent, -_infinity);
 
     /// <summary>-1, 0 or 1.</summary>
     public int Sign => IsInfinite ? _infinity : _mantissa.Sign;
 
-    /// <summary>Whether this is neither a number nor small enough.</summary>
+    /// <summary>Whether this is positive or negative infinity.</summary>
     public bool IsInfinite => _infinity != 0;
 
     /// <summary>
-    /// Redis's string2ld: strtold over the whole text; a value that overflows or vanishes is refused.
+    /// Parses the whole text as Redis's string2ld does. A value that overflows or underflows to zero is rejected.
     /// </summary>
     public static bool TryParse(ReadOnlySpan<byte> text, out LongDouble value)
     {
@@ -103,8 +103,8 @@ internal readonly struct LongDouble
     }
 
     /// <summary>
-    /// The least integer not below a thousand times this (seconds to milliseconds). What does not fit becomes
-    /// long.MinValue, as when an x86 processor converts it.
+    /// Converts seconds to milliseconds, rounding up. A result that is out of range becomes long.MinValue, as in an x86
+    /// conversion.
     /// </summary>
     public long CeilingOfThousandths()
     {
@@ -193,8 +193,8 @@ internal readonly struct LongDouble
             mantissa = Quotient(numerator, denominator, exponent = MinExponent);
         if (mantissa.GetBitLength() > MantissaBits)
         {
-            // Rounding up carried to 2^64, or the first guess was one bit too long: the quotient again decides the last
-            // bit.
+            // Rounding carried to 2^64, or the estimated exponent was one too low. Divide again to avoid rounding
+            // twice.
             mantissa = Quotient(numerator, denominator, ++exponent);
         }
 

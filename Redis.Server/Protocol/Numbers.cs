@@ -57,8 +57,8 @@ internal static class Numbers
     }
 
     /// <summary>
-    /// C's strtod over the whole text, as getDoubleFromObject uses it: decimal or hexadecimal, "inf", "infinity", with
-    /// sign; not a number, leading space and an overflow to infinity are refused.
+    /// Parses the whole text as Redis's getDoubleFromObject does with strtod: decimal, hexadecimal, "inf" or
+    /// "infinity", with an optional sign. NaN, leading space, overflow and underflow to zero are rejected.
     /// </summary>
     public static bool TryParseDouble(ReadOnlySpan<byte> text, out double value)
     {
@@ -92,7 +92,7 @@ internal static class Numbers
             }
         }
 
-        // ERANGE: what is not zero must not become it.
+        // Reject underflow to zero, which strtod reports as ERANGE.
         if (value == 0 && !IsZero(digits))
             return false;
 
@@ -110,8 +110,8 @@ internal static class Numbers
     }
 
     /// <summary>
-    /// d2string of Redis 7.2 and later: an integer as such, anything else in digits that read as the same number, with
-    /// an exponent where fpconv_dtoa has one. Returns the length.
+    /// Formats a double as d2string does since Redis 7.2: an integral value as an integer, and any other with digits
+    /// that round-trip, in the notation of fpconv_dtoa. Returns the length.
     /// </summary>
     public static int FormatDouble(double value, Span<byte> destination, bool hasFewestDigits = false)
     {

@@ -2,25 +2,27 @@ using Raft.Storage;
 
 namespace Redis.Server.Protocol;
 
-/// <summary>The full blocks of a long reply, in order. What is written last is still in the writer's own buffer.</summary>
+/// <summary>
+/// The completed blocks of a long reply, in order. The end of the reply is still in the writer's own buffer.
+/// </summary>
 internal sealed class ReplyBlocks
 {
     private readonly List<Block> _blocks = [];
 
-    /// <summary>Bytes in all of them.</summary>
+    /// <summary>The total bytes in the blocks.</summary>
     public int Length { get; private set; }
 
-    /// <summary>How the reply begins; empty while there is no block.</summary>
+    /// <summary>The first block, or empty if there is none.</summary>
     public ReadOnlySpan<byte> Head => _blocks.Count > 0 ? _blocks[0].Bytes : default;
 
-    /// <summary>Takes a buffer of <see cref="Buffers"/> over.</summary>
+    /// <summary>Appends a buffer rented from <see cref="Buffers"/> and takes ownership of it.</summary>
     public void Add(byte[] buffer, int length)
     {
         _blocks.Add(new Block(buffer, length));
         Length += length;
     }
 
-    /// <summary>Puts bytes before the one at <paramref name="place"/>, which is in one of the blocks.</summary>
+    /// <summary>Inserts bytes at the offset <paramref name="place"/>, which must be within the blocks.</summary>
     public void Insert(int place, ReadOnlySpan<byte> bytes)
     {
         int index = _blocks.Count - 1;
@@ -28,7 +30,7 @@ internal sealed class ReplyBlocks
         while (start > place)
             start -= _blocks[--index].Length;
 
-        // The block ends there, and another one begins with the new bytes.
+        // Split the block at the offset. The second part starts with the inserted bytes.
         Block divided = _blocks[index];
         ReadOnlySpan<byte> rest = divided.Bytes[(place - start)..];
         byte[] buffer = Buffers.Rent(bytes.Length + rest.Length);
@@ -49,7 +51,7 @@ internal sealed class ReplyBlocks
         Length += bytes.Length;
     }
 
-    /// <summary>Gives the last block back; there must be one.</summary>
+    /// <summary>Removes the last block, which must exist, and passes its ownership to the caller.</summary>
     public (byte[] Buffer, int Length) TakeLast()
     {
         Block last = _blocks[^1];
@@ -67,7 +69,7 @@ internal sealed class ReplyBlocks
         }
     }
 
-    /// <summary>Hands all of them to a queue, which sends them as they are.</summary>
+    /// <summary>Moves all blocks to a send queue without copying them.</summary>
     public void MoveTo(SendQueue queue)
     {
         foreach (Block block in _blocks)

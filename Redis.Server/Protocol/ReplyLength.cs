@@ -1,10 +1,10 @@
 namespace Redis.Server.Protocol;
 
-/// <summary>Where a value ends in the RESP bytes of a complete reply.</summary>
+/// <summary>Finds the boundaries of values in a complete RESP reply.</summary>
 internal static class ReplyLength
 {
     /// <summary>Length of the first value in <paramref name="reply"/>, all that it contains included.</summary>
-    /// <exception cref="FormatException">The bytes are no complete value.</exception>
+    /// <exception cref="FormatException">The bytes do not hold a complete value.</exception>
     public static int Of(ReadOnlySpan<byte> reply)
     {
         int length = 0;
@@ -22,7 +22,7 @@ internal static class ReplyLength
     }
 
     /// <summary>
-    /// Of an array: length of its first line, and how many items follow. Null: the reply is none, or a null one.
+    /// Returns the header length and element count of an array, or null for a null array or any other type.
     /// </summary>
     public static (int Line, int Items)? OfArrayHead(ReadOnlySpan<byte> reply)
     {
@@ -34,7 +34,7 @@ internal static class ReplyLength
     }
 
     /// <summary>
-    /// A value's first line: its length, the bytes that belong to it behind the line, and the values in it.
+    /// Parses a value's header line: its length, the payload bytes that follow it, and the number of nested values.
     /// </summary>
     private static (int Line, long Content, long Items) Head(ReadOnlySpan<byte> value)
     {

@@ -3,12 +3,12 @@ using System.Buffers.Text;
 namespace Redis.Server.Protocol;
 
 /// <summary>
-/// Says a reply that was made in one version of RESP in the other. From 3 to 2 as <see cref="RespWriter"/> does; from 2
-/// to 3 only null changes, for nobody knows what else an array stood for.
+/// Translates a reply between RESP versions. RESP3 is downgraded as <see cref="RespWriter"/> does it. From RESP2 only
+/// nulls are upgraded, because an array does not show whether it stood for a map or a set.
 /// </summary>
 internal static class ReplyTranslation
 {
-    /// <summary>Writes a whole reply, in the version of whoever gets it.</summary>
+    /// <summary>Writes a complete reply in the protocol version of the given writer.</summary>
     public static void Write(ReadOnlySpan<byte> reply, RespWriter to)
     {
         while (!reply.IsEmpty)

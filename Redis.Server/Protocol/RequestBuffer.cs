@@ -3,7 +3,7 @@ using Raft.Storage;
 namespace Redis.Server.Protocol;
 
 /// <summary>
-/// Received bytes that are not parsed yet. Grows with what arrives, and shrinks again when it is empty.
+/// A connection's received but unparsed bytes. It grows as data arrives and shrinks when it is empty.
 /// </summary>
 internal sealed class RequestBuffer
 {
@@ -21,19 +21,19 @@ internal sealed class RequestBuffer
 
     public ReadOnlyMemory<byte> Unread => _bytes.AsMemory(_start, _end - _start);
 
-    /// <summary>Where the next bytes go, after <see cref="MakeRoom"/>.</summary>
+    /// <summary>The free space to receive into. Call <see cref="MakeRoom"/> first.</summary>
     public Memory<byte> Room => _bytes.AsMemory(_end);
 
-    /// <summary>Bytes were put into <see cref="Room"/>.</summary>
+    /// <summary>Records that bytes were received into <see cref="Room"/>.</summary>
     public void Add(int received) => _end += received;
 
-    /// <summary>Bytes were parsed. They stay where they are until the next <see cref="MakeRoom"/>.</summary>
+    /// <summary>Marks bytes as parsed. They stay valid until the next <see cref="MakeRoom"/>.</summary>
     public void Take(int consumed) => _start += consumed;
 
     public void Clear() => _end = _start;
 
-    /// <summary>Makes room for more.</summary>
-    /// <param name="needed">Length of the request that is not complete, as far as it is known.</param>
+    /// <summary>Ensures that there is space to receive into, by compacting or growing the buffer.</summary>
+    /// <param name="needed">The known minimum length of the incomplete request.</param>
     public void MakeRoom(int needed)
     {
         int length = _end - _start;
@@ -43,7 +43,8 @@ internal sealed class RequestBuffer
             ShrinkIfGrown();
         }
 
-        // All of a short request. For a long one, as much again as has arrived: announcing a length gets no memory.
+        // Reserve all of a short request. For a long one, grow in proportion to what has arrived, so that a client
+        // cannot allocate memory just by announcing a length.
         long room = Math.Clamp(needed - (long)length, 1, Math.Max(AnnouncedRoom, length));
         if (room <= _bytes.Length - _end)
             return;

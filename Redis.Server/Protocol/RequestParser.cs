@@ -8,19 +8,17 @@ internal enum ParseStatus
     /// </summary>
     Complete,
 
-    /// <summary>The input ends inside the request: call again with the same bytes and more behind them.</summary>
+    /// <summary>The request is incomplete. Call again with the same bytes once more have been appended.</summary>
     Incomplete,
 
-    /// <summary>
-    /// The input breaks the protocol: answer <see cref="RequestParser.Error"/> and close the connection.
-    /// </summary>
+    /// <summary>A protocol error. Reply with <see cref="RequestParser.Error"/> and close the connection.</summary>
     Error,
 }
 
 /// <summary>
-/// Parses requests, RESP arrays or inline commands, from contiguous bytes. One instance a connection (or a log reader):
-/// it keeps the argument list and, of an incomplete request, the place it reached, so that a request in a million
-/// pieces is still read once. Errors and limits are those of Redis's networking.c.
+/// Parses requests (RESP arrays or inline commands) from contiguous bytes. Use one instance per connection or log
+/// reader: it remembers its position in an incomplete request, so that parsing stays linear however fragmented the
+/// input is. Errors and limits are those of Redis's networking.c.
 /// </summary>
 internal sealed class RequestParser
 {
@@ -67,7 +65,7 @@ internal sealed class RequestParser
     /// <summary>The arguments of the complete request, as views of its frame.</summary>
     public CommandArgs Args(ReadOnlySpan<byte> frame) => new(frame, _ranges.AsSpan(0, _count));
 
-    /// <summary>Forgets an incomplete request.</summary>
+    /// <summary>Discards the progress made on an incomplete request.</summary>
     public void Reset()
     {
         _expected = 0;
@@ -127,8 +125,8 @@ internal sealed class RequestParser
     }
 
     /// <summary>
-    /// Arguments of up to 99 bytes that have come as a whole, as nearly all do. Leaves any other to
-    /// <see cref="ParseArgument"/>, with all that can be wrong.
+    /// The fast path for fully received arguments of up to 99 bytes. It leaves all other cases, and all errors, to
+    /// <see cref="ParseArgument"/>.
     /// </summary>
     private void ParseShort(ReadOnlySpan<byte> input)
     {
@@ -170,7 +168,7 @@ internal sealed class RequestParser
         {
             if (_position >= input.Length)
                 return NeedAtLeast(_position + 4);
-            // Like Redis, looks for the end of the line before the '$'.
+            // Like Redis, find the end of the line before checking for the '$'.
             bool isBulk = input[_position] == '$';
             LengthLine line = ReadLength(input, isBulk ? _position + 1 : _position, out long length, out int end);
             if (line == LengthLine.Partial)
@@ -214,7 +212,7 @@ internal sealed class RequestParser
     private static LengthLine ReadLength(ReadOnlySpan<byte> input, int start, out long length, out int end)
     {
         length = 0;
-        // One to three digits, which is nearly every length there is.
+        // Fast path for lengths of one to three digits.
         int digits = 0;
         for (int i = start; i < input.Length && digits < 4; i++, digits++)
         {

@@ -5,13 +5,13 @@ using Raft.Storage;
 
 namespace Redis.Server.Protocol;
 
-/// <summary>Gets the text of an error reply, beginning with its code.</summary>
+/// <summary>Receives the text of an error reply, starting with its code.</summary>
 internal delegate void ErrorListener(ReadOnlySpan<byte> text);
 
 /// <summary>
-/// Writes replies in RESP2 or RESP3 into a growing pooled buffer, long ones of clients into a chain of them. The RESP3
-/// types become what Redis sends to a RESP2 client: a map a flat array, a set and a push an array, a double a bulk
-/// string, a boolean 0 or 1, null $-1.
+/// Writes RESP2 or RESP3 replies into a growing pooled buffer, or a chain of blocks for long client replies. For a
+/// RESP2 client, RESP3 types are downgraded as in Redis: a map to a flat array, a set or push to an array, a double to
+/// a bulk string, a boolean to 0 or 1, and null to $-1.
 /// </summary>
 internal sealed class RespWriter : IDisposable
 {
@@ -22,12 +22,12 @@ internal sealed class RespWriter : IDisposable
     private int _length;
     private readonly ReplyBlocks? _blocks;
 
-    /// <summary>2 or 3: which protocol the receiver speaks (HELLO).</summary>
+    /// <summary>The receiver's protocol version, 2 or 3 (HELLO).</summary>
     public int Version { get; set; } = 2;
 
     /// <summary>
-    /// Keeps a long reply in blocks, which <see cref="MoveTo"/> hands over without copying. Otherwise there is one
-    /// buffer, which grows.
+    /// Whether a long reply is kept in blocks, which <see cref="MoveTo"/> passes on without copying, instead of in one
+    /// growing buffer.
     /// </summary>
     public bool IsInBlocks
     {
@@ -36,56 +36,61 @@ internal sealed class RespWriter : IDisposable
     }
 
     /// <summary>
-    /// Writes replies as Redis 7.0 does. Scripts may store what they get, so they get these while members of release
-    /// 0.1.0 run them too.
+    /// Whether replies have the format of Redis 7.0. Scripts can store the replies that they get, so they must get this
+    /// format while members of release 0.1.0 run them too.
     /// </summary>
     public bool Speaks70 { get; set; }
 
-    /// <summary>Doubles never have a digit more than they need, as in scripts of earlier releases.</summary>
+    /// <summary>
+    /// Whether doubles use the shortest digits instead of Grisu2's, as in scripts of earlier releases.
+    /// </summary>
     public bool HasFewestDigits { get; set; }
 
     /// <summary>
-    /// Writes nothing, because nobody reads this reply (a follower applies an entry, CLIENT REPLY OFF).
+    /// Whether output is discarded because no client reads it (a follower applying an entry, CLIENT REPLY OFF).
     /// </summary>
     public bool IsMuted { get; set; }
 
     /// <summary>
-    /// Asked while a long reply is written: whether it may have this many bytes. Null: the limit is that of an array.
+    /// Called as a long reply grows, to decide whether it may reach a given size. If null, only the maximum array
+    /// length limits it.
     /// </summary>
     public Func<long, bool>? MayGrowTo { get; set; }
 
     /// <summary>
-    /// Whether a reply for which this node has no memory may be dropped, as it is for a client and not for a script.
+    /// Whether the reply may be dropped when memory runs out. True for a client's reply, but not for one that a script
+    /// consumes.
     /// </summary>
     public bool IsExpendable { get; set; }
 
     /// <summary>
-    /// A reply that becomes longer than this is put off: whoever asked for it makes it again where it delays nobody.
+    /// The length above which the reply is dropped and deferred. The caller then regenerates it where it does not delay
+    /// other clients.
     /// </summary>
     public int LongestNow { get; set; } = int.MaxValue;
 
-    /// <summary>It became longer than <see cref="LongestNow"/>, and was dropped.</summary>
+    /// <summary>Whether the reply was dropped for exceeding <see cref="LongestNow"/>.</summary>
     public bool IsPutOff { get; private set; }
 
     /// <summary>
-    /// The reply became too long (<see cref="MayGrowTo"/>, <see cref="LongestNow"/>): it was dropped, and nothing is
-    /// written before <see cref="Clear"/>.
+    /// Whether the reply was dropped as too long (<see cref="MayGrowTo"/>, <see cref="LongestNow"/>). Output is
+    /// discarded until <see cref="Clear"/>.
     /// </summary>
     public bool IsCutOff { get; private set; }
 
-    /// <summary>Whether it was cut off because this process has no memory for it.</summary>
+    /// <summary>Whether the reply was dropped because memory ran out.</summary>
     public bool LacksMemory { get; private set; }
 
-    /// <summary>Gets the text of every error reply, muted ones too.</summary>
+    /// <summary>Called with the text of every error reply, even while muted.</summary>
     public ErrorListener? ErrorWritten { get; set; }
 
     /// <summary>Number of error replies written since the last <see cref="Clear"/> or set by the owner.</summary>
     public int ErrorCount { get; set; }
 
-    /// <summary>All of it in one piece, which a long reply in blocks has to be put into first.</summary>
+    /// <summary>The output as one contiguous span. A reply that is held in blocks is copied together first.</summary>
     public ReadOnlySpan<byte> Written => WrittenMemory.Span;
 
-    /// <summary>The same as memory, valid until the next write or clear.</summary>
+    /// <summary>Like <see cref="Written"/>, as memory that is valid until the next write or clear.</summary>
     public ReadOnlyMemory<byte> WrittenMemory
     {
         get
@@ -104,12 +109,12 @@ internal sealed class RespWriter : IDisposable
         }
     }
 
-    /// <summary>How it begins; all of it unless it is long.</summary>
+    /// <summary>The start of the output without copying: the first block, or all of a short reply.</summary>
     public ReadOnlySpan<byte> Head => _blocks is { Length: > 0 } blocks ? blocks.Head : _buffer.AsSpan(0, _length);
 
     public int Length => _length + (_blocks?.Length ?? 0);
 
-    /// <summary>Hands what was written to a queue; then the writer is empty.</summary>
+    /// <summary>Moves the output to a send queue, leaving the writer empty.</summary>
     public void MoveTo(SendQueue queue)
     {
         _blocks?.MoveTo(queue);
@@ -126,7 +131,7 @@ internal sealed class RespWriter : IDisposable
         _length = 0;
     }
 
-    /// <summary>Forgets what was written; a buffer grown by a huge reply goes back to the pool.</summary>
+    /// <summary>Discards the output. A buffer that has grown large is returned to the pool.</summary>
     public void Clear()
     {
         _length = 0;
@@ -140,9 +145,7 @@ internal sealed class RespWriter : IDisposable
             Dispose();
     }
 
-    /// <summary>
-    /// Forgets what was written after <paramref name="length"/> bytes (a reply that is replaced by another).
-    /// </summary>
+    /// <summary>Discards the output after <paramref name="length"/> bytes, so that a reply can be replaced.</summary>
     public void Truncate(int length)
     {
         while (_blocks is { } blocks && blocks.Length > length)
@@ -164,13 +167,15 @@ internal sealed class RespWriter : IDisposable
         _blocks?.Clear();
     }
 
-    /// <summary>+OK</summary>
+    /// <summary>Writes +OK.</summary>
     public void Ok() => Raw("+OK\r\n"u8);
 
-    /// <summary>+text; without CR or LF.</summary>
+    /// <summary>Writes a simple string, which must not contain CR or LF.</summary>
     public void SimpleString(ReadOnlySpan<byte> text) => Line((byte)'+', text);
 
-    /// <summary>-text, with its code: "ERR syntax error". Line ends inside become spaces.</summary>
+    /// <summary>
+    /// Writes an error that starts with its code, such as "ERR syntax error". Line breaks become spaces.
+    /// </summary>
     public void Error(ReadOnlySpan<byte> text)
     {
         ErrorCount++;
@@ -197,7 +202,7 @@ internal sealed class RespWriter : IDisposable
         ErrorWritten = listener;
     }
 
-    /// <summary>An error that quotes the client's bytes, as C's %s does: up to a NUL.</summary>
+    /// <summary>Writes an error that quotes a client's bytes up to the first NUL, as C's %s does.</summary>
     public void Error(ReadOnlySpan<byte> before, ReadOnlySpan<byte> quoted, ReadOnlySpan<byte> after)
     {
         int end = quoted.IndexOf((byte)0);
@@ -209,16 +214,16 @@ internal sealed class RespWriter : IDisposable
         Error(text);
     }
 
-    /// <summary>An error; each char is one byte (Latin-1), so quoted bytes stay what they were.</summary>
+    /// <summary>Writes an error in Latin-1, one byte per char, so that quoted bytes are preserved.</summary>
     public void Error(string text) => Error(Encoding.Latin1.GetBytes(text));
 
-    /// <summary>:value</summary>
+    /// <summary>Writes an integer.</summary>
     public void Integer(long value) => NumberLine((byte)':', value);
 
-    /// <summary>:1 or :0, in both protocols (what most commands answer).</summary>
+    /// <summary>Writes the integer 1 or 0 in both protocol versions, as most commands do for a boolean.</summary>
     public void Integer(bool value) => Integer(value ? 1 : 0);
 
-    /// <summary>A bulk string.</summary>
+    /// <summary>Writes a bulk string.</summary>
     public void BulkString(ReadOnlySpan<byte> value)
     {
         if (IsMuted)
@@ -260,10 +265,10 @@ internal sealed class RespWriter : IDisposable
         _length += end + 2;
     }
 
-    /// <summary>A bulk string of text.</summary>
+    /// <summary>Writes text as a bulk string, encoded by <see cref="ByteText"/>.</summary>
     public void BulkString(string value) => BulkString(ByteText.Bytes(value));
 
-    /// <summary>A bulk string that is an integer's decimal form.</summary>
+    /// <summary>Writes an integer's decimal digits as a bulk string.</summary>
     [SkipLocalsInit]
     public void BulkInteger(long value)
     {
@@ -271,7 +276,7 @@ internal sealed class RespWriter : IDisposable
         BulkString(digits[..Numbers.FormatInteger(value, digits)]);
     }
 
-    /// <summary>A bulk string that is a double in both protocols.</summary>
+    /// <summary>Writes a double as a bulk string in both protocol versions.</summary>
     [SkipLocalsInit]
     public void BulkDouble(double value)
     {
@@ -282,7 +287,7 @@ internal sealed class RespWriter : IDisposable
     /// <summary>Null: _ in RESP3, $-1 in RESP2.</summary>
     public void Null() => Raw(Version == 3 ? "_\r\n"u8 : "$-1\r\n"u8);
 
-    /// <summary>Null where an array was due: _ in RESP3, *-1 in RESP2.</summary>
+    /// <summary>Writes a null in place of an array: _ in RESP3, *-1 in RESP2.</summary>
     public void NullArray() => Raw(Version == 3 ? "_\r\n"u8 : "*-1\r\n"u8);
 
     /// <summary>The start of an array of <paramref name="count"/> elements.</summary>
@@ -321,7 +326,9 @@ internal sealed class RespWriter : IDisposable
             BulkString(text);
     }
 
-    /// <summary>A double in digits of the command's own choice: ,text in RESP3, a bulk string in RESP2.</summary>
+    /// <summary>
+    /// Writes a double that the command has formatted itself: a double in RESP3, a bulk string in RESP2.
+    /// </summary>
     public void DoubleText(ReadOnlySpan<byte> text)
     {
         if (Version == 3)
@@ -364,7 +371,7 @@ internal sealed class RespWriter : IDisposable
         Raw("\r\n"u8);
     }
 
-    /// <summary>Bytes that are a reply already.</summary>
+    /// <summary>Writes bytes that are already encoded as RESP.</summary>
     public void Raw(ReadOnlySpan<byte> reply)
     {
         if (IsMuted)
@@ -385,7 +392,7 @@ internal sealed class RespWriter : IDisposable
     }
 
     /// <summary>
-    /// Starts an aggregate whose length is not known yet; end it with <see cref="EndDeferred"/>. Returns its place.
+    /// Starts an aggregate whose length is not yet known, and returns its offset for <see cref="EndDeferred"/>.
     /// </summary>
     public int BeginDeferred() => Length;
 
@@ -415,7 +422,7 @@ internal sealed class RespWriter : IDisposable
             return;
         if (Length - _length > before)
         {
-            // The buffer was full, and is a block of its own now.
+            // Reserve moved the full buffer into the blocks, so the header goes there.
             _blocks!.Insert(place, header[..size]);
             return;
         }
@@ -516,7 +523,7 @@ internal sealed class RespWriter : IDisposable
     }
 
     /// <summary>
-    /// Drops the reply, but lets the value that is being written have its buffer, as its writer expects.
+    /// Drops the reply and mutes the writer. The write in progress still gets a buffer, because its caller expects one.
     /// </summary>
     private void CutOff()
     {

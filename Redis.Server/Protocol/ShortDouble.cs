@@ -2,15 +2,15 @@ using System.Globalization;
 
 namespace Redis.Server.Protocol;
 
-/// <summary>
-/// A finite double that is no zero as fpconv_dtoa writes it, which Redis has used since 7.2.
-/// </summary>
+/// <summary>Formats a finite, non-zero double as fpconv_dtoa does, which Redis has used since 7.2.</summary>
 internal static class ShortDouble
 {
     /// <summary>Writes the number; returns the length.</summary>
-    /// <param name="value">The number.</param>
-    /// <param name="destination">Where it goes.</param>
-    /// <param name="hasFewestDigits">With the fewest digits, not with those of <see cref="Grisu"/>.</param>
+    /// <param name="value">A finite, non-zero number.</param>
+    /// <param name="destination">Receives the text.</param>
+    /// <param name="hasFewestDigits">
+    /// Whether to use the shortest digits instead of those of <see cref="Grisu"/>.
+    /// </param>
     public static int Format(double value, Span<byte> destination, bool hasFewestDigits = false)
     {
         Span<byte> digits = stackalloc byte[Numbers.MaxDoubleLength];
@@ -25,7 +25,9 @@ internal static class ShortDouble
         return sign + Lay(digits, exponent, destination[sign..]);
     }
 
-    /// <summary>The digits without zeros at either end, and the power of ten of the last one.</summary>
+    /// <summary>
+    /// Finds the shortest digits, without leading or trailing zeros, and returns the power of ten of the last.
+    /// </summary>
     private static int Split(double value, ref Span<byte> digits)
     {
         Span<byte> text = stackalloc byte[Numbers.MaxDoubleLength];
