@@ -1,24 +1,26 @@
 namespace Redis.Server.Data;
 
-/// <summary>A value that is an object of its own: it is large, can grow, or is being changed.</summary>
+/// <summary>
+/// A value stored outside the record arena ("apart"), because it is large, can grow, or is being modified.
+/// </summary>
 internal struct ApartValue
 {
     public RedisValue Value;
 
-    /// <summary>The key; null: it is still in <see cref="Record"/>.</summary>
+    /// <summary>The key's name, or null while the name is still in <see cref="Record"/>.</summary>
     public byte[]? Name;
 
-    /// <summary>Where the key and its former value lie, until the entry ends.</summary>
+    /// <summary>The record that holds the name and the previous value until the current log entry is applied.</summary>
     public uint Record;
 
-    /// <summary>The key's number in the table; -1: there is no value here.</summary>
+    /// <summary>The key's index in the table, or -1 if this slot is free.</summary>
     public int Entry;
 
-    /// <summary>What the memory account holds for it.</summary>
+    /// <summary>The bytes currently charged to the memory total for this value.</summary>
     public long Bytes;
 }
 
-/// <summary>Numbered places for such values; they stay where they are, and free ones are used again.</summary>
+/// <summary>A slab of <see cref="ApartValue"/> slots. Slots never move, and free ones are reused.</summary>
 internal sealed class ApartValues
 {
     private const int ChunkBits = 8;
@@ -30,7 +32,7 @@ internal sealed class ApartValues
 
     public ref ApartValue this[int number] => ref _chunks[number >> ChunkBits][number & (ChunkSize - 1)];
 
-    /// <summary>The number of an empty place.</summary>
+    /// <summary>Allocates a slot and returns its index.</summary>
     public int Add()
     {
         if (_free >= 0)

@@ -4,52 +4,52 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>A command that waits for one of its keys, such as BLPOP.</summary>
-/// <param name="Id">The entry that brought the command: the waiter's identity.</param>
-/// <param name="Deadline">Cluster time after which it waits no longer; long.MaxValue: for ever.</param>
-/// <param name="Type">The type it can use; a key that appears with another type does not wake it.</param>
+/// <summary>A blocked command, such as BLPOP, that waits for one of its keys.</summary>
+/// <param name="Id">The id of the command's log entry, which identifies the waiter.</param>
+/// <param name="Deadline">The cluster time at which it times out, or long.MaxValue for never.</param>
+/// <param name="Type">The type that it waits for. A key of another type does not wake it.</param>
 /// <param name="Keys">The keys, in the order of the arguments.</param>
 /// <param name="Frame">The command, to be run again when one of the keys appears.</param>
-/// <param name="Database">Whose keys it waits for.</param>
+/// <param name="Database">The database of the keys.</param>
 internal sealed record BlockedClient(
     EntryId Id, long Deadline, RedisType Type, byte[][] Keys, byte[] Frame, int Database = 0)
 {
     /// <summary>
-    /// Whether it waits as a member of a stream's group (XREADGROUP): it runs again if the group may have been deleted,
-    /// to tell its client.
+    /// Whether this is XREADGROUP. It is rerun when its consumer group may have been deleted, so that the client gets
+    /// an error.
     /// </summary>
     public bool IsInGroup { get; } = Type == RedisType.Stream && IsXReadGroup(Frame);
 
     /// <summary>
-    /// Whether it may be a consumer that waits for what others do not acknowledge (CLAIM): then it has to be looked
-    /// after at <see cref="WakeAt"/>.
+    /// Whether this may be XREADGROUP with CLAIM, which also waits for other consumers' pending entries to become idle.
+    /// It must be rechecked at <see cref="WakeAt"/>.
     /// </summary>
     public bool MayClaim { get; } = Type == RedisType.Stream && IsXReadGroup(Frame) && Names(Frame, "$5\r\nclaim\r\n"u8);
 
     /// <summary>
-    /// Until then there is nothing to claim. No part of the state: it follows from it, and 0 is always right.
+    /// The earliest time at which an entry can be claimed. This is a cache, not replicated state; 0 is always safe.
     /// </summary>
     public long WakeAt { get; set; }
 
     /// <summary>
-    /// Whether serving it changes another key, too (BLMOVE). For WATCH on the node that took the command; not part of
-    /// the replicated state.
+    /// Whether serving the command also modifies another key (BLMOVE). Used for WATCH on the node that received the
+    /// command; not replicated state.
     /// </summary>
     public bool MovesOn { get; init; }
 
-    /// <summary>The run of the node to which its client is connected; 0: not known.</summary>
+    /// <summary>The id of the process incarnation ("run") that the client is connected to, or 0 if unknown.</summary>
     public long Run { get; init; }
 
-    /// <summary>That node.</summary>
+    /// <summary>The id of the node that the client is connected to.</summary>
     public int Node => EntryNames.NodeOf(Run);
 
     /// <summary>Whether it is skipped until its node confirms it (<see cref="Waiting.BeginTerm"/>).</summary>
     public bool IsSuspended { get; set; }
 
-    /// <summary>The error that it gets when its turn comes; empty: none.</summary>
+    /// <summary>The error to reply with instead of serving the command, or empty.</summary>
     public byte[] Refusal { get; set; } = [];
 
-    /// <summary>What is known of its request if that has a token; null: it has none.</summary>
+    /// <summary>The deduplication state if the request has an idempotency token; otherwise null.</summary>
     public OnceWaiter? Once { get; set; }
 
     /// <summary>XREAD or XREADGROUP, told apart by the length of the name.</summary>
@@ -73,12 +73,13 @@ internal sealed record BlockedClient(
 }
 
 /// <summary>
-/// The commands that wait, part of the replicated state: entries put them here, and entries (a push, a later time, an
-/// UNBLOCK) take them out, so every replica serves the same waiter with the same element.
+/// The blocked commands. They are replicated state: only log entries add or remove them (by a push, a timeout or an
+/// UNBLOCK), so every replica serves the same waiter with the same element.
 /// </summary>
 internal sealed class BlockedClients
 {
-    // How often a leader sees to an entry for consumers that claim what was delivered this very moment.
+    // The minimum interval, in milliseconds, between log entries that a leader proposes only to wake claiming
+    // consumers.
     private const long LeastWakeInterval = 100;
 
     private static readonly Comparer<(long Deadline, EntryId Id)> SoonestFirst =
@@ -97,19 +98,18 @@ internal sealed class BlockedClients
     /// <summary>Number of waiters.</summary>
     public int Count => _byId.Count;
 
-    /// <summary>How many of them will change another key than the one they wait for. Any thread.</summary>
+    /// <summary>The number of waiters that will modify a second key. Readable from any thread.</summary>
     public int Movers => _movers;
 
     /// <summary>The waiters in order of arrival, as a snapshot keeps them; add them again in this order.</summary>
     public IEnumerable<BlockedClient> InOrderOfArrival => _byId.Values;
 
-    /// <summary>
-    /// When the next waiter gives up; long.MaxValue when none will.
-    /// </summary>
+    /// <summary>The earliest timeout of any waiter, or long.MaxValue if there is none.</summary>
     public long EarliestDeadline => _byDeadline.Count == 0 ? long.MaxValue : _byDeadline.Min.Deadline;
 
     /// <summary>
-    /// When a waiter gives up, or may have something to claim. A leader whose clock passes it sees to an entry.
+    /// The next time at which a waiter times out or may be able to claim. The leader proposes an entry when its clock
+    /// passes this time.
     /// </summary>
     public long NextDueTime => _byWake.Count == 0 ? EarliestDeadline
         : Math.Min(EarliestDeadline, Math.Max(_byWake.Min.Time, _lookedAt + LeastWakeInterval));
@@ -120,14 +120,14 @@ internal sealed class BlockedClients
     /// <summary>How many keys are waited for.</summary>
     public int KeyCount => _byKey.Values.Sum(static byKey => byKey.Count);
 
-    /// <summary>Those whose end would be told to a consumer of a group.</summary>
+    /// <summary>The number of keys that an XREADGROUP is blocked on.</summary>
     public int GroupKeyCount => _byKey.Values.Sum(static byKey => Enumerable.Range(0, byKey.Count)
         .Count(key => byKey.ValueAt(key).Exists(static client => client.IsInGroup)));
 
-    /// <summary>Whether a key that is waited for has appeared since its waiters were served.</summary>
+    /// <summary>Whether a key has become ready since its waiters were last served.</summary>
     public bool HasReady => _ready.Count > 0;
 
-    /// <summary>The waiter, or null.</summary>
+    /// <summary>Returns the waiter with this entry id, or null.</summary>
     public BlockedClient? Find(EntryId id) => _byId.GetValueOrDefault(id);
 
     /// <summary>The waiter whose request has this token, or null.</summary>
@@ -135,14 +135,14 @@ internal sealed class BlockedClients
         _byToken.Count > 0 && _byToken.TryGetValue(SipHash.Hash(token), out BlockedClient? client)
             && token.SequenceEqual(client.Once!.Token) ? client : null;
 
-    /// <summary>The request of a waiter has a token.</summary>
+    /// <summary>Associates a waiter with the idempotency token of its request.</summary>
     public void Name(EntryId id, OnceWaiter once)
     {
         _byId[id].Once = once;
         _byToken[SipHash.Hash(once.Token)] = _byId[id];
     }
 
-    /// <summary>A command begins to wait.</summary>
+    /// <summary>Adds a waiter behind the existing ones on each of its keys.</summary>
     public void Add(BlockedClient client)
     {
         _byId.Add(client.Id, client);
@@ -158,7 +158,7 @@ internal sealed class BlockedClients
             ref List<BlockedClient> waiting = ref byKey.GetOrAdd(key, out bool existed);
             if (!existed)
                 waiting = [];
-            // A key may be named twice.
+            // A command may list the same key twice.
             if (waiting.Count == 0 || !ReferenceEquals(waiting[^1], client))
                 waiting.Add(client);
         }
@@ -173,7 +173,7 @@ internal sealed class BlockedClients
         _ready.Clear();
     }
 
-    /// <summary>A command waits no longer.</summary>
+    /// <summary>Removes a waiter from all its keys and timers.</summary>
     public void Remove(BlockedClient client)
     {
         _byId.Remove(client.Id);
@@ -195,23 +195,23 @@ internal sealed class BlockedClients
     }
 
     /// <summary>
-    /// The waiter whose deadline has passed at <paramref name="now"/> and passed first; null when there is none.
+    /// Returns the waiter with the earliest deadline if that has passed at <paramref name="now"/>; otherwise null.
     /// </summary>
     public BlockedClient? NextDue(long now) =>
         EarliestDeadline <= now ? _byId[_byDeadline.Min.Id] : null;
 
-    /// <summary>Those that may have something to claim at <paramref name="now"/>.</summary>
+    /// <summary>Returns the waiters that may be able to claim an entry at <paramref name="now"/>.</summary>
     public BlockedClient[] ToWake(long now)
     {
         _lookedAt = now;
         return _byWake.Count == 0 || _byWake.Min.Time > now ? [] : Due(now);
     }
 
-    /// <summary>By itself, because what it captures is allocated even if it is not called.</summary>
+    /// <summary>A separate method, so that the closure is allocated only when a waiter is due.</summary>
     private BlockedClient[] Due(long now) =>
         [.. _byWake.TakeWhile(waiter => waiter.Time <= now).Select(waiter => _byId[waiter.Id])];
 
-    /// <summary>There is nothing for it to claim until then.</summary>
+    /// <summary>Postpones a claiming waiter's next check until the given time.</summary>
     public void WakeLater(BlockedClient client, long time)
     {
         _byWake.Remove((client.WakeAt, client.Id));
@@ -220,8 +220,8 @@ internal sealed class BlockedClients
     }
 
     /// <summary>
-    /// A pending entry of a stream looks older than it is, or is nobody's: consumers that claim may be served after the
-    /// command.
+    /// Marks a stream as ready for claiming consumers, because a pending entry was released or its idle time was
+    /// raised.
     /// </summary>
     public void EntryAged(int database, ReadOnlySpan<byte> key)
     {
@@ -230,8 +230,8 @@ internal sealed class BlockedClients
     }
 
     /// <summary>
-    /// A key got a value other than a string, or a new entry in its stream: its waiters may be served after the
-    /// command.
+    /// Marks a key as ready because it got a non-string value or a new stream entry. Its waiters are served after the
+    /// current command.
     /// </summary>
     public void KeyAppeared(int database, ReadOnlySpan<byte> key)
     {
@@ -243,8 +243,8 @@ internal sealed class BlockedClients
     }
 
     /// <summary>
-    /// A key loses its value, or gets one of another type: consumers that wait for its stream are told after the
-    /// command.
+    /// Marks a stream as ready because it is being deleted or overwritten, so that blocked XREADGROUP commands fail
+    /// after the current command.
     /// </summary>
     public void KeyGoes(int database, ReadOnlySpan<byte> key, in RedisValue value)
     {
@@ -257,7 +257,9 @@ internal sealed class BlockedClients
         }
     }
 
-    /// <summary>All keys of a database go.</summary>
+    /// <summary>
+    /// Marks the keys of blocked XREADGROUP commands as ready, because their database is being flushed.
+    /// </summary>
     public void AllKeysGo(int database)
     {
         foreach (BlockedClient client in _byId.Values)
@@ -268,8 +270,8 @@ internal sealed class BlockedClients
     }
 
     /// <summary>
-    /// A database is about to get other keys: clients that wait for one of those, or for a stream that goes, may be
-    /// served after the command.
+    /// Marks keys as ready before a database's content is swapped: those that will exist, and streams that XREADGROUP
+    /// is blocked on.
     /// </summary>
     public void KeysChange(int database, Keyspace before, Keyspace after)
     {
@@ -283,9 +285,7 @@ internal sealed class BlockedClients
         }
     }
 
-    /// <summary>
-    /// The next key that appeared, in order of appearance, with those who wait for it in order of arrival.
-    /// </summary>
+    /// <summary>Dequeues the next ready key, with its waiters in order of arrival.</summary>
     public bool TryTakeReady(out byte[] key, out BlockedClient[] waiting)
     {
         waiting = [];

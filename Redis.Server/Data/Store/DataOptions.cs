@@ -1,20 +1,19 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Limits and encoding thresholds of the data types, named as in redis.conf. They decide how values are kept, what is
-/// refused and what is drawn at random, so all replicas must use the same at the same entry: they change by entries
-/// only.
+/// Limits and encoding thresholds of the data types, named as in redis.conf. They affect encodings, errors and random
+/// choices, so all replicas must use the same values at the same log index. Only log entries change them.
 /// </summary>
 internal sealed record DataOptions
 {
     /// <summary>proto-max-bulk-len: the longest string, in bytes.</summary>
     public long ProtoMaxBulkLen { get; init; } = 512L * 1024 * 1024;
 
-    /// <summary>list-max-listpack-size: elements a node, or -1 to -5 for 4 to 64 KiB.</summary>
+    /// <summary>list-max-listpack-size: elements per node, or -1 to -5 for 4 to 64 KiB.</summary>
     public int ListMaxListpackSize { get; init; } = -2;
 
     /// <summary>
-    /// DEBUG QUICKLIST-PACKED-THRESHOLD: from so many bytes on an element of a list has a node to itself.
+    /// DEBUG QUICKLIST-PACKED-THRESHOLD: a list element of at least this many bytes gets its own node.
     /// </summary>
     public long QuickListPackedThreshold { get; init; } = 1L << 30;
 
@@ -55,16 +54,14 @@ internal sealed record DataOptions
     /// <summary>databases</summary>
     public int Databases { get; init; } = 16;
 
-    /// <summary>once-retention: how long answers to requests with a token are kept, in milliseconds.</summary>
+    /// <summary>once-retention: how long replies to requests with a token are kept, in milliseconds.</summary>
     public long OnceRetention { get; init; } = 600_000;
 
-    /// <summary>
-    /// Whether keys are removed when they fall due, and not only when somebody touches them (DEBUG SET-ACTIVE-EXPIRE).
-    /// </summary>
+    /// <summary>Whether expired keys are removed actively, and not only on access (DEBUG SET-ACTIVE-EXPIRE).</summary>
     public bool ExpiresActively { get; init; } = true;
 
     /// <summary>
-    /// Whether scripts may call commands that block, which do not wait there (DEBUG SET-DISABLE-DENY-SCRIPTS).
+    /// Whether scripts may call blocking commands, which then return without waiting (DEBUG SET-DISABLE-DENY-SCRIPTS).
     /// </summary>
     public bool ScriptsMayBlock { get; init; }
 

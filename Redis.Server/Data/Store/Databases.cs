@@ -1,16 +1,16 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The databases of a group, each a <see cref="Keyspace"/>, and what all of them go by. One that was never used is
-/// nowhere; number 0 is always there.
+/// The databases of one Raft group, each a <see cref="Keyspace"/>, and their shared state, such as the time and the
+/// blocked clients. Database 0 always exists; the others are created on first use.
 /// </summary>
 internal sealed class Databases
 {
-    // By number. Other threads look at it: it is replaced, never changed.
+    // Sorted by number. Copy-on-write, because other threads read it.
     private volatile Keyspace[] _used;
     private readonly DueTimes _dueTimes = new();
 
-    // Those that the entry has changed so far: its end costs the same however many others there are.
+    // The databases that the current entry has modified, so that EndEntry need not visit the others.
     private readonly List<Keyspace> _changed = [];
     private long _usedMemory;
     private long _now;
@@ -24,7 +24,7 @@ internal sealed class Databases
     /// <summary>The databases that were ever used, by number.</summary>
     public ReadOnlySpan<Keyspace> Used => _used;
 
-    /// <summary>The database of this number. Application's turn only, but for number 0.</summary>
+    /// <summary>Gets or creates a database. Only on the apply thread, except for database 0.</summary>
     public Keyspace this[int number]
     {
         get
@@ -32,7 +32,7 @@ internal sealed class Databases
             Keyspace[] used = _used;
             int place = Math.Min(number, used.Length - 1);
             if (used[place].Number == number)
-                return used[place]; // nearly always, as databases are mostly used from 0 on
+                return used[place]; // fast path: databases are usually numbered without gaps
             place = PlaceOf(number);
             if (place < used.Length && used[place].Number == number)
                 return used[place];
@@ -46,7 +46,7 @@ internal sealed class Databases
         }
     }
 
-    /// <summary>Any thread.</summary>
+    /// <summary>Whether a database contains any keys. Callable from any thread.</summary>
     public bool HasKeysIn(long number) => Array.Exists(_used, used => used.Number == number && used.Count > 0);
 
     /// <summary>Cluster time in milliseconds since the Unix epoch: the time of the last entry applied.</summary>
@@ -61,17 +61,21 @@ internal sealed class Databases
         }
     }
 
-    /// <summary>What fell due before this is gone: <see cref="Now"/>, but for <see cref="KeepDueKeys"/>.</summary>
+    /// <summary>
+    /// Keys that expire before this time are treated as absent. It equals <see cref="Now"/>, except after
+    /// <see cref="KeepDueKeys"/>.
+    /// </summary>
     public long Horizon { get; private set; }
 
     /// <summary>
-    /// Until the next <see cref="Now"/> no key is treated as expired: the commands that follow come from a server that
-    /// removes such keys itself.
+    /// Disables expiry until <see cref="Now"/> is next set, for commands replicated from a server that deletes expired
+    /// keys itself.
     /// </summary>
     public void KeepDueKeys() => Horizon = long.MinValue;
 
     /// <summary>
-    /// During a read the time by this node's clock, else 0: <see cref="Now"/> stands still while no entry comes.
+    /// This node's wall clock during a read, otherwise 0. It is needed because <see cref="Now"/> advances only with log
+    /// entries.
     /// </summary>
     public long Clock
     {
@@ -83,7 +87,7 @@ internal sealed class Databases
         }
     }
 
-    /// <summary>The time as keys remember when they were used.</summary>
+    /// <summary>The current time in the 24-bit format in which keys store their last access.</summary>
     public int AccessSeconds { get; private set; }
 
     /// <summary>A time in the form of <see cref="AccessSeconds"/>.</summary>
@@ -93,33 +97,37 @@ internal sealed class Databases
     public bool LeavesAccessTimes { get; set; }
 
     /// <summary>
-    /// During a read the leader's own clock, else 0. A key that is due by it but not yet by <see cref="Now"/> sets
-    /// <see cref="MetDueKey"/>: the read must wait until cluster time has caught up.
+    /// The leader's wall clock during a read, otherwise 0. A key that has expired by this clock but not by
+    /// <see cref="Now"/> sets <see cref="MetDueKey"/>, and the read must wait for cluster time to catch up.
     /// </summary>
     public long LeaderClock { get; set; }
 
-    /// <summary>Whether a read met a key that is due by <see cref="LeaderClock"/> only; reset by the reader.</summary>
+    /// <summary>
+    /// Whether a read found a key that has expired only by <see cref="LeaderClock"/>. The reader resets it.
+    /// </summary>
     public bool MetDueKey { get; set; }
 
-    /// <summary>Gets all changes; null if nobody needs them.</summary>
+    /// <summary>The observer of all key changes, or null if there is none.</summary>
     public IKeyspaceObserver? Observer { get; private set; }
 
     /// <summary>The commands that wait for keys.</summary>
     public BlockedClients Blocked { get; } = new();
 
-    /// <summary>What requests with a token were answered.</summary>
+    /// <summary>The stored replies to requests with an idempotency token.</summary>
     public OnceAnswers Answers { get; } = new();
 
-    /// <summary>Rises with every key that is changed.</summary>
+    /// <summary>A counter that is incremented for every modification of a key.</summary>
     public long ChangedKeys { get; set; }
 
-    /// <summary>What the snapshot in progress still reads of long strings; null: there is none.</summary>
+    /// <summary>
+    /// The long strings that the snapshot in progress has yet to write; null if no snapshot is in progress.
+    /// </summary>
     public FrozenStrings? FrozenStrings { get; private set; }
 
-    /// <summary>Clients that watch keys on this node.</summary>
+    /// <summary>The number of clients on this node that watch keys.</summary>
     public int Watchers { get; private set; }
 
-    /// <summary>Keys that they watch.</summary>
+    /// <summary>The number of keys that clients on this node watch.</summary>
     public long WatchedKeys => Sum(static keyspace => keyspace.WatchedKeys);
 
     /// <summary>Number of keys. Any thread.</summary>
@@ -133,10 +141,10 @@ internal sealed class Databases
     /// <summary>The part of <see cref="UsedMemory"/> that is neither keys nor values.</summary>
     public long TableBytes => Sum(static keyspace => keyspace.TableBytes);
 
-    /// <summary>Keys removed because they were due, since start (INFO expired_keys).</summary>
+    /// <summary>Keys removed by expiry since startup (INFO expired_keys).</summary>
     public long ExpiredKeys => Sum(static keyspace => keyspace.ExpiredKeys);
 
-    /// <summary>Fields of hashes that were removed because they were due (INFO expired_subkeys).</summary>
+    /// <summary>Hash fields removed by expiry (INFO expired_subkeys).</summary>
     public long ExpiredFields => Sum(static keyspace => keyspace.ExpiredFields);
 
     /// <inheritdoc cref="Keyspace.ActivelyExpired"/>
@@ -145,18 +153,18 @@ internal sealed class Databases
             Sum(static keyspace => keyspace.ActivelyExpired.Fields));
 
     /// <summary>
-    /// Values that Redis would have freed in the background: here the garbage collector does that with all (INFO
-    /// lazyfreed_objects).
+    /// Values that Redis would have freed in the background (INFO lazyfreed_objects). Here the garbage collector frees
+    /// all values.
     /// </summary>
     public long LazilyFreed { get; private set; }
 
     /// <summary>Lookups by reads that found their key (INFO keyspace_hits).</summary>
     public long Hits => Sum(static keyspace => keyspace.Hits);
 
-    /// <summary>Lookups by reads that did not (INFO keyspace_misses).</summary>
+    /// <summary>Lookups by reads that did not find their key (INFO keyspace_misses).</summary>
     public long Misses => Sum(static keyspace => keyspace.Misses);
 
-    /// <summary>When the next key, field of a hash or answer falls due; long.MaxValue when none will.</summary>
+    /// <summary>The earliest expiry of a key, hash field or stored reply; long.MaxValue if there is none.</summary>
     public long EarliestExpiry
     {
         get
@@ -175,13 +183,13 @@ internal sealed class Databases
             keyspace.ResetStatistics();
     }
 
-    /// <summary>From now on the observer hears of changes.</summary>
+    /// <summary>Subscribes an observer to key changes.</summary>
     public void Observe(IKeyspaceObserver observer) =>
         Observer = Observer == null
             ? observer
             : new KeyspaceObservers([.. Listening.Where(other => other != observer), observer]);
 
-    /// <summary>The observer hears no more.</summary>
+    /// <summary>Unsubscribes an observer.</summary>
     public void Ignore(IKeyspaceObserver observer)
     {
         IKeyspaceObserver[] left = [.. Listening.Where(other => other != observer)];
@@ -189,8 +197,8 @@ internal sealed class Databases
     }
 
     /// <summary>
-    /// Removes keys due at <see cref="Now"/>, at most <paramref name="budget"/> of them, the same on every replica:
-    /// database by database.
+    /// Removes at most <paramref name="budget"/> keys that have expired at <see cref="Now"/>, in database order, so
+    /// that every replica removes the same ones.
     /// </summary>
     public void ExpireDue(int budget)
     {
@@ -203,10 +211,12 @@ internal sealed class Databases
         }
     }
 
-    /// <summary>A database is about to change for the first time since <see cref="EndEntry"/>.</summary>
+    /// <summary>Records a database's first modification since <see cref="EndEntry"/>.</summary>
     public void Changes(Keyspace keyspace) => _changed.Add(keyspace);
 
-    /// <summary>Ends an entry: stores what its commands have changed, and updates the memory account.</summary>
+    /// <summary>
+    /// Finishes applying a log entry: packs the values that it modified and updates the memory total.
+    /// </summary>
     public void EndEntry()
     {
         foreach (Keyspace keyspace in _changed)
@@ -221,17 +231,17 @@ internal sealed class Databases
     }
 
     /// <summary>
-    /// Whether removed keys left memory that <see cref="GiveBackMemory"/> would give back. Any thread.
+    /// Whether <see cref="GiveBackMemory"/> could reclaim fragmented memory. Readable from any thread.
     /// </summary>
     public bool HasHoles => Array.Exists(_used, static keyspace => keyspace.HasHoles);
 
     /// <summary>
-    /// Does that for a fraction of a millisecond. Entries do it as well; this is for times without any.
+    /// Defragments for a fraction of a millisecond. Applying entries does this too; call it while the log is idle.
     /// </summary>
     public void GiveBackMemory()
     {
         const int bytes = 64 * 1024;
-        EndEntry(); // a command about this node alone may have changed something
+        EndEntry(); // a node-local command may have modified a value
         if (Array.Find(_used, static keyspace => keyspace.HasHoles) is { } keyspace)
             keyspace.GiveBackMemory(bytes);
     }
@@ -248,7 +258,8 @@ internal sealed class Databases
     }
 
     /// <summary>
-    /// Takes the keys of others, which are not used any more, in place of its own: a snapshot was loaded into them.
+    /// Replaces all keys with those of <paramref name="loaded"/>, into which a snapshot was loaded. That instance must
+    /// not be used afterwards.
     /// </summary>
     public void TakeOver(Databases loaded)
     {
@@ -264,7 +275,7 @@ internal sealed class Databases
         Observer?.Flushed();
     }
 
-    /// <summary>Ends the watching of all keys of a client.</summary>
+    /// <summary>Removes all of a client's watches.</summary>
     public void Unwatch(WatchSet watches)
     {
         Watchers -= watches.Count > 0 && watches.IsOfClient ? 1 : 0;
@@ -273,7 +284,9 @@ internal sealed class Databases
         watches.Clear();
     }
 
-    /// <summary>Makes all watches dirty: a snapshot replaces entries whose changes this node never sees.</summary>
+    /// <summary>
+    /// Marks all watches dirty, because an installed snapshot skips entries whose changes this node never sees.
+    /// </summary>
     public void InvalidateWatches()
     {
         foreach (Keyspace keyspace in _used)
@@ -287,10 +300,10 @@ internal sealed class Databases
         keyspace.Watch(key, watches);
     }
 
-    /// <summary>A snapshot begins, which reads these strings while they change.</summary>
+    /// <summary>Starts copy-on-write for the long strings of a snapshot.</summary>
     public void BeginSnapshot(FrozenStrings strings) => FrozenStrings = strings;
 
-    /// <summary>No snapshot is in progress any more, if it was that of these strings.</summary>
+    /// <summary>Ends copy-on-write, unless <paramref name="strings"/> belongs to an earlier snapshot.</summary>
     public void EndSnapshot(FrozenStrings strings)
     {
         if (FrozenStrings != strings)
@@ -300,7 +313,7 @@ internal sealed class Databases
             keyspace.EndSnapshot();
     }
 
-    /// <summary>The place of a database in the array, or that of the first behind it.</summary>
+    /// <summary>Returns a database's index in the array, or the index at which to insert it.</summary>
     private int PlaceOf(int number)
     {
         Keyspace[] used = _used;
@@ -314,7 +327,7 @@ internal sealed class Databases
         return low;
     }
 
-    /// <summary>Brings up to date what is known of all databases together.</summary>
+    /// <summary>Updates the earliest expiry and the memory total from one database.</summary>
     private void Account(Keyspace keyspace)
     {
         _dueTimes.Set(keyspace.Place, keyspace.EarliestExpiry);

@@ -18,7 +18,7 @@ internal sealed class DeterministicRandom
         _s3 = SplitMix(ref state);
     }
 
-    /// <summary>Goes on as this one does, which is left where it is.</summary>
+    /// <summary>Returns an independent generator that continues with the same sequence.</summary>
     public DeterministicRandom Copy() => (DeterministicRandom)MemberwiseClone();
 
     /// <summary>The next 64 random bits.</summary>

@@ -12,12 +12,12 @@ internal struct KeyedValue<TValue>
 /// <summary>A <see cref="HashTable{TItem}"/> from byte strings to <typeparamref name="TValue"/>.</summary>
 internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
 {
-    /// <summary>The entry's number, or -1. Numbers change when an entry is removed.</summary>
+    /// <summary>Returns the key's index, or -1. Indexes change when an entry is removed.</summary>
     public int IndexOf(ReadOnlySpan<byte> key) => IndexOf(key, HashOf(key));
 
     /// <summary>
-    /// The key's value by reference, or a null reference (<see cref="Unsafe.IsNullRef{T}"/>). Good until the next add
-    /// or remove.
+    /// Returns a reference to the key's value, or a null reference (<see cref="Unsafe.IsNullRef{T}"/>). It is valid
+    /// until the next add or remove.
     /// </summary>
     public ref TValue Find(ReadOnlySpan<byte> key)
     {
@@ -25,14 +25,14 @@ internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
         return ref index < 0 ? ref Unsafe.NullRef<TValue>() : ref ValueAt(index);
     }
 
-    /// <summary>Whether the key is there.</summary>
+    /// <summary>Whether the key exists.</summary>
     public bool Contains(ReadOnlySpan<byte> key) => IndexOf(key) >= 0;
 
     /// <summary>The key's value by reference; an absent key is added (its bytes copied) with a default value.</summary>
     public ref TValue GetOrAdd(ReadOnlySpan<byte> key, out bool existed) =>
         ref ValueAt(GetOrAddIndex(key, out existed));
 
-    /// <summary>As <see cref="GetOrAdd"/>, giving the entry's number.</summary>
+    /// <summary>Like <see cref="GetOrAdd"/>, but returns the entry's index.</summary>
     public int GetOrAddIndex(ReadOnlySpan<byte> key, out bool existed)
     {
         uint hash = HashOf(key);
@@ -58,7 +58,8 @@ internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
     }
 
     /// <summary>
-    /// The entries as they are now, for reading by number: see <see cref="HashTable{TItem}.ShareWith"/>.
+    /// Returns a copy-on-write view of the current entries, readable by index only (see
+    /// <see cref="HashTable{TItem}.ShareWith"/>).
     /// </summary>
     public Dict<TValue> Freeze()
     {

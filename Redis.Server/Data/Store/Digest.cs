@@ -44,14 +44,14 @@ internal struct Digest : IEquatable<Digest>
         return all;
     }
 
-    /// <summary>Adds a part after those before it.</summary>
+    /// <summary>Adds bytes to the sequence; the order of calls matters.</summary>
     public void Add(ReadOnlySpan<byte> part)
     {
         Mix(SipHash.Hash(part));
         Mix((ulong)part.Length);
     }
 
-    /// <summary>Adds a number after the parts before it.</summary>
+    /// <summary>Adds a number to the sequence; the order of calls matters.</summary>
     public void Add(long part) => Mix((ulong)part);
 
     /// <summary>Adds a double by value (0 and -0 differ as they print differently).</summary>

@@ -1,21 +1,20 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// When something next falls due in each database. A tree of minima over their places: neither a question nor a change
-/// looks at all of them.
+/// The earliest expiry time of each database, in a tournament tree, so that queries and updates take logarithmic time.
 /// </summary>
 internal sealed class DueTimes
 {
-    // Node 1 is the root; below node n are 2n and 2n + 1. The second half are the places.
+    // Node 1 is the root, and the children of node n are 2n and 2n + 1. The second half of the array holds the leaves.
     private long[] _soonest = [long.MaxValue, long.MaxValue];
     private int _count = 1;
 
-    /// <summary>The soonest of all; long.MaxValue: nothing falls due.</summary>
+    /// <summary>The earliest expiry in any database, or long.MaxValue if there is none.</summary>
     public long Soonest => _soonest[1];
 
     private int FirstPlace => _soonest.Length / 2;
 
-    /// <summary>A database comes between the others, or behind them. Nothing falls due in it yet.</summary>
+    /// <summary>Inserts a leaf for a new database, which has no expiries yet.</summary>
     public void Insert(int place)
     {
         if (_count == FirstPlace)
@@ -40,7 +39,7 @@ internal sealed class DueTimes
         }
     }
 
-    /// <summary>The first place where something falls due before this, or -1.</summary>
+    /// <summary>Returns the index of the first database with an expiry before the given time, or -1.</summary>
     public int FirstBefore(long time)
     {
         if (Soonest >= time)
@@ -51,7 +50,7 @@ internal sealed class DueTimes
         return node - FirstPlace;
     }
 
-    /// <summary>The tree becomes the left half of one twice as large.</summary>
+    /// <summary>Doubles the tree. The old tree becomes the left subtree of the new root.</summary>
     private void Grow()
     {
         long[] larger = new long[2 * _soonest.Length];

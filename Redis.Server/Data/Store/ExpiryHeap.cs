@@ -1,9 +1,8 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The expiring keys, soonest first: a four-way heap of (time, entry number) over the keyspace's table, whose entries
-/// know their place here. Equal times are ordered by key, so the order is the same on every replica, however its heap
-/// came about.
+/// The keys with an expiry, earliest first: a 4-ary heap of (time, key index). Each <see cref="KeyEntry"/> stores its
+/// heap position. Ties are broken by key name, so the order is the same on every replica however its heap was built.
 /// </summary>
 internal sealed class ExpiryHeap
 {
@@ -32,7 +31,7 @@ internal sealed class ExpiryHeap
     /// <summary>Entry number of the key that expires soonest.</summary>
     public int EarliestEntry => _items[0].Entry;
 
-    /// <summary>Sum of all expiry times less <paramref name="now"/> (INFO's avg_ttl).</summary>
+    /// <summary>The mean remaining time to live at <paramref name="now"/> (INFO's avg_ttl).</summary>
     public double AverageTtl(long now)
     {
         double sum = 0;
@@ -41,10 +40,10 @@ internal sealed class ExpiryHeap
         return Count == 0 ? 0 : sum / Count;
     }
 
-    /// <summary>The time of an entry with an expiry.</summary>
+    /// <summary>Returns the expiry time for a non-zero <see cref="KeyEntry.ExpirySlot"/>.</summary>
     public long TimeOf(int slot) => _items[slot - 1].At;
 
-    /// <summary>Gives entry <paramref name="entry"/> an expiry or another one.</summary>
+    /// <summary>Sets or changes the expiry of the key at index <paramref name="entry"/>.</summary>
     public void Set(int entry, long at)
     {
         int slot = _keys.EntryAt(entry).ExpirySlot - 1;
@@ -58,7 +57,7 @@ internal sealed class ExpiryHeap
         Settle(slot, new Item { At = at, Entry = entry });
     }
 
-    /// <summary>Takes entry <paramref name="entry"/>'s expiry away; false if it had none.</summary>
+    /// <summary>Removes the expiry of the key at index <paramref name="entry"/>; false if it had none.</summary>
     public bool Remove(int entry)
     {
         ref KeyEntry key = ref _keys.EntryAt(entry);
@@ -74,10 +73,10 @@ internal sealed class ExpiryHeap
         return true;
     }
 
-    /// <summary>The table gave an entry another number.</summary>
+    /// <summary>Updates a heap item after its key moved to another index in the table.</summary>
     public void Renumber(int slot, int entry) => _items[slot - 1].Entry = entry;
 
-    /// <summary>Forgets all, with the keys.</summary>
+    /// <summary>Empties the heap. The key table must be cleared with it.</summary>
     public void Clear()
     {
         Count = 0;

@@ -3,8 +3,8 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// When names expire: a table to find one, and an order to find those that are due. The names are the fields of a hash
-/// (HEXPIRE), or, for the keyspace, the keys of hashes that have such fields.
+/// Expiry times by name, indexed both by name and by time. The names are the fields of a hash (HEXPIRE) or, in a
+/// keyspace, the keys of hashes that have such fields.
 /// </summary>
 internal sealed class ExpiryTable
 {
@@ -21,7 +21,7 @@ internal sealed class ExpiryTable
 
     public long MemoryBytes => _times.TableBytes + _order.MemoryBytes + Count * 40L;
 
-    /// <summary>Name number <paramref name="index"/>, in no order that means anything.</summary>
+    /// <summary>Returns the name at an index. The order is arbitrary.</summary>
     public ReadOnlySpan<byte> NameAt(int index) => _times.KeyAt(index);
 
     /// <summary>When name number <paramref name="index"/> expires.</summary>
@@ -35,7 +35,8 @@ internal sealed class ExpiryTable
     }
 
     /// <summary>
-    /// Whether the name is due at <paramref name="now"/>; like a key, it still lives in the millisecond of its expiry.
+    /// Whether the name has expired at <paramref name="now"/>. Like a key, it is still live in the millisecond of its
+    /// expiry.
     /// </summary>
     public bool IsDue(ReadOnlySpan<byte> name, long now)
     {

@@ -1,8 +1,8 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The long strings that a snapshot in progress has yet to write, whichever keys of whichever databases hold them by
-/// now.
+/// The long strings that a snapshot in progress has yet to write. They are tracked by buffer, because they may move to
+/// other keys or databases meanwhile.
 /// </summary>
 internal sealed class FrozenStrings
 {
@@ -14,7 +14,7 @@ internal sealed class FrozenStrings
 
     public void Clear() => _strings.Clear();
 
-    /// <summary>Some bytes of a string are about to change in place, so they are saved.</summary>
+    /// <summary>Saves a range of a string for the snapshot before it is modified in place.</summary>
     public void Save(Span<byte> buffer, int start, int count)
     {
         foreach (FrozenString frozen in _strings)

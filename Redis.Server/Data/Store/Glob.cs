@@ -1,8 +1,8 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Redis's glob patterns (stringmatchlen): * ? [a-z] [^a] and \ to quote. Iterative: only the last star is ever tried
-/// again, so a pattern costs at most its length times the text's.
+/// Redis's glob patterns (stringmatchlen): * ? [a-z] [^a], with \ as the escape. Only the last star backtracks, so
+/// matching takes at most pattern length times text length steps.
 /// </summary>
 internal static class Glob
 {

@@ -3,13 +3,17 @@ using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Data;
 
-/// <summary>
-/// A hash table of items that know their own keys. Entries lie densely in chunks, numbered 0 to Count - 1: an added one
-/// goes to the end, and the last one takes the place of a removed one. So a random entry is one index away, and the
-/// order depends only on what was done, not on hashes: items written out in order and added again in that order make an
-/// equal table (a restored replica picks the same SPOP member). Buckets hold entry numbers and are rehashed in steps, a
-/// few with each change; <see cref="Scan"/> has the guarantees of Redis's SCAN under any growth and shrinking.
-/// </summary>
+/// <summary>A hash table with a deterministic order, whose items contain their keys.</summary>
+/// <remarks>
+/// Entries are stored densely in chunks, at indexes 0 to Count - 1. A new entry is appended, and the last entry fills
+/// the gap of a removed one. A random entry can thus be picked in constant time, and the order depends only on the
+/// operations, not on hashes. Saving and reloading the items in order gives an equal table, so a restored replica picks
+/// the same SPOP member.
+/// <para>
+/// Buckets hold entry indexes and are rehashed incrementally, a few with each change. <see cref="Scan"/> keeps the
+/// guarantees of Redis's SCAN while the table grows or shrinks.
+/// </para>
+/// </remarks>
 internal abstract class HashTable<TItem>
     where TItem : struct
 {
@@ -23,13 +27,14 @@ internal abstract class HashTable<TItem>
     private const int OwnBytes = 72 + 2 * ArrayHeader;
     private const int ArrayHeader = 24;
 
-    private Entry[][] _chunks = []; // the last ones may be null: room for more
+    private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
     private int _chunkCount;
     private int[] _buckets = new int[MinBuckets];
     private int[]? _target;
     private int _migrated;
 
-    // Chunks that a frozen copy still reads: copied before an item in them changes. Links are not what a copy reads.
+    // Marks the chunks that a frozen copy shares. They are copied before an item changes. Links may change freely,
+    // because the copy does not read them.
     private bool[]? _isShared;
 
     protected struct Entry
@@ -45,14 +50,15 @@ internal abstract class HashTable<TItem>
     public int Count { get; private set; }
 
     /// <summary>
-    /// Bytes the table itself takes, keys and values not counted. Any thread: while the table grows, about.
+    /// The table's own bytes, excluding keys and values. Readable from any thread, but approximate while the table
+    /// grows.
     /// </summary>
     public long TableBytes
     {
         get
         {
             Entry[][] chunks = _chunks;
-            int count = Math.Min(_chunkCount, chunks.Length); // the two may belong to different moments
+            int count = Math.Min(_chunkCount, chunks.Length); // the two reads may race with a resize
             // only the first chunk starts small
             long entries = count == 1 ? chunks[0]?.Length ?? 0 : (long)count * ChunkSize;
             return OwnBytes + entries * Unsafe.SizeOf<Entry>() + (8L * chunks.Length) + ((long)count * ArrayHeader)
@@ -60,23 +66,20 @@ internal abstract class HashTable<TItem>
         }
     }
 
-    /// <summary>Bytes of a table for each entry, on average: itself, and one to two buckets.</summary>
+    /// <summary>The average table overhead per entry: the entry itself and one to two buckets.</summary>
     public static int BytesAnEntry => Unsafe.SizeOf<Entry>() + 6;
 
-    /// <summary>Whether buckets are on the way to a larger or smaller table.</summary>
+    /// <summary>Whether an incremental rehash is in progress.</summary>
     public bool IsRehashing => _target != null;
 
-    /// <summary>
-    /// Whether there is a frozen copy that may still read these values: bytes in them must not be changed in place.
-    /// </summary>
+    /// <summary>Whether a frozen copy may still read the values, which then must not be modified in place.</summary>
     public bool IsShared => _isShared != null;
 
     /// <summary>
-    /// Follows the chains of several hashes side by side, a link of each in turn, so that memory is waited for once for
-    /// all of them.
+    /// Looks up several hashes with interleaved chain walks and prefetching, so that their cache misses overlap.
     /// </summary>
-    /// <param name="hashes">At most 32.</param>
-    /// <param name="links">Of each one more than the number of the first entry with that hash; 0: there is none.</param>
+    /// <param name="hashes">At most 32 hashes.</param>
+    /// <param name="links">Receives, for each hash, the index + 1 of the first entry with that hash, or 0.</param>
     public void FindTogether(ReadOnlySpan<uint> hashes, Span<int> links)
     {
         for (int i = 0; i < hashes.Length; i++)
@@ -135,7 +138,7 @@ internal abstract class HashTable<TItem>
         Step();
     }
 
-    /// <summary>Gives entries other numbers: entry i becomes entry <paramref name="numbers"/>[i].</summary>
+    /// <summary>Permutes the entries: entry i moves to index <paramref name="numbers"/>[i].</summary>
     public virtual void Renumber(ReadOnlySpan<int> numbers)
     {
         Entry[][] old = _chunks;
@@ -157,9 +160,7 @@ internal abstract class HashTable<TItem>
         }
     }
 
-    /// <summary>
-    /// Makes an empty table as large as so many entries will need, so that it need not grow step by step.
-    /// </summary>
+    /// <summary>Presizes the buckets of an empty table, to avoid rehashing while it is filled.</summary>
     public void Reserve(int count)
     {
         if (Count == 0 && _target == null && count > _buckets.Length)
@@ -179,11 +180,10 @@ internal abstract class HashTable<TItem>
     }
 
     /// <summary>
-    /// One step of SCAN (Redis's dictScan, Pieter Noordhuis's reverse binary iteration): appends the numbers of a
-    /// bucket's entries to <paramref name="found"/> and returns the next cursor, 0 at the end. Every entry that is
-    /// there from start to end is seen, whatever is added, removed or rehashed in between; some may be seen twice. The
-    /// buckets are those that the entries need, not those there are: scripts scan, and tables with equal entries have
-    /// to answer alike on all nodes.
+    /// One step of SCAN (Redis's dictScan, Pieter Noordhuis's reverse binary iteration): appends the indexes of one
+    /// bucket's entries to <paramref name="found"/> and returns the next cursor, 0 at the end. Every entry that exists
+    /// throughout the scan is returned at least once. The cursor uses a bucket count derived from <see cref="Count"/>,
+    /// not the actual one, because scripts can scan and must get the same result on every replica.
     /// </summary>
     public ulong Scan(ulong cursor, List<int> found)
     {
@@ -196,7 +196,7 @@ internal abstract class HashTable<TItem>
         return Reverse(Reverse(cursor | ~mask) + 1);
     }
 
-    /// <summary>As <see cref="Scan"/>, by the buckets there are: how release 0.1.0 scans.</summary>
+    /// <summary>Like <see cref="Scan"/>, but over the actual buckets, as release 0.1.0 scans.</summary>
     public ulong ScanBuckets(ulong cursor, List<int> found)
     {
         int[] small = _buckets, large = _buckets;
@@ -220,7 +220,7 @@ internal abstract class HashTable<TItem>
 
     public static uint HashOf(ReadOnlySpan<byte> key) => (uint)SipHash.Hash(key);
 
-    /// <summary>The entry of a number.</summary>
+    /// <summary>Returns the entry at an index.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     protected ref Entry At(int index) => ref _chunks[index >> ChunkBits][index & (ChunkSize - 1)];
 
@@ -235,7 +235,7 @@ internal abstract class HashTable<TItem>
         return ref _target[hash & (uint)(_target.Length - 1)];
     }
 
-    /// <summary>Adds an item whose key is not there; its number.</summary>
+    /// <summary>Adds an item whose key is not in the table, and returns its index.</summary>
     protected int Add(in TItem item, uint hash)
     {
         if (_target == null && Count >= _buckets.Length && _buckets.Length < 1 << 30)
@@ -256,8 +256,8 @@ internal abstract class HashTable<TItem>
     }
 
     /// <summary>
-    /// Lets another, empty table read the entries as they are now, by number, in the time it takes to copy one
-    /// reference for 1024 of them. Changes to this table copy what they meet first.
+    /// Gives an empty table a copy-on-write view of the current entries, readable by index. It copies only one
+    /// reference per 1024 entries.
     /// </summary>
     protected void ShareWith(HashTable<TItem> copy)
     {
@@ -268,7 +268,7 @@ internal abstract class HashTable<TItem>
         copy.Count = Count;
     }
 
-    /// <summary>Gives this table a chunk of its own in place of one it shares.</summary>
+    /// <summary>Copies the chunk that contains an index if it is shared with a frozen copy.</summary>
     protected void Own(int index)
     {
         int chunk = index >> ChunkBits;
@@ -285,7 +285,8 @@ internal abstract class HashTable<TItem>
     }
 
     /// <summary>
-    /// The entries that were in a bucket if there were so many: here they may be in several, or beside others.
+    /// Collects the entries of a virtual bucket under <paramref name="mask"/>. They may be spread over several actual
+    /// buckets, or share one with other entries.
     /// </summary>
     private void Collect(int[] buckets, ulong bucket, ulong mask, List<int> found)
     {
@@ -341,8 +342,8 @@ internal abstract class HashTable<TItem>
     {
         if (_target == null)
             return;
-        // A table that shrinks is nearly empty: its buckets cost little, and there may be few further changes to move
-        // them.
+        // Shrinking takes larger steps: the buckets are mostly empty, and few further changes may come to drive the
+        // rehash.
         int step = _target.Length > _buckets.Length ? GrowingStep : ShrinkingStep;
         int end = Math.Min(_migrated + step, _buckets.Length);
         while (_migrated < end)

@@ -1,17 +1,19 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// What the table of a keyspace knows of one key: twelve bytes. The rest is in its record, or apart
-/// (<see cref="KeyTable"/>).
+/// The 12-byte table entry of one key. Its name and value are in a record, or in an <see cref="ApartValue"/> (see
+/// <see cref="KeyTable"/>).
 /// </summary>
 internal struct KeyEntry
 {
     private const uint ApartFlag = 1u << 31;
 
-    /// <summary>0: the key does not expire; else its place in the <see cref="ExpiryHeap"/>, plus 1.</summary>
+    /// <summary>The key's position in the <see cref="ExpiryHeap"/> plus 1, or 0 if it does not expire.</summary>
     public int ExpirySlot;
 
-    /// <summary>The last snapshot that has this key (see <see cref="Keyspace.SnapshotEpoch"/>).</summary>
+    /// <summary>
+    /// The epoch of the last snapshot that saved this key (see <see cref="Keyspace.SnapshotEpoch"/>).
+    /// </summary>
     public byte SnapshotEpoch;
 
     private byte _accessHigh;
@@ -19,8 +21,8 @@ internal struct KeyEntry
     private uint _place;
 
     /// <summary>
-    /// When the key was last used: seconds of cluster time, 24 bits, as OBJECT IDLETIME needs. Local to this node,
-    /// never digested.
+    /// The last access time in seconds, truncated to 24 bits, for OBJECT IDLETIME. It is local to this node and not
+    /// part of any digest.
     /// </summary>
     public int AccessSeconds
     {
@@ -32,17 +34,17 @@ internal struct KeyEntry
         }
     }
 
-    /// <summary>Whether the value is an object of its own.</summary>
+    /// <summary>Whether the value is an <see cref="ApartValue"/> instead of being packed in a record.</summary>
     public readonly bool IsApart => (_place & ApartFlag) != 0;
 
-    /// <summary>The record with name and value, where the value is not apart.</summary>
+    /// <summary>The address of the record with the name and value, unless <see cref="IsApart"/>.</summary>
     public uint Record
     {
         readonly get => _place;
         set => _place = value;
     }
 
-    /// <summary>The number of the value that is apart.</summary>
+    /// <summary>The index of the <see cref="ApartValue"/>, if <see cref="IsApart"/>.</summary>
     public int Apart
     {
         readonly get => (int)(_place & ~ApartFlag);

@@ -3,13 +3,13 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The keys of a database and their values. A key with a small value is one record in a large block
-/// (<see cref="RecordArena"/>), and no object. Any other value is apart. So is a small collection while an entry
-/// changes it; <see cref="EndEntry"/> puts it back.
+/// The keys and values of a database. A key with a small value is packed into one record of a <see cref="RecordArena"/>
+/// and needs no heap object. Any other value is stored "apart", as an <see cref="ApartValue"/>. A small collection is
+/// also apart while a log entry modifies it, and <see cref="EndEntry"/> packs it again.
 /// </summary>
 internal sealed class KeyTable : HashTable<KeyEntry>
 {
-    // How many bytes are moved for each entry while blocks are being emptied.
+    // Bytes of records moved per log entry during defragmentation.
     private const int MoveStep = 512;
 
     private readonly RecordArena _records;
@@ -28,12 +28,12 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// <summary>Bytes of keys and values. Any thread.</summary>
     public long DataBytes => _records.UsedBytes + _apartBytes;
 
-    /// <summary>The key's number, or -1. Numbers change when a key is removed.</summary>
+    /// <summary>Returns the key's index, or -1. Indexes change when a key is removed.</summary>
     public int IndexOf(ReadOnlySpan<byte> key) => IndexOf(key, HashOf(key));
 
     /// <summary>
-    /// What is known of the key, or a null reference (<see cref="Unsafe.IsNullRef{T}"/>). Good until the next add or
-    /// remove.
+    /// Returns a reference to the key's entry, or a null reference (<see cref="Unsafe.IsNullRef{T}"/>). It is valid
+    /// until the next add or remove.
     /// </summary>
     public ref KeyEntry Find(ReadOnlySpan<byte> key, out int index)
     {
@@ -41,16 +41,16 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return ref index < 0 ? ref Unsafe.NullRef<KeyEntry>() : ref EntryAt(index);
     }
 
-    /// <summary>What is known of key number <paramref name="index"/>.</summary>
+    /// <summary>Returns the table entry of the key at an index.</summary>
     public ref KeyEntry EntryAt(int index) => ref At(index).Item;
 
-    /// <summary>The name of key number <paramref name="index"/>, good until the entry ends.</summary>
+    /// <summary>Returns the name of the key at an index. It is valid until <see cref="EndEntry"/>.</summary>
     public ReadOnlySpan<byte> KeyAt(int index) => NameOf(in EntryAt(index));
 
-    /// <summary>The key's number; an absent key is added without a value.</summary>
-    /// <param name="key">The key.</param>
-    /// <param name="existed">Whether it was there.</param>
-    /// <param name="room">Bytes of the value that an added key is about to get.</param>
+    /// <summary>Returns the key's index, adding the key without a value if it is absent.</summary>
+    /// <param name="key">The key's name.</param>
+    /// <param name="existed">Whether the key already existed.</param>
+    /// <param name="room">The expected size of a new key's value, to reserve in its record.</param>
     public int GetOrAdd(ReadOnlySpan<byte> key, out bool existed, int room = 0)
     {
         uint hash = HashOf(key);
@@ -64,7 +64,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return Add(entry, hash);
     }
 
-    /// <summary>Adds a key with its value, as a snapshot has them; its number, or -1 when it is there.</summary>
+    /// <summary>Adds a key loaded from a snapshot. Returns its index, or -1 if it already exists.</summary>
     public int TryAdd(byte[] key, in RedisValue value)
     {
         uint hash = HashOf(key);
@@ -87,7 +87,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return Add(entry, hash);
     }
 
-    /// <summary>The value of key number <paramref name="index"/>, for reading. Good until the entry ends.</summary>
+    /// <summary>Returns the value at an index, for reading. It is valid until <see cref="EndEntry"/>.</summary>
     public RedisValue ValueAt(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
@@ -111,8 +111,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     }
 
     /// <summary>
-    /// As <see cref="ValueAt"/>, but none where the value is in a record: those are small, no streams, and nothing in
-    /// them expires.
+    /// Like <see cref="ValueAt"/>, but returns none for a value packed in a record. Those are never large, streams, or
+    /// hashes with expiring fields.
     /// </summary>
     public RedisValue ApartValueAt(int index)
     {
@@ -120,14 +120,12 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return entry.IsApart ? _apart[entry.Apart].Value : default;
     }
 
-    /// <summary>
-    /// Gives key number <paramref name="index"/> another value, or the one that was changed in place.
-    /// </summary>
+    /// <summary>Replaces the value at an index, or stores one that was modified in place.</summary>
     public void SetValue(int index, in RedisValue value)
     {
         ref KeyEntry entry = ref EntryAt(index);
         Span<byte> scratch = stackalloc byte[PackedForm.MostIntegerBytes];
-        // What may still grow or change by way of this value goes into a record when the entry ends.
+        // A value that may still be modified through this reference is not packed until the log entry ends.
         if (!value.CanChange && value.Pack(scratch) is { FitsRecord: true } form && TrySetRecord(ref entry, form))
             return;
         if (!entry.IsApart)
@@ -140,10 +138,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         Changing(entry.Apart);
     }
 
-    /// <summary>
-    /// Gives key number <paramref name="index"/> a string; one that is apart is written over the former one's memory
-    /// where it fits.
-    /// </summary>
+    /// <summary>Sets the value at an index to a string, reusing the memory of the previous string if it fits.</summary>
     public void SetString(int index, PackedForm form)
     {
         ref KeyEntry entry = ref EntryAt(index);
@@ -178,7 +173,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     }
 
     /// <summary>
-    /// First half of the end of a log entry: puts small values that it has changed back into records.
+    /// The first phase of finishing a log entry: packs the small values that it modified back into records.
     /// </summary>
     public void PutBack()
     {
@@ -188,7 +183,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     }
 
     /// <summary>
-    /// Second half, once no other table uses values of this one (MOVE): frees what the entry has removed.
+    /// The second phase: frees the records that the log entry removed. All tables must finish the first phase before
+    /// this, because MOVE can leave one referring to another's records.
     /// </summary>
     public void EndEntry()
     {
@@ -198,12 +194,12 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             MoveTogether(MoveStep);
     }
 
-    /// <summary>Whether <see cref="MoveTogether"/> would give memory back. Any thread.</summary>
+    /// <summary>Whether <see cref="MoveTogether"/> could reclaim memory. Readable from any thread.</summary>
     public bool HasHoles => _records.IsSparse || _records.IsEmptying;
 
     /// <summary>
-    /// Moves records of about so many bytes out of blocks that are given back once they are empty. Between entries
-    /// only.
+    /// Defragments: moves about <paramref name="bytes"/> of records out of old blocks, which are released once empty.
+    /// Call it only between log entries.
     /// </summary>
     public void MoveTogether(int bytes)
     {
@@ -221,9 +217,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
     }
 
-    /// <summary>
-    /// Bytes that key number <paramref name="index"/> takes with its value and its place in the table.
-    /// </summary>
+    /// <summary>Returns the memory used by the key at an index, including its value and table entry.</summary>
     public long BytesOf(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
@@ -231,7 +225,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             (entry.IsApart ? _apart[entry.Apart].Bytes : _records.HeaderAt(entry.Record).Units * RecordArena.Unit);
     }
 
-    /// <summary>Asks for the names and values that some hashes lead to, or the way to them.</summary>
+    /// <summary>Prefetches the records, or the apart slots, of the keys with these hashes.</summary>
     public void PrefetchValues(ReadOnlySpan<uint> hashes)
     {
         Span<int> links = _prefetched.AsSpan(0, hashes.Length);
@@ -243,7 +237,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
     }
 
-    /// <summary>The same of key number <paramref name="index"/>.</summary>
+    /// <summary>Prefetches the record, or the apart slot, of the key at an index.</summary>
     public void PrefetchValue(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
@@ -298,7 +292,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     }
 
     /// <summary>
-    /// Puts a value into the key's record, or into another one where it takes more or less room. False: there is none.
+    /// Stores a value in the key's record, or in a new record if the size differs. Returns false if no record can be
+    /// allocated.
     /// </summary>
     private bool TrySetRecord(ref KeyEntry entry, PackedForm form)
     {
@@ -365,7 +360,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             _changing.Add(number);
     }
 
-    /// <summary>Puts a value that was changed into a record, if it is small.</summary>
+    /// <summary>
+    /// Packs a modified value into a record if it is small enough; otherwise detaches it from its old record.
+    /// </summary>
     private void Settle(int number)
     {
         ref ApartValue apart = ref _apart[number];

@@ -3,10 +3,10 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// All keys of one database: a pure state machine. Time comes in as <see cref="Databases.Now"/>. Reads change nothing
-/// that replicas could see: a key that is due is absent to them but stays until an entry removes it. Every change
-/// passes <see cref="FindForWrite(ReadOnlySpan{byte})"/>, <see cref="Set"/>, <see cref="Store"/>, <see cref="Remove"/>
-/// or an expiry method, which save the old value to a snapshot in progress first.
+/// The keys of one database, as a deterministic state machine whose time is <see cref="Databases.Now"/>. Reads never
+/// change replicated state: an expired key ("due") appears absent, but stays until a log entry removes it. Every
+/// modification goes through <see cref="FindForWrite(ReadOnlySpan{byte})"/>, <see cref="Set"/>, <see cref="Store"/>,
+/// <see cref="Remove"/> or an expiry method, so that a snapshot in progress can save the old value first.
 /// </summary>
 internal sealed class Keyspace
 {
@@ -26,13 +26,13 @@ internal sealed class Keyspace
         _expiries = new ExpiryHeap(_keys);
     }
 
-    /// <summary>Which database it is.</summary>
+    /// <summary>The database number, as used by SELECT.</summary>
     public int Number { get; }
 
-    /// <summary>Its place among the databases that are used.</summary>
+    /// <summary>The index of this database in <see cref="Databases.Used"/>.</summary>
     public int Place { get; set; }
 
-    /// <summary>Number of keys, due ones that are not yet removed included (DBSIZE).</summary>
+    /// <summary>The number of keys, including expired ones that are not yet removed (DBSIZE).</summary>
     public int Count => _keys.Count;
 
     /// <summary>Number of keys with an expiry.</summary>
@@ -41,7 +41,7 @@ internal sealed class Keyspace
     /// <summary>Number of hashes whose fields expire.</summary>
     public int HashesWithExpiry => _fieldExpiries.Count;
 
-    /// <summary>When the next key, or field of a hash, falls due; long.MaxValue when none will.</summary>
+    /// <summary>The earliest expiry of a key or hash field; long.MaxValue if there is none.</summary>
     public long EarliestExpiry => Math.Min(_expiries.EarliestTime, _fieldExpiries.Earliest);
 
     /// <summary>Mean remaining life of the expiring keys in milliseconds.</summary>
@@ -51,40 +51,40 @@ internal sealed class Keyspace
     public long UsedMemory => _keys.DataBytes + _keys.TableBytes + _expiries.TableBytes + _fieldExpiries.MemoryBytes +
         (Slots?.MemoryBytes ?? 0);
 
-    /// <summary>The keys of each hash slot; null while nobody shares the slots.</summary>
+    /// <summary>The index of keys by hash slot; null unless the slots are shared with other groups.</summary>
     public SlotIndex? Slots { get; private set; }
 
     /// <summary>The part of <see cref="UsedMemory"/> that is neither keys nor values.</summary>
     public long TableBytes => UsedMemory - _keys.DataBytes;
 
-    /// <summary>Number of the snapshot in progress or of the last one; keys remember the last that has them.</summary>
+    /// <summary>The epoch of the current or last snapshot. A key with this epoch needs no saving.</summary>
     public byte SnapshotEpoch { get; private set; }
 
-    /// <summary>Keys removed because they were due, since start (INFO expired_keys).</summary>
+    /// <summary>Keys removed by expiry since startup (INFO expired_keys).</summary>
     public long ExpiredKeys { get; private set; }
 
-    /// <summary>Fields of hashes that were removed because they were due (INFO expired_subkeys).</summary>
+    /// <summary>Hash fields removed by expiry (INFO expired_subkeys).</summary>
     public long ExpiredFields { get; private set; }
 
     /// <summary>The part of those keys and fields that no command met (INFO expired_keys_active).</summary>
     public (long Keys, long Fields) ActivelyExpired { get; private set; }
 
-    /// <summary>Keys that somebody watches on this node.</summary>
+    /// <summary>The number of keys that clients on this node watch.</summary>
     public int WatchedKeys => _watched?.Count ?? 0;
 
     /// <summary>Lookups by reads that found their key (INFO keyspace_hits).</summary>
     public long Hits { get; private set; }
 
-    /// <summary>Lookups by reads that did not (INFO keyspace_misses).</summary>
+    /// <summary>Lookups by reads that did not find their key (INFO keyspace_misses).</summary>
     public long Misses { get; private set; }
 
     /// <summary>
-    /// Prepares lookups of several keys. Each follows a chain through memory (bucket, entry, record) that is rarely
-    /// in the cache; for keys that are known ahead all the chains are waited for together.
+    /// Prefetches several keys. A lookup follows bucket, entry and record, each usually a cache miss; doing this for
+    /// several keys at once overlaps the misses.
     /// </summary>
     public void PrefetchKeys(ReadOnlySpan<uint> hashes) => _keys.PrefetchValues(hashes);
 
-    /// <summary>The key's value for reading; none when it is absent or due.</summary>
+    /// <summary>Returns the key's value for reading; none if the key is absent or expired.</summary>
     public RedisValue Find(ReadOnlySpan<byte> key)
     {
         ref KeyEntry entry = ref _keys.Find(key, out int index);
@@ -100,7 +100,9 @@ internal sealed class Keyspace
         return _keys.ValueAt(index);
     }
 
-    /// <summary>Counts a lookup of a command that finds the value in its own way.</summary>
+    /// <summary>
+    /// Counts a hit or miss for a command that does its own lookup, and optionally publishes a keymiss event.
+    /// </summary>
     public void Answered(ReadOnlySpan<byte> key, bool isFound, bool tells = true)
     {
         Hits += isFound ? 1 : 0;
@@ -110,7 +112,8 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// As <see cref="Find"/>, but not a use of the key: no hit or miss, no access time (OBJECT, TYPE, SCAN, DEBUG).
+    /// Like <see cref="Find"/>, but without counting a hit or miss or updating the access time (OBJECT, TYPE, SCAN,
+    /// DEBUG).
     /// </summary>
     public RedisValue Peek(ReadOnlySpan<byte> key)
     {
@@ -118,12 +121,12 @@ internal sealed class Keyspace
         return Unsafe.IsNullRef(ref entry) || IsGone(in entry, index) ? default : _keys.ValueAt(index);
     }
 
-    /// <summary>The key's value for changing it in place; none when absent. A due key is removed.</summary>
+    /// <summary>Returns the key's value for modifying in place; none if absent. Removes an expired key.</summary>
     public RedisValue FindForWrite(ReadOnlySpan<byte> key) => FindForWrite(key, out _);
 
     /// <summary>
-    /// As <see cref="FindForWrite(ReadOnlySpan{byte})"/>; <paramref name="entry"/> is for <see cref="Store"/> and good
-    /// until a key is added or removed.
+    /// Like <see cref="FindForWrite(ReadOnlySpan{byte})"/>, and also returns the key's index for <see cref="Store"/>.
+    /// The index is valid until a key is added or removed.
     /// </summary>
     public RedisValue FindForWrite(ReadOnlySpan<byte> key, out int entry)
     {
@@ -145,7 +148,8 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// The buffer of a string that was found for writing, of which so many bytes are about to change.
+    /// Returns the buffer of a string that was found for writing, after saving the range to be modified for any
+    /// snapshot in progress.
     /// </summary>
     public Span<byte> BufferForChange(in RedisValue value, int start, int count)
     {
@@ -160,7 +164,7 @@ internal sealed class Keyspace
     public void Store(int entry, RedisValue value) => _keys.SetValue(entry, value);
 
     /// <summary>
-    /// Gives the key a value, whatever it had before; its expiry goes unless <paramref name="keepExpiry"/>.
+    /// Sets a key, replacing any value. Its expiry is removed unless <paramref name="keepExpiry"/> is true.
     /// </summary>
     public void Set(ReadOnlySpan<byte> key, RedisValue value, bool keepExpiry = false)
     {
@@ -169,7 +173,7 @@ internal sealed class Keyspace
         if (value.Object == null)
             return;
         if (isNew)
-        // like Redis, a value that replaces another one wakes nobody
+        // As in Redis, only a new key wakes blocked clients.
         {
             _databases.Blocked.KeyAppeared(Number, key);
         }
@@ -178,7 +182,7 @@ internal sealed class Keyspace
             WatchFields(key, hash);
     }
 
-    /// <summary>Gives the key a string, written over the old one's memory where it fits.</summary>
+    /// <summary>Sets a key to a string, reusing the previous value's memory if it fits.</summary>
     public void SetString(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool keepExpiry = false)
     {
         PackedForm form = PackedForm.OfString(value, stackalloc byte[PackedForm.MostIntegerBytes]);
@@ -186,12 +190,12 @@ internal sealed class Keyspace
         _keys.SetString(entry, form);
     }
 
-    /// <summary>Removes the key; false when it is absent or was due (then it is removed as expired).</summary>
-    /// <param name="key">The key.</param>
+    /// <summary>Removes a key. Returns false if it is absent or expired; an expired key is removed as such.</summary>
+    /// <param name="key">The key's name.</param>
     /// <param name="isLazy">Whether a large value counts as freed in the background (UNLINK).</param>
     public bool Remove(ReadOnlySpan<byte> key, bool isLazy = false)
     {
-        const int mostFreedAtOnce = 64; // by Redis
+        const int mostFreedAtOnce = 64; // Redis's LAZYFREE_THRESHOLD
         int entry = _keys.IndexOf(key);
         if (entry < 0)
             return false;
@@ -208,7 +212,7 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// When the key expires: absolute milliseconds, or -1 when it does not. For a key that was found.
+    /// Returns the expiry of a key that the caller has found, in Unix milliseconds, or -1 if it has none.
     /// </summary>
     public long ExpiryOf(ReadOnlySpan<byte> key)
     {
@@ -216,7 +220,7 @@ internal sealed class Keyspace
         return Unsafe.IsNullRef(ref entry) || entry.ExpirySlot == 0 ? -1 : _expiries.TimeOf(entry.ExpirySlot);
     }
 
-    /// <summary>Makes the key expire at <paramref name="at"/> (absolute milliseconds). The key must be there.</summary>
+    /// <summary>Sets the expiry of an existing key, in Unix milliseconds.</summary>
     public void SetExpiry(ReadOnlySpan<byte> key, long at)
     {
         int entry = _keys.IndexOf(key);
@@ -224,7 +228,7 @@ internal sealed class Keyspace
         _expiries.Set(entry, at);
     }
 
-    /// <summary>Takes the key's expiry away; false when it had none.</summary>
+    /// <summary>Removes the key's expiry; false if it had none.</summary>
     public bool ClearExpiry(ReadOnlySpan<byte> key)
     {
         int entry = _keys.IndexOf(key);
@@ -235,8 +239,9 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// Removes keys due at <see cref="Databases.Now"/>, soonest first, at most <paramref name="budget"/> of them.
-    /// Returns how many. The same on every replica, as it depends on the expiry times and the key names alone.
+    /// Removes at most <paramref name="budget"/> keys and hash fields that have expired at <see cref="Databases.Now"/>,
+    /// earliest first, and returns their number. The choice depends only on expiry times and names, so it is the same
+    /// on every replica.
     /// </summary>
     public int ExpireDue(int budget)
     {
@@ -254,9 +259,7 @@ internal sealed class Keyspace
         return expired;
     }
 
-    /// <summary>
-    /// After fields of a hash got or lost expiry times: <see cref="ExpireDue"/> will look at it in time.
-    /// </summary>
+    /// <summary>Reschedules a hash for <see cref="ExpireDue"/> after the expiry times of its fields changed.</summary>
     public void WatchFields(ReadOnlySpan<byte> key, HashValue hash)
     {
         if (hash.Expiry is { } fields)
@@ -279,15 +282,15 @@ internal sealed class Keyspace
         Clear();
     }
 
-    /// <summary>Whether <see cref="Slots"/> is kept from here on.</summary>
+    /// <summary>Enables or disables the <see cref="Slots"/> index.</summary>
     public void IndexSlots(bool isWanted) => Slots = isWanted ? Slots ?? new SlotIndex(_keys) : null;
 
-    /// <summary>Makes room for so many keys, before the first.</summary>
+    /// <summary>Presizes an empty keyspace for a number of keys.</summary>
     public void Reserve(int keys) => _keys.Reserve(keys);
 
     /// <summary>
-    /// Adds a key as a snapshot has it, in one go; name and value belong to the keyspace from now on. Expiry -1: none.
-    /// False when the key is there already.
+    /// Adds a key loaded from a snapshot and takes ownership of its name and value. An expiry of -1 means none. Returns
+    /// false if the key already exists.
     /// </summary>
     public bool TryLoad(byte[] key, in RedisValue value, long expiry)
     {
@@ -306,8 +309,8 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// Takes the keys of another keyspace, which is not used any more, in place of its own: a snapshot was loaded into
-    /// it.
+    /// Replaces all keys with those of <paramref name="loaded"/>, into which a snapshot was loaded. That instance must
+    /// not be used afterwards.
     /// </summary>
     public void TakeOver(Keyspace loaded)
     {
@@ -320,8 +323,8 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// Exchanges all keys with another database (SWAPDB). Who waits for keys, or watches them, stays with the database.
-    /// A snapshot in progress stays with the keys.
+    /// Exchanges all keys with another database (SWAPDB). Blocked clients and watches stay with the database number,
+    /// while a snapshot in progress follows the keys.
     /// </summary>
     public void Swap(Keyspace other)
     {
@@ -339,8 +342,7 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// Reports that the key's value has changed, appeared or gone, which makes watches dirty (Redis's
-    /// signalModifiedKey).
+    /// Reports that a key was modified, created or deleted, which marks its watches dirty (Redis's signalModifiedKey).
     /// </summary>
     public void Modified(ReadOnlySpan<byte> key)
     {
@@ -349,7 +351,7 @@ internal sealed class Keyspace
         _databases.Observer?.Modified(key);
     }
 
-    /// <summary>A field of the hash at <paramref name="key"/> is about to go because it is due.</summary>
+    /// <summary>Reports that an expired field of the hash at <paramref name="key"/> is about to be removed.</summary>
     public void FieldExpires(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
         ExpiredFields++;
@@ -400,7 +402,7 @@ internal sealed class Keyspace
         Watch(key, watches, !value.IsNone, earliest);
     }
 
-    /// <summary>The same for a key whose state at the time of WATCH is given.</summary>
+    /// <summary>Watches a key, given whether it existed and when it was to expire at the time of WATCH.</summary>
     public void Watch(ReadOnlySpan<byte> key, WatchSet watches, bool exists, long expiry)
     {
         if (watches.Add(Number, key, exists, expiry))
@@ -410,7 +412,7 @@ internal sealed class Keyspace
     /// <summary>See <see cref="Databases.InvalidateWatches"/>.</summary>
     public void InvalidateWatches() => _watched?.Invalidate();
 
-    /// <summary>The client watches these keys of the database no more. See <see cref="Databases.Unwatch"/>.</summary>
+    /// <summary>Removes a client's watches in this database. See <see cref="Databases.Unwatch"/>.</summary>
     public void Unwatch(WatchedKeys keys, WatchSet watches)
     {
         _watched?.Remove(keys, watches);
@@ -434,21 +436,19 @@ internal sealed class Keyspace
         return slot == 0 ? -1 : _expiries.TimeOf(slot);
     }
 
-    /// <summary>Whether key number <paramref name="index"/> is due and so absent to readers.</summary>
+    /// <summary>Whether the key at an index has expired and so appears absent to readers.</summary>
     public bool IsDueAt(int index) => IsGone(in _keys.EntryAt(index), index);
 
-    /// <summary>Seconds from the last use of the key until now; for a key that was found.</summary>
+    /// <summary>Returns the seconds since the last access to a key that the caller has found.</summary>
     public int IdleSeconds(ReadOnlySpan<byte> key, long now)
     {
-        const int mostAhead = 24 * 60 * 60; // the clock by which it was used may have been another node's
+        const int mostAhead = 24 * 60 * 60; // the access time may come from another node's faster clock
         ref KeyEntry entry = ref _keys.Find(key, out _);
         int idle = Unsafe.IsNullRef(ref entry) ? 0 : (Databases.SecondsOf(now) - entry.AccessSeconds) & 0xFFFFFF;
         return idle > 0xFFFFFF - mostAhead ? 0 : idle;
     }
 
-    /// <summary>
-    /// Makes the key look as if it had not been used for so long (RESTORE IDLETIME). The key must be there.
-    /// </summary>
+    /// <summary>Sets the idle time of an existing key (RESTORE IDLETIME).</summary>
     public void SetIdle(ReadOnlySpan<byte> key, long seconds) =>
         _keys.Find(key, out _).AccessSeconds = (int)((_databases.AccessSeconds - seconds) & 0xFFFFFF);
 
@@ -464,28 +464,28 @@ internal sealed class Keyspace
     /// <summary>One step of SCAN: see <see cref="HashTable{TItem}.Scan"/>.</summary>
     public ulong Scan(ulong cursor, List<int> found) => _keys.Scan(cursor, found);
 
-    /// <summary>The same as release 0.1.0 does it.</summary>
+    /// <summary>One step of SCAN with the cursors of release 0.1.0.</summary>
     public ulong ScanBuckets(ulong cursor, List<int> found) => _keys.ScanBuckets(cursor, found);
 
     /// <summary>
-    /// Whether removed keys left memory that <see cref="GiveBackMemory"/> would give back. Any thread.
+    /// Whether <see cref="GiveBackMemory"/> could reclaim fragmented memory. Readable from any thread.
     /// </summary>
     public bool HasHoles => _keys.HasHoles;
 
-    /// <summary>Does that for about so many bytes.</summary>
+    /// <summary>Defragments about <paramref name="bytes"/> of records.</summary>
     public void GiveBackMemory(int bytes) => _keys.MoveTogether(bytes);
 
-    /// <summary>The first half of the end of an entry (<see cref="KeyTable.PutBack"/>).</summary>
+    /// <summary>The first phase of finishing a log entry (<see cref="KeyTable.PutBack"/>).</summary>
     public void PutBack() => _keys.PutBack();
 
-    /// <summary>The second half: values that its commands found or removed are not to be used any more.</summary>
+    /// <summary>The second phase of finishing a log entry. It invalidates the values that were looked up.</summary>
     public void EndEntry()
     {
         _keys.EndEntry();
         _isChanging = false;
     }
 
-    /// <summary>By how many bytes <see cref="UsedMemory"/> has changed since this was asked last.</summary>
+    /// <summary>Returns the change in <see cref="UsedMemory"/> since the last call.</summary>
     public long TakeMemoryChange()
     {
         long change = UsedMemory - _accounted;
@@ -494,14 +494,14 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// From now on <paramref name="section"/> gets every key that is about to change and still is as it was now. Saved
+    /// Starts copy-on-write: <paramref name="section"/> saves each existing key before its first modification. Saved
     /// keys are marked with <see cref="SnapshotEpoch"/>.
     /// </summary>
     public void BeginSnapshot(SnapshotSection section)
     {
         if (++SnapshotEpoch == 0)
         {
-            // Keys that an aborted snapshot left unmarked must not look like saved ones when the numbers come round.
+            // The epoch wrapped around. Reset the marks, or a key that aborted snapshots skipped could appear saved.
             for (int i = 0; i < _keys.Count; i++)
                 _keys.EntryAt(i).SnapshotEpoch = 0;
             SnapshotEpoch = 1;
@@ -511,11 +511,12 @@ internal sealed class Keyspace
         section.Begin(_keys, _expiries, SnapshotEpoch);
     }
 
-    /// <summary>No snapshot is in progress any more.</summary>
+    /// <summary>Ends copy-on-write for the snapshot.</summary>
     public void EndSnapshot() => _snapshot = null;
 
     /// <summary>
-    /// Gives keys other numbers: number i becomes <paramref name="numbers"/>[i] (a snapshot's order is put right).
+    /// Moves the key at index i to <paramref name="numbers"/>[i], to restore the original order after loading a
+    /// snapshot.
     /// </summary>
     public void Renumber(int[] numbers)
     {
@@ -534,7 +535,7 @@ internal sealed class Keyspace
     {
         Changes();
         _watched?.Flushed();
-        // A snapshot in progress goes on with the old tables, which nobody changes any more.
+        // A snapshot in progress keeps the old tables, which are now immutable.
         _snapshot = null;
         _keys = new KeyTable();
         _expiries = new ExpiryHeap(_keys);
@@ -545,8 +546,8 @@ internal sealed class Keyspace
     private void RenewIndex() => Slots = Slots == null ? null : new SlotIndex(_keys);
 
     /// <summary>
-    /// The entry of a key that is going to hold something else, in a record of <paramref name="length"/> bytes if that
-    /// is known.
+    /// Finds or adds a key that is about to be overwritten, and returns its index. <paramref name="length"/> is the
+    /// size of the new value, if known.
     /// </summary>
     private int Prepare(ReadOnlySpan<byte> key, RedisType type, bool keepExpiry, out bool isNew, int length = 0)
     {
@@ -580,7 +581,7 @@ internal sealed class Keyspace
 
     private bool IsDue(int expirySlot) => expirySlot != 0 && IsPast(_expiries.TimeOf(expirySlot));
 
-    /// <summary>Whether readers do not see the key: it is due, or it is a hash whose fields all are.</summary>
+    /// <summary>Whether the key appears absent: it has expired, or it is a hash whose fields all have.</summary>
     private bool IsGone(in KeyEntry entry, int index) =>
         IsDue(entry.ExpirySlot)
             || (_fieldExpiries.Count > 0 && _keys.ApartValueAt(index).Object is { } value && AreAllPartsDue(value));
@@ -599,9 +600,7 @@ internal sealed class Keyspace
         return false;
     }
 
-    /// <summary>
-    /// Removes due fields of the hash at <paramref name="key"/>, at most <paramref name="budget"/>; answers how many.
-    /// </summary>
+    /// <summary>Removes at most <paramref name="budget"/> expired fields of a hash, and returns their number.</summary>
     private int ExpireFields(byte[] key, int budget)
     {
         int entry = _keys.IndexOf(key);
@@ -642,7 +641,7 @@ internal sealed class Keyspace
             _fieldExpiries.Remove(_keys.KeyAt(entry));
         int last = _keys.Count - 1;
         Changes(entry);
-        // The last key takes the removed one's number, which the snapshot may have passed.
+        // Save the last key too: it moves to the removed key's index, which the snapshot may already have passed.
         Changes(last);
         if (_keys.EntryAt(entry).ExpirySlot != 0)
             _expiries.Remove(entry);
@@ -654,7 +653,8 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// The key is about to change: a snapshot in progress gets it as it is, and the entry's end is about this database.
+    /// Must precede any modification of a key. It saves the key to a snapshot in progress and marks the database as
+    /// modified by the current log entry.
     /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private void Changes(int entry)

@@ -10,19 +10,19 @@ internal enum EventClass
     /// <summary>g: commands of no type (DEL, EXPIRE, RENAME, …).</summary>
     Generic = 1 << 2,
 
-    /// <summary>$</summary>
+    /// <summary>$: string commands.</summary>
     String = 1 << 3,
 
-    /// <summary>l</summary>
+    /// <summary>l: list commands.</summary>
     List = 1 << 4,
 
-    /// <summary>s</summary>
+    /// <summary>s: set commands.</summary>
     Set = 1 << 5,
 
-    /// <summary>h</summary>
+    /// <summary>h: hash commands.</summary>
     Hash = 1 << 6,
 
-    /// <summary>z</summary>
+    /// <summary>z: sorted set commands.</summary>
     SortedSet = 1 << 7,
 
     /// <summary>x: a key expired.</summary>
@@ -31,10 +31,10 @@ internal enum EventClass
     /// <summary>e: a key was evicted.</summary>
     Evicted = 1 << 9,
 
-    /// <summary>t</summary>
+    /// <summary>t: stream commands.</summary>
     Stream = 1 << 10,
 
-    /// <summary>m: a read met an absent key.</summary>
+    /// <summary>m: a read did not find its key.</summary>
     KeyMiss = 1 << 11,
 
     /// <summary>n: a key was created.</summary>
@@ -48,14 +48,14 @@ internal enum EventClass
 }
 
 /// <summary>
-/// Gets the changes that entries make to keys, for WATCH, client tracking and keyspace notifications.
+/// Receives the changes that log entries make to keys, for WATCH, client tracking and keyspace notifications.
 /// </summary>
 internal interface IKeyspaceObserver
 {
-    /// <summary>The key's value changed, appeared or went (Redis's signalModifiedKey).</summary>
+    /// <summary>A key was modified, created or deleted (Redis's signalModifiedKey).</summary>
     void Modified(ReadOnlySpan<byte> key);
 
-    /// <summary>All keys of a database went, or of all.</summary>
+    /// <summary>One database or all databases were flushed.</summary>
     void Flushed();
 
     /// <summary>A notification such as (String, "set", key).</summary>
@@ -66,7 +66,7 @@ internal interface IKeyspaceObserver
     {
     }
 
-    /// <summary>A field of a hash is about to go because it is due.</summary>
+    /// <summary>An expired hash field is about to be removed.</summary>
     void FieldExpires(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
     }

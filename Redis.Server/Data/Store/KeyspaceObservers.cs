@@ -1,11 +1,11 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Combines several observers. One that is needed only now and then is left out in between, so that changes cost less.
+/// Forwards changes to several observers. Observers subscribe only while needed, to keep writes cheap.
 /// </summary>
 internal sealed class KeyspaceObservers(IReadOnlyList<IKeyspaceObserver> observers) : IKeyspaceObserver
 {
-    /// <summary>Those that listen.</summary>
+    /// <summary>The subscribed observers.</summary>
     public IReadOnlyList<IKeyspaceObserver> Listening => observers;
 
     public void Modified(ReadOnlySpan<byte> key)

@@ -3,7 +3,7 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// A small value as a record holds it; the default value stands for one that is an object of its own.
+/// The encoding of a small value in a record. The default instance means that the value cannot be packed.
 /// </summary>
 internal readonly ref struct PackedForm(RecordKind kind, ReadOnlySpan<byte> bytes, byte tag = 0)
 {
@@ -13,22 +13,20 @@ internal readonly ref struct PackedForm(RecordKind kind, ReadOnlySpan<byte> byte
 
     public ReadOnlySpan<byte> Bytes { get; } = bytes;
 
-    /// <summary>What the kind needs to know besides.</summary>
+    /// <summary>Extra encoding information, whose meaning depends on the kind.</summary>
     public byte Tag { get; } = tag;
 
-    /// <summary>Whether there is such a form, short enough for a record.</summary>
+    /// <summary>Whether the value can be packed and is short enough for a record.</summary>
     public bool FitsRecord => Kind != RecordKind.None && Bytes.Length <= RecordHeader.MostBytes;
 
-    /// <summary>
-    /// The form of a string, which is an integer if it is the canonical form of one (Redis's tryObjectEncoding).
-    /// </summary>
-    /// <param name="value">The string.</param>
-    /// <param name="scratch">Room for the form of an integer.</param>
+    /// <summary>Packs a string, as an integer if it is the canonical form of one (Redis's tryObjectEncoding).</summary>
+    /// <param name="value">The string's bytes.</param>
+    /// <param name="scratch">A buffer for the packed integer.</param>
     public static PackedForm OfString(ReadOnlySpan<byte> value, Span<byte> scratch) =>
         Numbers.TryParseInteger(value, out long integer)
             ? OfInteger(integer, scratch) : new PackedForm(RecordKind.Text, value);
 
-    /// <summary>The bytes of an integer that say something, the lowest first.</summary>
+    /// <summary>Packs an integer into the fewest bytes of little-endian two's complement.</summary>
     public static PackedForm OfInteger(long value, Span<byte> scratch)
     {
         int length = 0;
@@ -49,12 +47,12 @@ internal readonly ref struct PackedForm(RecordKind kind, ReadOnlySpan<byte> byte
         return value;
     }
 
-    /// <summary>The collection in a record, which reads and changes it where it lies.</summary>
-    /// <param name="kind">Which.</param>
-    /// <param name="tag">Its tag.</param>
-    /// <param name="block">The memory of the record.</param>
-    /// <param name="start">Where the value begins.</param>
-    /// <param name="room">How far it may grow there.</param>
+    /// <summary>Returns a collection object that reads and modifies a record in place.</summary>
+    /// <param name="kind">The record's kind.</param>
+    /// <param name="tag">The record's tag.</param>
+    /// <param name="block">The arena block that contains the record.</param>
+    /// <param name="start">The offset of the value in the block.</param>
+    /// <param name="room">The bytes available for the value.</param>
     public static RedisObject Open(RecordKind kind, byte tag, byte[] block, int start, int room) => kind switch
     {
         RecordKind.Hash => HashValue.FromPack(new ListPack(block, start, room)),

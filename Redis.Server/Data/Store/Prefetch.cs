@@ -9,14 +9,14 @@ namespace Redis.Server.Data;
 /// </summary>
 internal static unsafe class Prefetch
 {
-    /// <summary>For how many keys at a time: about as many as the nearest cache holds on to.</summary>
+    /// <summary>The most keys to prefetch at once: about as many as stay in the L1 cache.</summary>
     public const int MostKeys = 32;
 
     private const int CacheLine = 64;
 
     public static bool IsSupported => Sse.IsSupported;
 
-    /// <summary>The cache line that holds the start of <paramref name="place"/>, and the one with its end.</summary>
+    /// <summary>Prefetches the cache lines with the start and the end of a struct.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static void Struct<T>(ref T place)
     {
@@ -27,7 +27,7 @@ internal static unsafe class Prefetch
         Sse.Prefetch0(start + Unsafe.SizeOf<T>() - 1);
     }
 
-    /// <summary>The first hundred bytes of something.</summary>
+    /// <summary>Prefetches 100 bytes from a location.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static void Bytes(ref byte place)
     {

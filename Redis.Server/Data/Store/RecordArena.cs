@@ -5,30 +5,30 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Memory for small records, which lie side by side in large blocks: an object for each would cost 24 bytes more, and
-/// the garbage collector's time. Freed room is used again for a record of its size or, once there is much of it, split;
-/// what that leaves is got back by emptying the blocks one by one into new ones (<see cref="BeginToEmpty"/>).
+/// Allocates small records in large blocks, which saves 24 bytes per record and garbage collection time. Freed space is
+/// kept in free lists by size, and larger free ranges are split once there is much of it. The remaining fragmentation
+/// is removed by evacuating all blocks into new ones (<see cref="BeginToEmpty"/>).
 /// </summary>
 internal sealed class RecordArena
 {
-    /// <summary>Bytes that places are counted in.</summary>
+    /// <summary>The allocation unit in bytes. Record addresses ("places") and sizes count these units.</summary>
     public const int Unit = 8;
 
-    /// <summary>No place.</summary>
+    /// <summary>The null address.</summary>
     public const uint Nowhere = uint.MaxValue;
 
     private const int BlockBits = 14;
     private const int BlockUnits = 1 << BlockBits;
     private const int FirstBlockUnits = 1 << 7;
 
-    // Up to this much free room nothing is moved.
+    // Free space up to this many units never triggers defragmentation.
     private const long LittleUnits = 64 * 1024;
 
-    // How long the list of freed places may stay, after an entry that freed many.
+    // The capacity that the list of freed records may keep after a log entry that freed many.
     private const int MostKept = 16 * 1024;
 
     private readonly int _mostBlocks;
-    private readonly uint[] _free = new uint[RecordHeader.MostUnits + 1]; // by units: the last one that was freed
+    private readonly uint[] _free = new uint[RecordHeader.MostUnits + 1]; // free list heads, by size in units
     private readonly ulong[] _hasFree = new ulong[(RecordHeader.MostUnits / 64) + 1];
     private readonly List<uint> _freed = new(8);
     private readonly Queue<int> _leaving = new();
@@ -42,7 +42,8 @@ internal sealed class RecordArena
     private long _units;
     private long _freeUnits;
 
-    /// <param name="mostBlocks">How many blocks there may be: places are 31 bits, so 16 GB.</param>
+    /// <summary>Creates an empty arena.</summary>
+    /// <param name="mostBlocks">The maximum number of blocks. Addresses have 31 bits, which allows 16 GB.</param>
     public RecordArena(int mostBlocks = 1 << (31 - BlockBits))
     {
         _mostBlocks = mostBlocks;
@@ -55,13 +56,13 @@ internal sealed class RecordArena
     /// <summary>Bytes of memory that hold no record. Any thread.</summary>
     public long SpareBytes => (_units * Unit) - UsedBytes;
 
-    /// <summary>Whether so much room is free in between that records should be moved together.</summary>
+    /// <summary>Whether the arena is fragmented enough to start an evacuation.</summary>
     public bool IsSparse => _freeUnits > LittleUnits && _freeUnits > _units / 4 && !IsEmptying;
 
-    /// <summary>Whether blocks are being emptied.</summary>
+    /// <summary>Whether an evacuation is in progress.</summary>
     public bool IsEmptying => _leaving.Count > 0;
 
-    /// <summary>The block with a record, and where in it the value begins.</summary>
+    /// <summary>Returns the block that contains a record, with its header and the offset of its value.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public byte[] Open(uint place, out RecordHeader header, out int valueStart)
     {
@@ -98,7 +99,7 @@ internal sealed class RecordArena
         return block.AsSpan(start, header.ValueLength);
     }
 
-    /// <summary>Asks for the start of a record.</summary>
+    /// <summary>Prefetches the start of a record.</summary>
     public void PrefetchAt(uint place)
     {
         byte[] block = Locate(place, out int offset);
@@ -106,8 +107,8 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// A record with this header and name; its value is to be written. <see cref="Nowhere"/>: there is no room any
-    /// more.
+    /// Allocates a record with a header and a name; the caller writes the value. Returns <see cref="Nowhere"/> if the
+    /// arena is full.
     /// </summary>
     public uint Add(RecordHeader header, ReadOnlySpan<byte> name)
     {
@@ -120,14 +121,14 @@ internal sealed class RecordArena
         return place;
     }
 
-    /// <summary>A record goes. It stays readable until <see cref="Recycle"/>.</summary>
+    /// <summary>Frees a record. It stays readable until <see cref="Recycle"/>.</summary>
     public void Free(uint place)
     {
         UsedBytes -= HeaderAt(place).Units * Unit;
         _freed.Add(place);
     }
 
-    /// <summary>Nobody reads any more what was freed.</summary>
+    /// <summary>Makes the freed records available for reuse. No references to them may remain.</summary>
     public void Recycle()
     {
         foreach (uint place in _freed)
@@ -144,7 +145,7 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// From now on records go to other blocks than those that there are, which <see cref="TryTakeLeaving"/> empties.
+    /// Starts evacuating all existing blocks (see <see cref="TryTakeLeaving"/>). New records go to new blocks.
     /// </summary>
     public void BeginToEmpty()
     {
@@ -165,7 +166,8 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// The next record that has to move, to a copy that <see cref="TryMove"/> makes. False: all have moved.
+    /// Finds the next live record to evacuate with <see cref="TryMove"/>, and releases emptied blocks. Returns false
+    /// when the evacuation is complete.
     /// </summary>
     public bool TryTakeLeaving(out uint place)
     {
@@ -194,8 +196,8 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// Copies the record that <see cref="TryTakeLeaving"/> answered; false when there is no room: it will be answered
-    /// again.
+    /// Copies the record that <see cref="TryTakeLeaving"/> returned. Returns false if the arena is full; the same
+    /// record is then returned again.
     /// </summary>
     public bool TryMove(uint place, out uint copy)
     {
@@ -213,7 +215,7 @@ internal sealed class RecordArena
         return true;
     }
 
-    /// <summary>The block of a place, and where in it the place is.</summary>
+    /// <summary>Resolves an address to its block and byte offset.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private byte[] Locate(uint place, out int offset)
     {
@@ -240,7 +242,8 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// A new block, when the free room is not worth splitting. False: <paramref name="place"/> is the answer already.
+    /// Opens a new block unless free space should be split instead. If it returns false, <paramref name="place"/> is
+    /// the split allocation, or <see cref="Nowhere"/> if the arena is full.
     /// </summary>
     private bool TryOpenBlock(int units, ref uint place)
     {
@@ -250,7 +253,7 @@ internal sealed class RecordArena
         if (isFull)
             return false;
         CloseBlock(isFull: true);
-        // As large as all others together, up to the full size: a small keyspace stays small.
+        // Double the arena, up to the maximum block size, so that a small keyspace stays small.
         int size = (int)Math.Clamp(BitOperations.RoundUpToPowerOf2((ulong)_units), FirstBlockUnits, BlockUnits);
         size = Math.Max(size, (int)BitOperations.RoundUpToPowerOf2((uint)units));
         if (!_vacant.TryPop(out int block))
@@ -271,7 +274,7 @@ internal sealed class RecordArena
         return true;
     }
 
-    /// <summary>What is left of the newest block is free room like any other.</summary>
+    /// <summary>Marks the unused end of the current block as free space.</summary>
     private void CloseBlock(bool isFull)
     {
         int rest = (int)(_end - _next);
@@ -285,7 +288,7 @@ internal sealed class RecordArena
         _next = _end = 0;
     }
 
-    /// <summary>Takes a part of the smallest free room that is larger.</summary>
+    /// <summary>Allocates from the smallest free range that is larger than the request.</summary>
     private bool TrySplit(int units, out uint place)
     {
         int found = units + 1;

@@ -1,6 +1,6 @@
 namespace Redis.Server.Data;
 
-/// <summary>What the bytes of a record stand for.</summary>
+/// <summary>The encoding of a record's value.</summary>
 internal enum RecordKind
 {
     /// <summary>A key without a value (yet).</summary>
@@ -13,20 +13,20 @@ internal enum RecordKind
     Set,
     List,
 
-    /// <summary>No record: room for one.</summary>
+    /// <summary>Free space rather than a record.</summary>
     Free = 15,
 }
 
 /// <summary>
-/// The four bytes before a record of a <see cref="RecordArena"/>. A record is a key and behind it its value; its length
-/// says how much room it takes, to the next multiple of eight.
+/// The 4-byte header of a record in a <see cref="RecordArena"/>. The key's name and the value follow it, and the whole
+/// record is padded to a multiple of eight bytes.
 /// </summary>
 internal readonly struct RecordHeader
 {
     public const int Size = 4;
 
     /// <summary>
-    /// Longest name, and longest value. For longer ones the cost of an object of their own matters little.
+    /// The maximum length of a name or a value. For longer ones, the overhead of a heap object is negligible.
     /// </summary>
     public const int MostBytes = 1023;
 
@@ -45,17 +45,17 @@ internal readonly struct RecordHeader
 
     public RecordKind Kind => (RecordKind)(Bits & 15);
 
-    /// <summary>What a kind needs to know besides its bytes.</summary>
+    /// <summary>Extra encoding information, whose meaning depends on the kind.</summary>
     public byte Tag => (byte)(Bits >> TagShift);
 
     public int NameLength => (int)(Bits >> NameShift);
 
     public int ValueLength => (int)(Bits >> ValueShift) & MostBytes;
 
-    /// <summary>Room that it takes, in units; that there is, where it is free.</summary>
+    /// <summary>The size of the record, or of the free range, in arena units.</summary>
     public int Units => Kind == RecordKind.Free ? (int)(Bits >> TagShift) : UnitsOf(NameLength, ValueLength);
 
-    /// <summary>Where the value may end without taking more room.</summary>
+    /// <summary>The bytes available for the value, including the padding.</summary>
     public int ValueRoom => (Units * RecordArena.Unit) - Size - NameLength;
 
     public static int UnitsOf(int nameLength, int valueLength) =>

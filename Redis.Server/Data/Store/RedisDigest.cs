@@ -6,9 +6,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The digest of DEBUG DIGEST and DIGEST-VALUE, the same as a Redis that holds the same data: 20 bytes, into which
-/// SHA-1 hashes go. It tells whether something expires, not when, and nothing of consumer groups; <see cref="Digest"/>
-/// does.
+/// The 20-byte SHA-1 digest of DEBUG DIGEST and DIGEST-VALUE, equal to that of a Redis with the same data. Unlike
+/// <see cref="Digest"/>, it covers only whether a key expires, not when, and omits consumer groups.
 /// </summary>
 [SuppressMessage("Security", "CA5350", Justification = "Redis digests data by SHA-1.")]
 internal sealed class RedisDigest
@@ -17,7 +16,7 @@ internal sealed class RedisDigest
 
     private readonly byte[] _bytes = new byte[Size];
 
-    /// <summary>Of all databases.</summary>
+    /// <summary>Computes the digest of all databases.</summary>
     public static RedisDigest Of(Databases databases)
     {
         RedisDigest all = new();
@@ -38,7 +37,7 @@ internal sealed class RedisDigest
         return all;
     }
 
-    /// <summary>Of one value; zeros where there is none.</summary>
+    /// <summary>Computes the digest of one key's value; all zeros if the key is absent.</summary>
     public static RedisDigest Of(Keyspace keyspace, ReadOnlySpan<byte> key)
     {
         RedisDigest digest = new();
@@ -51,7 +50,7 @@ internal sealed class RedisDigest
 
     public override string ToString() => Convert.ToHexStringLower(_bytes);
 
-    /// <summary>A type or the number of a database.</summary>
+    /// <summary>Mixes in a type or database number.</summary>
     public void Append(int number)
     {
         Span<byte> bytes = stackalloc byte[sizeof(int)];
@@ -59,14 +58,14 @@ internal sealed class RedisDigest
         Append(bytes);
     }
 
-    /// <summary>Goes in behind what is there: the order counts.</summary>
+    /// <summary>Mixes in bytes so that the order of calls matters.</summary>
     public void Append(ReadOnlySpan<byte> part)
     {
         Add(part);
         SHA1.HashData(_bytes, _bytes);
     }
 
-    /// <summary>Goes in beside what is there, in any order.</summary>
+    /// <summary>XORs in the hash of the bytes, so that the order of calls does not matter.</summary>
     public void Add(ReadOnlySpan<byte> part)
     {
         Span<byte> hash = stackalloc byte[Size];

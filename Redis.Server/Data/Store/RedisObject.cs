@@ -8,7 +8,7 @@ internal abstract class RedisObject
 {
     public abstract RedisType Type { get; }
 
-    /// <summary>Its type's name, and how it is written.</summary>
+    /// <summary>The type's name and serialization formats.</summary>
     public abstract ValueForms Forms { get; }
 
     /// <summary>What OBJECT ENCODING says.</summary>
@@ -19,7 +19,7 @@ internal abstract class RedisObject
     /// </summary>
     public abstract int Count { get; }
 
-    /// <summary>How many pieces of memory Redis would have to free one by one.</summary>
+    /// <summary>The number of allocations that Redis would have to free, which decides lazy freeing.</summary>
     public virtual int Pieces => Encoding is "listpack" or "listpackex" or "intset" ? 1 : Count;
 
     /// <summary>
@@ -31,17 +31,17 @@ internal abstract class RedisObject
     /// <summary>When the first part of the value expires (fields of hashes do); long.MaxValue when none will.</summary>
     public virtual long EarliestExpiry => long.MaxValue;
 
-    /// <summary>Whether readers find nothing any more at <paramref name="now"/>: all parts are due.</summary>
+    /// <summary>Whether all parts of the value have expired at <paramref name="now"/>.</summary>
     public virtual bool IsGoneAt(long now) => false;
 
     /// <summary>
-    /// The value as a record can hold it: none when it is large, or of a kind that is always an object.
+    /// Returns the value's encoding for a record; the default if it is too large or its type is never packed.
     /// </summary>
     public virtual PackedForm Pack() => default;
 
     /// <summary>
-    /// Moves what still lies in a record (<see cref="PackedForm.Open"/>) to memory of its own: the value has become too
-    /// large for one.
+    /// Copies data that is still in a record (<see cref="PackedForm.Open"/>) to its own memory, because the value has
+    /// outgrown the record.
     /// </summary>
     public virtual void LeaveRecord()
     {
@@ -51,8 +51,8 @@ internal abstract class RedisObject
     public abstract RedisObject Clone();
 
     /// <summary>
-    /// A copy for a snapshot to read, made in a short time however large the value is: large parts are shared, and this
-    /// value copies them before it changes them.
+    /// Returns a copy-on-write copy for a snapshot. It is fast for any size, because large parts are shared until this
+    /// value modifies them.
     /// </summary>
     public abstract RedisObject Freeze();
 

@@ -3,13 +3,13 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// What a key holds, in 16 bytes: nothing, an integer, a string's bytes (maybe with room to grow), or a
-/// <see cref="RedisObject"/>. Strings have no wrapper object, integers no object at all. A small string is a view of
-/// the key's record (<see cref="KeyTable"/>), good until the entry ends.
+/// A key's value in 16 bytes: none, an integer, a string's bytes (possibly with spare capacity), or a
+/// <see cref="RedisObject"/>. Strings need no wrapper object, and integers no object at all. A small string is a view
+/// of the key's record (<see cref="KeyTable"/>), valid only while the current log entry is applied.
 /// </summary>
 internal readonly struct RedisValue
 {
-    // A string's bits: its length, how it came about, and where in its array it begins.
+    // For a string, _bits holds the length, a flag for the raw encoding, and the offset in its array.
     private const long RawFlag = 1L << 32;
     private const int OffsetShift = 33;
 
@@ -53,24 +53,24 @@ internal readonly struct RedisValue
     /// </summary>
     public static RedisValue FromBuffer(byte[] buffer, int length) => new(buffer, (uint)length | RawFlag);
 
-    /// <summary>A string that takes over an array of just its bytes.</summary>
+    /// <summary>Creates a string that takes ownership of an array, or an integer if it is one.</summary>
     public static RedisValue FromArray(byte[] value) =>
         Numbers.TryParseInteger(value, out long integer) ? FromInteger(integer) : new(value, (uint)value.Length);
 
-    /// <summary>A string in a record.</summary>
-    /// <param name="block">The record's memory.</param>
-    /// <param name="start">Where the string begins.</param>
-    /// <param name="length">Its length.</param>
-    /// <param name="tag">What <see cref="Pack"/> answered.</param>
+    /// <summary>Creates a view of a string in a record.</summary>
+    /// <param name="block">The arena block that contains the record.</param>
+    /// <param name="start">The offset of the string in the block.</param>
+    /// <param name="length">The string's length.</param>
+    /// <param name="tag">The tag that <see cref="Pack"/> returned.</param>
     public static RedisValue InRecord(byte[] block, int start, int length, byte tag) =>
         new(block, (long)start << OffsetShift | (uint)length | (tag == RawTag ? RawFlag : 0));
 
-    /// <summary>The string that was given a form, in memory of its own.</summary>
+    /// <summary>Creates a string from a copy of its packed form.</summary>
     public static RedisValue FromForm(PackedForm form) =>
         form.Kind == RecordKind.Integer ? FromInteger(PackedForm.ReadInteger(form.Bytes)) : FromBytes(form.Bytes);
 
-    /// <summary>The value as a record can hold it.</summary>
-    /// <param name="scratch">Room for an integer.</param>
+    /// <summary>Returns the value's encoding for a record.</summary>
+    /// <param name="scratch">A buffer for a packed integer.</param>
     public PackedForm Pack(Span<byte> scratch) => _data switch
     {
         null => default,
@@ -83,7 +83,7 @@ internal readonly struct RedisValue
     public bool IsInRecord => _data is byte[] && Offset > 0;
 
     /// <summary>
-    /// Whether the value may still be changed by way of this one: a collection, or a string with room to grow.
+    /// Whether the value can be modified through this reference: a collection, or a raw string with its own buffer.
     /// </summary>
     public bool CanChange => _data is RedisObject || (_data is byte[] && (_bits & RawFlag) != 0 && Offset == 0);
 
@@ -101,7 +101,7 @@ internal readonly struct RedisValue
     /// <summary>The list, hash, set or sorted set; null for a string and none.</summary>
     public RedisObject? Object => _data as RedisObject;
 
-    /// <summary>The type.</summary>
+    /// <summary>The value's type, or none.</summary>
     public RedisType Type => _data switch
     {
         null => RedisType.None,
@@ -146,12 +146,12 @@ internal readonly struct RedisValue
     }
 
     /// <summary>
-    /// The string's own bytes with the room behind them, if there is any; empty for an integer. To change them in
-    /// place, ask for <see cref="Keyspace.BufferForChange"/>.
+    /// The string's buffer, including spare capacity; empty for an integer. To modify it, use
+    /// <see cref="Keyspace.BufferForChange"/>.
     /// </summary>
     public Span<byte> Buffer => _data is not byte[] bytes ? default : Offset > 0 ? bytes.AsSpan(Offset, Length) : bytes;
 
-    /// <summary>A long string for a snapshot to read, while this value may change; null for anything else.</summary>
+    /// <summary>Returns a copy-on-write view of a long string for a snapshot; null for any other value.</summary>
     public FrozenString? FreezeString() =>
         _data is byte[] bytes && Length > FrozenString.MinLength ? new FrozenString(bytes, Length) : null;
 
@@ -164,12 +164,12 @@ internal readonly struct RedisValue
             reply.BulkString(Bytes);
     }
 
-    /// <summary>Whether another string fits well into this one's memory.</summary>
+    /// <summary>Whether another string fits in this one's buffer without wasting much of it.</summary>
     public bool CanHold(PackedForm other) =>
         other.Kind == RecordKind.Text && _data is byte[] { Length: <= FrozenString.MinLength } bytes && Offset == 0
         && other.Bytes.Length is var length && length <= bytes.Length && bytes.Length <= length + (length / 4) + 8;
 
-    /// <summary>Another string in this one's memory, which can hold it.</summary>
+    /// <summary>Overwrites the buffer with a string for which <see cref="CanHold"/> is true.</summary>
     public RedisValue Overwrite(PackedForm other)
     {
         other.Bytes.CopyTo(Buffer);
@@ -177,8 +177,8 @@ internal readonly struct RedisValue
     }
 
     /// <summary>
-    /// This string of bytes with another length, its buffer grown with room for more when needed; encoding raw. New
-    /// bytes are zero.
+    /// Returns this string resized, with the raw encoding. New bytes are zero, and a buffer that has to grow gets spare
+    /// capacity.
     /// </summary>
     public RedisValue Resize(int length)
     {
@@ -191,7 +191,8 @@ internal readonly struct RedisValue
             return new RedisValue(bytes, (_bits & (-1L << OffsetShift)) | (uint)length | RawFlag);
         }
 
-        // As Redis's sds: double up to 1 MiB, then 1 MiB more. What goes into a record has no room there.
+        // Like Redis's sds, double up to 1 MiB and then add 1 MiB. A string that will be packed into a record needs no
+        // spare capacity.
         const int MaxSpare = 1024 * 1024;
         bool isExact = IsNone || length <= RecordHeader.MostBytes;
         byte[] grown = new byte[isExact

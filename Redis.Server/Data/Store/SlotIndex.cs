@@ -1,9 +1,9 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The keys of each hash slot as chains of their numbers: 8 bytes a key. Kept only where slots are shared with other
-/// groups. It grows step by step over the keys that were there before; keys with numbers from <see cref="_indexed"/> on
-/// are in no chain yet.
+/// An index of keys by hash slot: one doubly linked list of key indexes per slot, at 8 bytes per key. It exists only
+/// when the slots are shared with other groups. It is built incrementally; keys at indexes from <see cref="_indexed"/>
+/// on are not yet linked.
 /// </summary>
 internal sealed class SlotIndex(KeyTable keys)
 {
@@ -24,16 +24,18 @@ internal sealed class SlotIndex(KeyTable keys)
         public int Previous;
     }
 
-    /// <summary>Whether all keys are in it.</summary>
+    /// <summary>Whether all keys are indexed.</summary>
     public bool IsComplete => _indexed == keys.Count;
 
-    /// <summary>Bytes it takes.</summary>
+    /// <summary>The memory used by the index, in bytes.</summary>
     public long MemoryBytes => (8L * KeySlot.Count) + (8L * ChunkSize * _chunks.Count);
 
-    /// <summary>Keys of a slot, once <see cref="IsComplete"/>; due ones that are not yet removed included.</summary>
+    /// <summary>
+    /// The number of keys in a slot once <see cref="IsComplete"/>, including expired ones not yet removed.
+    /// </summary>
     public int CountOf(int slot) => _counts[slot];
 
-    /// <summary>Goes on with keys that were there before.</summary>
+    /// <summary>Indexes some more of the existing keys.</summary>
     public void Step(int most = StepSize)
     {
         for (; most > 0 && _indexed < keys.Count; most--)
@@ -46,16 +48,18 @@ internal sealed class SlotIndex(KeyTable keys)
 
     public void Complete() => Step(int.MaxValue);
 
-    /// <summary>A key was added, behind all others.</summary>
-    /// <param name="entry">Its number.</param>
-    /// <param name="key">Its name: in the table a value may be about to follow it.</param>
+    /// <summary>
+    /// Indexes a key that was appended to the table, unless the incremental build will reach it later.
+    /// </summary>
+    /// <param name="entry">The key's index.</param>
+    /// <param name="key">The key's name.</param>
     public void Added(int entry, ReadOnlySpan<byte> key)
     {
         if (entry == _indexed)
             Link(_indexed++, KeySlot.Of(key));
     }
 
-    /// <summary>A key is about to go, and the last one to get its number.</summary>
+    /// <summary>Updates the index before a key is removed and the last key takes its place.</summary>
     public void Removing(int entry)
     {
         int last = keys.Count - 1;
@@ -75,8 +79,8 @@ internal sealed class SlotIndex(KeyTable keys)
     }
 
     /// <summary>
-    /// Keys of a slot, the latest first, beginning where so many are <paramref name="left"/>: keys that are added or
-    /// removed meanwhile make none of them be passed over.
+    /// Enumerates the oldest <paramref name="left"/> keys of a slot, newest first. Counting from the oldest lets an
+    /// iteration resume without skipping a key when others were added or removed.
     /// </summary>
     public IEnumerable<int> From(int slot, int left)
     {

@@ -3,14 +3,13 @@ using System.Buffers.Binary;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// One database in a <see cref="SnapshotView"/>: its keys as they are when it begins, and how many of them are in the
-/// file.
+/// The state of one database in a <see cref="SnapshotView"/>: its key table and the progress of saving it.
 /// </summary>
-/// <param name="number">The database's number then.</param>
-/// <param name="saveEarly">Saves a key, by its number, that the walk has not reached.</param>
+/// <param name="number">The database's number when the snapshot began.</param>
+/// <param name="saveEarly">Saves the key at an index before the walk reaches it.</param>
 internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> saveEarly)
 {
-    // Pairs of four byte numbers in one field of keys out of order.
+    // The size of one RDB field of out-of-order keys, which holds pairs of 4-byte numbers.
     private const int OrderFieldLength = 64 * 1024;
 
     private ExpiryHeap _expiries = null!;
@@ -22,22 +21,19 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
 
     public KeyTable Keys { get; private set; } = null!;
 
-    /// <summary>How many keys there were when it began, and how many of them had an expiry.</summary>
+    /// <summary>The number of keys, and of keys with an expiry, when the snapshot began.</summary>
     public (int All, int Expiring) Size { get; private set; }
 
-    /// <summary>The key that the walk has reached.</summary>
+    /// <summary>The index of the next key to visit.</summary>
     public int Next { get; set; }
 
-    /// <summary>Keys that are in the file.</summary>
+    /// <summary>The number of keys written so far.</summary>
     public int Saved { get; set; }
 
-    /// <summary>Whether the file says already how many keys the database has.</summary>
+    /// <summary>Whether the database's size has been written to the file.</summary>
     public bool IsBegun { get; set; }
 
-    /// <summary>
-    /// The keys to save, as they are at this instant. The marks of those saved are to be set to
-    /// <paramref name="epoch"/>.
-    /// </summary>
+    /// <summary>Captures the tables to save. Saved keys will be marked with <paramref name="epoch"/>.</summary>
     public void Begin(KeyTable keys, ExpiryHeap expiries, byte epoch)
     {
         Keys = keys;
@@ -47,8 +43,7 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
     }
 
     /// <summary>
-    /// Key number <paramref name="index"/>, not marked yet, is about to change, go or get another number: saves and
-    /// marks it now.
+    /// Saves and marks an unsaved key that is about to be modified, removed or moved to another index.
     /// </summary>
     public void Save(int index) => saveEarly(this, index);
 
@@ -59,8 +54,8 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
     public long ExpiryOf(int index) => Keys.EntryAt(index).ExpirySlot is > 0 and int slot ? _expiries.TimeOf(slot) : -1;
 
     /// <summary>
-    /// Remembers that the next key of the file has this number, so that a loader can put it there. A saved key kept its
-    /// number until now, as one is saved before it gets another.
+    /// Records the original index of the next key in the file, so that the loader can restore the order. The index is
+    /// still the original one, because a key is saved before it moves.
     /// </summary>
     public void NoteOutOfOrder(int index, RdbOutput output)
     {

@@ -1,17 +1,21 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// A snapshot of all databases as they are when it begins, written bit by bit between applies without a fork. It walks
-/// the keys of one database after the other by number; one that is about to change, go or get another number before it
-/// is reached is saved first. A large value is frozen then, which takes no time, and written in parts later; so is one
-/// that the walk reaches.
+/// A point-in-time snapshot of all databases, written incrementally between log entries without a fork.
 /// </summary>
-/// <remarks>Lives on the application thread; only the <see cref="ISnapshotSink"/> is shared.</remarks>
+/// <remarks>
+/// It walks the keys of each database by index. A key that is about to be modified, removed or moved before the walk
+/// reaches it is saved first (copy-on-write). A large value is frozen instead, which is cheap, and written in parts
+/// later, so that no step delays the apply thread for long.
+/// <para>
+/// It is used only on the apply thread; only the <see cref="ISnapshotSink"/> is shared.
+/// </para>
+/// </remarks>
 internal sealed class SnapshotView : IDisposable
 {
     private const int ChunkSize = 256 * 1024;
 
-    // How many bytes a key that is already saved counts as, when the walk passes it.
+    // The budget, in bytes, charged for skipping a key that is already saved.
     private const int SkipCost = 8;
 
     // A collection of more bytes than this is frozen and written in parts.
@@ -30,12 +34,12 @@ internal sealed class SnapshotView : IDisposable
     private readonly Queue<ReadOnlyMemory<byte>> _answers;
     private int _section;
 
-    // Whose keys the file has last. What stands in _early follows all that stands in _output.
+    // The database last selected in the file. The content of _early comes after that of _output.
     private SnapshotSection? _latest;
     private bool _isEnded;
     private bool _refusesOldVersions;
 
-    // The string that is being written in pieces; of _strings the first.
+    // The long string that is being written in pieces.
     private FrozenString? _string;
 
     private SnapshotView(Databases databases, ISnapshotSink sink, bool compress, bool isForOldVersions)
@@ -59,14 +63,14 @@ internal sealed class SnapshotView : IDisposable
     /// <summary>Bytes written so far.</summary>
     public long BytesWritten => _output.Count;
 
-    /// <summary>Begins a snapshot of the databases as they are now. One at a time.</summary>
-    /// <param name="databases">The keys.</param>
+    /// <summary>Begins a snapshot of the databases' current state. Only one may be in progress.</summary>
+    /// <param name="databases">The databases to save.</param>
     /// <param name="extras">What the file holds besides keys.</param>
-    /// <param name="sink">Where the file goes.</param>
+    /// <param name="sink">Receives the file's bytes.</param>
     /// <param name="compress">rdbcompression: whether long strings are compressed.</param>
     /// <param name="isForOldVersions">
-    /// Whether nodes that speak peer protocol 1 have to load it: then hashes whose fields expire are in a form that
-    /// redis-server 7.0 refuses.
+    /// Whether nodes of peer protocol 1 must be able to load it. Hashes with expiring fields then use a format that
+    /// redis-server 7.0 rejects.
     /// </param>
     public static SnapshotView Begin(
         Databases databases, RdbExtras extras, ISnapshotSink sink, bool compress, bool isForOldVersions = false)
@@ -86,10 +90,8 @@ internal sealed class SnapshotView : IDisposable
         return view;
     }
 
-    /// <summary>
-    /// Saves on, about <paramref name="budget"/> bytes; nothing while the sink is full. True when finished or aborted
-    /// (see <see cref="ISnapshotSink.IsAborted"/>): then it need not be called again.
-    /// </summary>
+    /// <summary>Writes about <paramref name="budget"/> more bytes, or nothing while the sink is full.</summary>
+    /// <returns>True once the snapshot is finished or aborted (see <see cref="ISnapshotSink.IsAborted"/>).</returns>
     public bool Step(int budget)
     {
         if (_isEnded || _sink.IsAborted)
@@ -129,21 +131,21 @@ internal sealed class SnapshotView : IDisposable
         return false;
     }
 
-    /// <summary>Gives up; the writing side is told.</summary>
+    /// <summary>Aborts the snapshot and notifies the sink.</summary>
     public void Abort()
     {
         _sink.Abort();
         End();
     }
 
-    /// <summary>Gives up if it is not finished.</summary>
+    /// <summary>Aborts the snapshot unless it has ended.</summary>
     public void Dispose()
     {
         if (!_isEnded)
             Abort();
     }
 
-    /// <summary>Saves the next key of a database; answers what it cost besides the bytes written.</summary>
+    /// <summary>Saves the next key of a database, and returns its cost in addition to the bytes written.</summary>
     private int Walk(SnapshotSection section)
     {
         int index = section.Next++;
@@ -176,14 +178,14 @@ internal sealed class SnapshotView : IDisposable
             return;
         }
 
-        // Nothing can be written in the middle of a large value: the key waits until that is finished.
+        // A key cannot be written in the middle of a large value, so it is buffered until that is finished.
         RdbOutput output = IsAmidLarge ? _early : _output;
         Turn(section, output);
         section.NoteOutOfOrder(index, output);
         WriteKey(section, index, _hurried, output);
     }
 
-    /// <summary>What is written next belongs to this database.</summary>
+    /// <summary>Selects a database in the file, unless it is already selected.</summary>
     private void Turn(SnapshotSection section, RdbOutput output)
     {
         if (_latest == section)
@@ -219,7 +221,7 @@ internal sealed class SnapshotView : IDisposable
         _early.Clear();
     }
 
-    /// <summary>A large value as it is now, which counts as saved; null when the value is not large.</summary>
+    /// <summary>Freezes a large value and marks its key as saved. Returns null if the value is not large.</summary>
     private FrozenKey? Freeze(SnapshotSection section, int index, bool isWalked)
     {
         RedisValue value = section.Keys.ApartValueAt(index);
@@ -319,12 +321,13 @@ internal sealed class SnapshotView : IDisposable
         _early.Dispose();
     }
 
-    /// <param name="Section">Whose.</param>
-    /// <param name="Number">Its number then; -1: the walk reached it, so it stands in its order.</param>
-    /// <param name="Name">The key.</param>
-    /// <param name="Value">A collection; none for a long string.</param>
-    /// <param name="Text">The long string.</param>
-    /// <param name="Expiry">When it expires; -1: never.</param>
+    /// <summary>A key with a large value that is frozen and waits to be written.</summary>
+    /// <param name="Section">The key's database.</param>
+    /// <param name="Number">The key's original index, or -1 if the walk reached it and it is written in order.</param>
+    /// <param name="Name">The key's name.</param>
+    /// <param name="Value">The frozen collection, or none for a string.</param>
+    /// <param name="Text">The frozen string, or null for a collection.</param>
+    /// <param name="Expiry">The expiry time, or -1 for none.</param>
     private sealed record FrozenKey(
         SnapshotSection Section, int Number, byte[] Name, RedisValue Value, FrozenString? Text, long Expiry);
 }

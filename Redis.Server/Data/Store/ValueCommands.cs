@@ -3,27 +3,26 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Writes a value as commands that make it anew, as Redis does in its AOF, some at a time. What is written must not
-/// change meanwhile.
+/// Writes a value as the commands that recreate it, like Redis's AOF rewrite, in pieces of bounded size.
 /// </summary>
 internal static class ValueCommands
 {
-    /// <summary>So many bytes are written at a time, and some more.</summary>
+    /// <summary>The target size of a piece, which the last member may exceed.</summary>
     public const int PieceBytes = 64 * 1024;
 
     /// <summary>
-    /// Each step writes a piece; the last one has come when there is no other, and may be empty. Null: the value cannot
-    /// be written so.
+    /// Returns an enumeration whose steps each write one piece. What is written after the last step is the final piece,
+    /// which may be empty. Returns null if the value cannot be expressed as commands.
     /// </summary>
     public static IEnumerable<bool>? Write(byte[] key, in RedisValue value, RespWriter output) =>
         value.Object is { } collection ? collection.Forms.WriteCommands(collection, key, output)
         : value.IsString && value.Length > 0 ? WriteString(key, value.ToArray(), output)
         : null;
 
-    /// <summary>Whether a piece is the first of a value: it removes what may be there.</summary>
+    /// <summary>Whether a piece is the first of a value, which starts by deleting the key.</summary>
     public static bool IsBeginning(ReadOnlySpan<byte> piece) => piece.StartsWith("*2\r\n$3\r\nDEL\r\n"u8);
 
-    /// <summary>What every value begins with.</summary>
+    /// <summary>Writes the DEL command with which every value starts.</summary>
     public static void Delete(byte[] key, RespWriter output)
     {
         output.ArrayHeader(2);
@@ -31,13 +30,13 @@ internal static class ValueCommands
         output.BulkString(key);
     }
 
-    /// <summary>Commands that add so many members each as fit into a piece.</summary>
-    /// <param name="key">Which.</param>
-    /// <param name="command">What adds members to it.</param>
-    /// <param name="count">How many there are.</param>
-    /// <param name="words">What the command takes of each.</param>
-    /// <param name="write">Writes one of them, by its number.</param>
-    /// <param name="output">Where to.</param>
+    /// <summary>Writes commands that add a collection's members, as many per command as fit in a piece.</summary>
+    /// <param name="key">The collection's key.</param>
+    /// <param name="command">The command that adds members.</param>
+    /// <param name="count">The number of members.</param>
+    /// <param name="words">The number of arguments per member.</param>
+    /// <param name="write">Writes the arguments of the member at an index.</param>
+    /// <param name="output">Receives the commands.</param>
     public static IEnumerable<bool> WriteMembers(
         byte[] key, string command, int count, int words, Action<int> write, RespWriter output)
     {

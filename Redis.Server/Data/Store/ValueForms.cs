@@ -2,29 +2,30 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>What the values of one type are outside of memory: a name, bytes of a file, commands, a digest.</summary>
+/// <summary>The external representations of one data type: its name, RDB format, commands and digest.</summary>
 internal abstract class ValueForms
 {
-    /// <summary>What TYPE says, and SCAN knows.</summary>
+    /// <summary>The type's name in TYPE and SCAN.</summary>
     public abstract ReadOnlySpan<byte> Name { get; }
 
     /// <summary>The byte before the key in an RDB file.</summary>
     public abstract RdbType RdbTypeOf(RedisObject value, RdbDialect dialect);
 
     /// <summary>
-    /// Writes a small value, and answers null. Of a large one each step of the answer writes a part; it must not change
-    /// meanwhile. Tables are written in their own order, so that a replica that loads one picks the same random members.
+    /// Writes a small value at once and returns null. For a large value, returns an enumeration whose steps each write
+    /// a part; the value must not change meanwhile. Tables are written in index order, so that a replica that loads one
+    /// picks the same random members.
     /// </summary>
     public abstract IEnumerable<bool>? WriteRdb(RedisObject value, RdbDialect dialect, RdbOutput output);
 
     /// <summary>See <see cref="ValueCommands.Write"/>. The value may change as soon as this returns.</summary>
     public abstract IEnumerable<bool>? WriteCommands(RedisObject value, byte[] key, RespWriter output);
 
-    /// <summary>Adds Redis's number of the type, and the contents.</summary>
+    /// <summary>Adds Redis's type number and the contents to a digest.</summary>
     public abstract void AddTo(RedisObject value, RedisDigest digest);
 }
 
-/// <summary>The same for values of a known class.</summary>
+/// <summary>A <see cref="ValueForms"/> for values of a known class.</summary>
 internal abstract class ValueForms<T> : ValueForms
     where T : RedisObject
 {

@@ -26,15 +26,13 @@ internal sealed class WatchSet(Action? onChange = null)
     /// <summary>Whether a watched key has changed, by an entry that is applied.</summary>
     public bool IsDirty => _isDirty;
 
-    /// <summary>Whether a WATCH has not succeeded: nobody knows what has become of its keys.</summary>
+    /// <summary>Whether a WATCH is unconfirmed, so that changes to its keys may have been missed.</summary>
     public bool HasFailed => _unconfirmed > 0;
 
-    /// <summary>Whether EXEC answers null, by what this node has applied.</summary>
+    /// <summary>Whether EXEC must reply with null, judging by the entries that this node has applied.</summary>
     public bool AbortsExec => _isDirty || HasFailed;
 
-    /// <summary>
-    /// When the first of the watched keys, or a part of one, expires: from then on they are not as they were.
-    /// </summary>
+    /// <summary>The earliest expiry of a watched key or hash field, which counts as a modification.</summary>
     public long EarliestExpiry { get; private set; } = long.MaxValue;
 
     /// <summary>A watched key has changed.</summary>
@@ -113,7 +111,7 @@ internal sealed class WatchSet(Action? onChange = null)
         return true;
     }
 
-    /// <summary>Nothing is watched any more.</summary>
+    /// <summary>Removes all watches and resets the flags.</summary>
     public void Clear()
     {
         _databases.Clear();

@@ -1,7 +1,7 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Who watches which keys of a database: the clients of this node, and the <see cref="ReplicatedWatches"/>.
+/// Maps the keys of a database to their watchers: this node's clients and the <see cref="ReplicatedWatches"/>.
 /// </summary>
 internal sealed class WatchTable(int database)
 {
@@ -34,14 +34,14 @@ internal sealed class WatchTable(int database)
         }
     }
 
-    /// <summary>Any key may have changed.</summary>
+    /// <summary>Marks all watches dirty.</summary>
     public void Invalidate()
     {
         for (int index = 0; index < _watchers.Count; index++)
             Modified(_watchers.KeyAt(index));
     }
 
-    /// <summary>The key changed, appeared or went.</summary>
+    /// <summary>Marks the watches of a modified, created or deleted key dirty.</summary>
     public void Modified(ReadOnlySpan<byte> key)
     {
         int index = _watchers.IndexOf(key);
@@ -52,7 +52,7 @@ internal sealed class WatchTable(int database)
     }
 
     /// <summary>
-    /// The key has expired. For clients that began to watch it when it was already due, nothing has changed.
+    /// Marks the watches of an expired key dirty, except those that began after it had already expired.
     /// </summary>
     public void Expired(ReadOnlySpan<byte> key)
     {
@@ -66,7 +66,7 @@ internal sealed class WatchTable(int database)
         }
     }
 
-    /// <summary>All keys went, which concerns those who watch keys that were there.</summary>
+    /// <summary>Handles a flush: marks dirty the watches of keys that existed at WATCH.</summary>
     public void Flushed()
     {
         for (int index = 0; index < _watchers.Count; index++)
@@ -74,7 +74,8 @@ internal sealed class WatchTable(int database)
     }
 
     /// <summary>
-    /// The database gets the keys of another, which concerns those who watch keys that were there, or will be.
+    /// Handles a replacement of the database's content: marks dirty the watches of keys that existed at WATCH or exist
+    /// in <paramref name="next"/>.
     /// </summary>
     public void KeysChange(Keyspace next)
     {

@@ -5,9 +5,9 @@ internal sealed class WatchedKeys(int database)
 {
     public int Database => database;
 
-    /// <summary>By name, whether each existed at WATCH: a key that did not exist cannot be deleted.</summary>
+    /// <summary>Whether each key existed at WATCH. Removing a key that did not exist is not a modification.</summary>
     public Dict<bool> Keys { get; } = new();
 
-    /// <summary>Whether any of them was.</summary>
+    /// <summary>Whether any of the keys existed at WATCH.</summary>
     public bool SawAny { get; set; }
 }
