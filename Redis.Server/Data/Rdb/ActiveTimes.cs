@@ -3,15 +3,14 @@ using System.Buffers.Binary;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// When the consumers of a stream last got an entry, as a snapshot says it: in an auxiliary field before the key, 8
-/// bytes for each consumer of each group in the order of their names. The form of a stream that redis-server 7.0 reads
-/// has no place for them.
+/// Stores the active times of a stream's consumers, which Redis 7.0's stream format lacks, in an auxiliary field before
+/// the key: 8 bytes per consumer, ordered by group and consumer name.
 /// </summary>
 internal sealed class ActiveTimes
 {
     private byte[] _read = [];
 
-    /// <summary>Writes them before their stream, if it has any.</summary>
+    /// <summary>Writes the field for a stream that has consumers. Call it before writing the key.</summary>
     public static void Write(StreamValue stream, RdbOutput output)
     {
         int count = stream.Groups.Sum(group => group.Consumers.Count);
@@ -28,10 +27,10 @@ internal sealed class ActiveTimes
         RdbFile.WriteField(output, RdbFile.ActiveTimesField, times);
     }
 
-    /// <summary>Keeps what such a field says for the stream that follows.</summary>
+    /// <summary>Holds the field's content until the next value has been read.</summary>
     public void Read(byte[] times) => _read = times;
 
-    /// <summary>Gives the value that was read what was kept for it.</summary>
+    /// <summary>Applies the pending field, if any, to the stream that was just read.</summary>
     public void GiveTo(in RedisValue value)
     {
         if (_read.Length == 0)

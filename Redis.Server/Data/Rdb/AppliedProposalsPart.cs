@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Data;
 
-/// <summary>The latest proposal of each node that is applied, in a snapshot.</summary>
+/// <summary>Saves and restores the deduplication state: the latest applied proposal of each node.</summary>
 internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapshotPart
 {
     private const string Field = "raft-proposals";

@@ -4,25 +4,28 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>The commands that wait for keys, in order of arrival.</summary>
+/// <summary>
+/// Saves and restores the blocked commands, in order of arrival. Attributes that later releases added are in separate
+/// fields, one item per waiter in the same order, which older releases ignore.
+/// </summary>
 internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
 {
     private const string Field = "raft-blocked";
 
-    // The databases of the waiters in the first field, in the same order. Only written if one is not 0.
+    // Each waiter's database number. Omitted if all are 0.
     private const string DatabasesField = "raft-blocked-databases";
 
-    // Beside them as well: the errors of those who will be refused, each behind its length. Only where there are any.
+    // Each waiter's pending error, length-prefixed. Omitted if there are none.
     private const string RefusalsField = "raft-blocked-refusals";
 
-    // Beside them as well: of requests with a token version of RESP, slot, sum and the token behind its length; zeros of
-    // others. Only where there are any.
+    // Each waiter's RESP version, slot, checksum and length-prefixed idempotency token; zeros for a waiter without a
+    // token. Omitted if there are none.
     private const string TokensField = "raft-blocked-tokens";
 
-    // And the runs of their nodes, 8 bytes each. Only where one is known.
+    // The run id of each waiter's node, 8 bytes each. Omitted if none is known.
     private const string RunsField = "raft-blocked-runs";
 
-    // And one byte each, 1 if the waiter is suspended. Only where one is.
+    // One byte per waiter, 1 if it is suspended. Omitted if none is.
     private const string SuspendedField = "raft-blocked-suspended";
 
     public void Save(RdbExtras extras)
@@ -177,7 +180,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
             && (parser.Args(frame).Is(0, "blmove"u8) || parser.Args(frame).Is(0, "brpoplpush"u8));
     }
 
-    /// <summary>A length that the bytes left can hold.</summary>
+    /// <summary>Reads a length and checks that it does not exceed the remaining bytes.</summary>
     private static int ReadLength(BinaryReader reader)
     {
         int length = reader.ReadInt32();

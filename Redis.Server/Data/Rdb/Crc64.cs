@@ -5,8 +5,8 @@ using System.Runtime.Intrinsics.X86;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// CRC-64 as RDB files and DUMP payloads carry it: Jones polynomial, reflected, initial value 0, no final exclusive or.
-/// Eight bytes a step by eight tables (slicing-by-8), or sixteen where the processor multiplies without carry.
+/// The CRC-64 of RDB files and DUMP payloads: Jones polynomial, reflected, initial value 0, no final XOR. It uses
+/// slicing-by-8, or 16-byte folding where the processor has carry-less multiplication.
 /// </summary>
 internal static class Crc64
 {
@@ -17,7 +17,8 @@ internal static class Crc64
 
     private static readonly ulong[] Tables = BuildTables();
 
-    // What moves each half of a lane on by 128 bits. A product of reflected numbers has one x more.
+    // The constants that advance each half of a lane by 128 bits. The exponents are one lower because a product of
+    // reflected values gains a factor of x.
     private static readonly Vector128<ulong> Factors = Vector128.Create(PowerOfX(64 + 127), PowerOfX(127));
 
     /// <summary>The checksum of what <paramref name="crc"/> covers followed by <paramref name="data"/>.</summary>
@@ -65,7 +66,7 @@ internal static class Crc64
 
     private static ulong PowerOfX(int exponent) => Shift(1UL << 63, exponent);
 
-    /// <summary>Multiplies by x so many times, modulo the polynomial.</summary>
+    /// <summary>Multiplies by x to the power of <paramref name="bits"/>, modulo the polynomial.</summary>
     private static ulong Shift(ulong value, int bits)
     {
         for (; bits > 0; bits--)

@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Data options as bytes: 8 each, little-endian, in an order that never changes. A newer version adds at the end; what
-/// an older entry or file lacks has its default.
+/// Encodes <see cref="DataOptions"/> as 8-byte little-endian values in a fixed order. New options are appended, and
+/// options missing from an older entry or file get their defaults.
 /// </summary>
 internal static class DataOptionsCodec
 {

@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// What DUMP gives and RESTORE takes: type, value, RDB version (2), CRC-64 (8). The same bytes as redis-server's.
+/// The payload of DUMP and RESTORE, byte for byte as in Redis: type, value, RDB version (2 bytes), CRC-64 (8 bytes).
 /// </summary>
 internal sealed class DumpPayload : IDisposable
 {
@@ -21,8 +21,8 @@ internal sealed class DumpPayload : IDisposable
     }
 
     /// <summary>
-    /// Whether a payload is whole and of a version that all members can read, as their version says
-    /// (<see cref="GroupVersion"/>).
+    /// Whether a payload has a valid checksum and an RDB version that all members can read at the given
+    /// <see cref="GroupVersion"/>.
     /// </summary>
     public static bool IsIntact(ReadOnlySpan<byte> payload, DataOptions options, int groupVersion)
     {
@@ -35,14 +35,18 @@ internal sealed class DumpPayload : IDisposable
             && (options.IgnoresChecksums || checksum == Crc64.Update(0, payload[..^8]));
     }
 
-    /// <summary>The value of an intact payload; false if it is damaged, or an empty collection.</summary>
+    /// <summary>
+    /// Reads the value of a payload that passed <see cref="IsIntact"/>. Returns false if it is corrupt or an empty
+    /// collection.
+    /// </summary>
     public static bool TryRead(
         ReadOnlySpan<byte> payload, DataOptions options, out RedisValue value,
         int groupVersion = GroupVersion.Newest) =>
         TryRead(payload, options, groupVersion, out value, out _);
 
     /// <summary>
-    /// The same; <paramref name="unsupported"/> names a value of Redis 8.8 or later that this server lacks.
+    /// Reads the value of an intact payload. On failure, <paramref name="unsupported"/> describes the value if it has a
+    /// type of Redis 8.8 or later that this server lacks.
     /// </summary>
     public static bool TryRead(
         ReadOnlySpan<byte> payload, DataOptions options, int groupVersion, out RedisValue value,

@@ -4,9 +4,8 @@ using System.Buffers.Binary;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// When the fields of hashes expire, as a snapshot says it: in auxiliary fields before the key, time (8 bytes, little
-/// endian), length of the name (4), name. Redis 7.0, in which fields do not expire, passes over them and loads the
-/// hash.
+/// Stores the expiry times of hash fields in auxiliary fields before the key: time (8 bytes, little-endian), name
+/// length (4 bytes), name. Redis 7.0, which has no field expiry, ignores them and still loads the hash.
 /// </summary>
 internal sealed class FieldTimes
 {
@@ -18,10 +17,12 @@ internal sealed class FieldTimes
     private readonly ArrayBufferWriter<byte> _part = new();
     private readonly List<(byte[] Name, long Time)> _read = [];
 
-    /// <summary>Whether a file has any, or perhaps a value that looks so: this is a search for their name.</summary>
+    /// <summary>
+    /// Whether a snapshot may contain field expiry times. This is a byte search, so a value can cause a false positive.
+    /// </summary>
     public static bool AreIn(Stream snapshot) => RdbFile.Mentions(snapshot, RdbFile.FieldTimesField);
 
-    /// <summary>Writes them before their hash.</summary>
+    /// <summary>Writes the expiry times of a hash. Call it before writing the key.</summary>
     public void Write(ExpiryTable times, RdbOutput output)
     {
         for (int i = 0; i < times.Count; i++)
@@ -40,7 +41,7 @@ internal sealed class FieldTimes
         }
     }
 
-    /// <summary>Keeps what such a field says for the hash that follows.</summary>
+    /// <summary>Parses one auxiliary field and holds its times until the next value has been read.</summary>
     public void Read(ReadOnlySpan<byte> part)
     {
         while (part.Length >= HeaderLength && BinaryPrimitives.ReadInt32LittleEndian(part[8..]) is >= 0 and int length
@@ -54,7 +55,7 @@ internal sealed class FieldTimes
             throw new RdbFormatException("The times of a hash's fields are damaged");
     }
 
-    /// <summary>Gives the value that was read what was kept for it.</summary>
+    /// <summary>Applies the pending times, if any, to the hash that was just read.</summary>
     public void GiveTo(in RedisValue value)
     {
         if (_read.Count == 0)

@@ -1,18 +1,18 @@
 namespace Redis.Server.Data;
 
-/// <summary>Puts the keys of a file into keyspaces, in their order.</summary>
+/// <summary>Inserts the keys of an RDB file into their keyspaces, preserving their order.</summary>
 internal interface IKeyLoader : IDisposable
 {
-    /// <summary>Adds the next key; expiry -1: none.</summary>
-    /// <exception cref="RdbFormatException">One of those before was there twice.</exception>
+    /// <summary>Adds the next key. An expiry of -1 means none.</summary>
+    /// <exception cref="RdbFormatException">This key or an earlier one is a duplicate.</exception>
     void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry);
 
-    /// <summary>Returns when all keys are in their places.</summary>
-    /// <exception cref="RdbFormatException">One was there twice.</exception>
+    /// <summary>Waits until all keys have been inserted.</summary>
+    /// <exception cref="RdbFormatException">A key is a duplicate.</exception>
     void Finish();
 }
 
-/// <summary>Each key at once.</summary>
+/// <summary>Inserts each key immediately, on the calling thread.</summary>
 internal sealed class DirectKeyLoader : IKeyLoader
 {
     public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)

@@ -1,31 +1,31 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// State besides the keys that entries change (waiting commands, functions, users, …) and a snapshot must therefore
-/// hold. Registered in <see cref="CommandContext.SnapshotParts"/>. Both methods run on the application's turn,
-/// between entries.
+/// Replicated state other than keys (blocked commands, functions, users, …), which a snapshot must therefore include.
+/// Registered in <see cref="CommandContext.SnapshotParts"/>. Its methods run on the apply thread, between log entries.
 /// </summary>
 internal interface ISnapshotPart
 {
     /// <summary>
-    /// Whether clients made it, so that a backup brings it into another cluster; the rest is a cluster's own affair.
+    /// Whether this is user data, which a backup restores into another cluster, as opposed to the cluster's own
+    /// bookkeeping.
     /// </summary>
     bool IsContent => false;
 
     /// <summary>
-    /// Adds the state as it is now: a field named <c>raft-…</c>, or libraries. Not done in slices, so it has to be
-    /// quick.
+    /// Adds the current state, as a field named <c>raft-…</c> or as function libraries. It is not incremental, so it
+    /// must be fast.
     /// </summary>
     void Save(RdbExtras extras);
 
     /// <summary>
-    /// Makes the state that of a file. Without a field of this part, which an older version or a redis-server wrote,
-    /// that is the state of a new cluster.
+    /// Replaces the state with that of a file. If the file lacks this part's field, because an older release or Redis
+    /// wrote it, the state is reset to that of a new cluster.
     /// </summary>
-    /// <exception cref="FormatException">The field is not in its format.</exception>
+    /// <exception cref="FormatException">The field is malformed.</exception>
     void Restore(RdbExtras extras);
 
-    /// <summary>The keys are those of a backup now: takes from its file what belongs to them.</summary>
+    /// <summary>Restores the state that belongs with the keys of a backup, after those were loaded.</summary>
     void RestoreBackup(RdbExtras extras)
     {
         if (IsContent)

@@ -1,17 +1,19 @@
 namespace Redis.Server.Data;
 
-/// <summary>Takes a snapshot's bytes as they are made, and writes them somewhere else.</summary>
+/// <summary>Receives a snapshot's bytes as they are produced and writes them out.</summary>
 internal interface ISnapshotSink : IRdbChunks
 {
-    /// <summary>Whether so much is waiting that only what cannot wait should be added.</summary>
+    /// <summary>
+    /// Whether the sink applies backpressure. Only keys that are about to change should be added then.
+    /// </summary>
     bool IsFull { get; }
 
-    /// <summary>Whether either side gave up.</summary>
+    /// <summary>Whether the producer or the sink has aborted the snapshot.</summary>
     bool IsAborted { get; }
 
-    /// <summary>All has been added but the checksum.</summary>
+    /// <summary>Signals that everything except the checksum has been added.</summary>
     void Complete();
 
-    /// <summary>There will be no snapshot.</summary>
+    /// <summary>Abandons the snapshot.</summary>
     void Abort();
 }

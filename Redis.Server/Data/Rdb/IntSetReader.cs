@@ -2,7 +2,9 @@ using System.Buffers.Binary;
 
 namespace Redis.Server.Data;
 
-/// <summary>An intset: bytes an element (4: 2, 4 or 8), elements (4), elements ascending.</summary>
+/// <summary>
+/// Reads an intset: element size (4 bytes; 2, 4 or 8), element count (4 bytes), elements in ascending order.
+/// </summary>
 internal sealed class IntSetReader : PackedReader
 {
     private const int HeaderLength = 8;

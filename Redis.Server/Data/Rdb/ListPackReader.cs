@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// A listpack: total bytes (4), elements (2, 65535 for "count them"), elements, 0xFF. An element is its encoding, its
-/// data and, for walking backwards, the length of both in 7 bit groups.
+/// Reads a listpack: total bytes (4), element count (2; 65535 means unknown), elements, 0xFF. An element is its
+/// encoding, its data and, for walking backwards, the length of both in 7-bit groups.
 /// </summary>
 internal sealed class ListPackReader : PackedReader
 {

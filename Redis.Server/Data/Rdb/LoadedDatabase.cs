@@ -1,7 +1,7 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// A database that keys of a file are being loaded into, and where those belong that stand out of their order.
+/// A database that is being loaded from a file, with the original indexes of the keys that were saved out of order.
 /// </summary>
 internal sealed class LoadedDatabase(Keyspace keyspace)
 {
@@ -10,26 +10,30 @@ internal sealed class LoadedDatabase(Keyspace keyspace)
 
     public ulong Number => (ulong)keyspace.Number;
 
-    /// <summary>So many keys will come. Before the first: from then on the keyspace is the loader's.</summary>
+    /// <summary>
+    /// Presizes the keyspace. Ignored after the first key, because the loader owns the keyspace from then on.
+    /// </summary>
     public void Reserve(int keys)
     {
         if (!_hasKeys)
             keyspace.Reserve(keys);
     }
 
-    /// <summary>A key of it was read; where it goes.</summary>
+    /// <summary>Records that a key of this database was read, and returns the keyspace to insert it into.</summary>
     public Keyspace Add()
     {
         _hasKeys = true;
         return keyspace;
     }
 
-    /// <summary>The key at a place among the file's keys of this database has another number.</summary>
+    /// <summary>
+    /// Records that the key at position <paramref name="place"/> in the file had the index <paramref name="number"/>.
+    /// </summary>
     public void NoteOutOfOrder(int place, int number) => _outOfOrder.Add((place, number));
 
     /// <summary>
-    /// Puts keys that were saved out of order where they belong; the others fill the numbers left, in the order of the
-    /// file.
+    /// Moves the keys that were saved out of order to their original indexes. The others fill the remaining indexes in
+    /// file order.
     /// </summary>
     public void PutInOrder()
     {

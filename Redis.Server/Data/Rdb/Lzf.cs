@@ -11,15 +11,15 @@ namespace Redis.Server.Data;
 /// </summary>
 internal sealed class Lzf
 {
-    /// <summary>A three byte match unit yields at most this many bytes: no honest payload expands further.</summary>
+    /// <summary>The most bytes that a 3-byte match can produce, which bounds the expansion of a valid input.</summary>
     public const int MaxMatch = (1 << 8) + (1 << 3);
 
     private const int HashBits = 16;
     private const int MaxLiterals = 1 << 5;
     private const int MaxDistance = 1 << 13;
 
-    // Where three bytes with this hash last began, plus _base. What earlier calls left is below _base, so the table
-    // needs no clearing.
+    // Maps the hash of three bytes to their last position plus _base. Values from earlier calls are below _base, so the
+    // table needs no clearing.
     private readonly int[] _table = new int[1 << HashBits];
     private int _base = 1;
 
@@ -157,7 +157,9 @@ internal sealed class Lzf
         return EndRun(output, op, literals);
     }
 
-    /// <summary>Writes the control byte of the run that ends here; an empty run gives its place back.</summary>
+    /// <summary>
+    /// Writes the control byte of the literal run that ends here, or reclaims that byte if the run is empty.
+    /// </summary>
     private static int EndRun(Span<byte> output, int op, int literals)
     {
         if (literals == 0)

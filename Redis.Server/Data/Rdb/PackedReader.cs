@@ -4,20 +4,20 @@ using System.Buffers.Text;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Reads the elements of a small collection that an RDB file holds as one string. Reused for each value; every claim of
-/// the bytes is checked.
+/// Reads the elements of a small collection that an RDB file stores as one string. An instance is reused across values,
+/// and every length in the input is bounds-checked.
 /// </summary>
 internal abstract class PackedReader
 {
     private readonly byte[] _digits = new byte[20];
 
-    /// <summary>The string.</summary>
+    /// <summary>The encoded collection.</summary>
     protected byte[] Blob { get; private set; } = [];
 
     /// <summary>Where the next element begins.</summary>
     protected int Position { get; set; }
 
-    /// <summary>What to call the bytes in an error.</summary>
+    /// <summary>The encoding's name, for error messages.</summary>
     protected abstract string Name { get; }
 
     /// <summary>Starts at the first element of <paramref name="blob"/>.</summary>
@@ -31,16 +31,16 @@ internal abstract class PackedReader
     /// <summary>The next element, valid until the next call; an integer as its digits.</summary>
     public abstract bool TryNext(out ReadOnlySpan<byte> element);
 
-    /// <summary>The next element, which must be there.</summary>
+    /// <summary>Returns the next element, and throws if there is none.</summary>
     public ReadOnlySpan<byte> Next() =>
         TryNext(out ReadOnlySpan<byte> element) ? element : throw Damaged("an element is missing");
 
-    /// <summary>Checks what stands before the first element.</summary>
+    /// <summary>Validates the header and moves to the first element.</summary>
     protected abstract void ReadHeader();
 
     protected RdbFormatException Damaged(string what) => new($"Damaged {Name}: {what}, at its byte {Position}");
 
-    /// <summary>The next bytes, which must be there.</summary>
+    /// <summary>Consumes the next bytes, and throws if there are too few.</summary>
     protected ReadOnlySpan<byte> Take(long count)
     {
         if (count < 0 || count > Blob.Length - Position)

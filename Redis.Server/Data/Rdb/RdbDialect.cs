@@ -1,11 +1,11 @@
 namespace Redis.Server.Data;
 
-/// <summary>For whom values are written.</summary>
+/// <summary>Selects the RDB encodings with which values are written.</summary>
 /// <param name="IsDump">
-/// Whether they are to be the very bytes of Redis's DUMP, in the first form that has room for all there is.
+/// Whether the bytes must equal those of Redis's DUMP, using the oldest encoding that can represent the value.
 /// </param>
 /// <param name="HasFieldTimes">
-/// Whether a hash whose fields expire says so itself, in Redis 7.4's form, which 7.0 refuses; else its times stand
-/// elsewhere (<see cref="FieldTimes"/>).
+/// Whether a hash with expiring fields uses Redis 7.4's encoding, which 7.0 rejects. Otherwise the times are written
+/// separately (<see cref="FieldTimes"/>).
 /// </param>
 internal readonly record struct RdbDialect(bool IsDump, bool HasFieldTimes);

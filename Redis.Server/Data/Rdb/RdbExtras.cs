@@ -16,8 +16,11 @@ internal sealed class RdbExtras : IEnumerable<KeyValuePair<byte[], byte[]>>
 
     public void Add(KeyValuePair<byte[], byte[]> field) => _fields.Add(field);
 
-    /// <param name="name">Beginning with <see cref="RdbFile.OwnPrefix"/>, so that it cannot be one of Redis's.</param>
-    /// <param name="value">Any bytes.</param>
+    /// <summary>Adds an auxiliary field.</summary>
+    /// <param name="name">
+    /// The field's name. It starts with <see cref="RdbFile.OwnPrefix"/>, so that it cannot clash with Redis's.
+    /// </param>
+    /// <param name="value">The field's content.</param>
     public void Add(string name, byte[] value) => Add(new(Encoding.ASCII.GetBytes(name), value));
 
     /// <summary>The value of a field, or null when there is none.</summary>

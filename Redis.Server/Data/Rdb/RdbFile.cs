@@ -3,18 +3,18 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>What stands in an RDB file besides values, as written.</summary>
+/// <summary>Writes the parts of an RDB file other than values, and names this server's auxiliary fields.</summary>
 internal static class RdbFile
 {
     /// <summary>Prefix of the auxiliary fields of this server. Redis ignores them.</summary>
     public const string OwnPrefix = "raft-";
 
-    /// <summary>Says that the file is ours: tables are tables and in their own order.</summary>
+    /// <summary>Marks a file as written by this server, so that values keep their encoding and order.</summary>
     public static ReadOnlySpan<byte> FormatField => "raft-format"u8;
 
     /// <summary>
-    /// Keys that stand out of their order: pairs of (place in the file, number in the keyspace), four bytes each,
-    /// little endian.
+    /// Lists the keys that were saved out of order, as pairs of (position in the file, index in the keyspace), each 4
+    /// bytes, little-endian.
     /// </summary>
     public static ReadOnlySpan<byte> OrderField => "raft-order"u8;
 
@@ -24,15 +24,18 @@ internal static class RdbFile
     /// <summary>When consumers of the stream that follows last got an entry (<see cref="ActiveTimes"/>).</summary>
     public static ReadOnlySpan<byte> ActiveTimesField => "raft-active-times"u8;
 
-    /// <summary>What else there is of the stream that follows (<see cref="StreamSupplement"/>).</summary>
+    /// <summary>Additional state of the stream that follows (<see cref="StreamSupplement"/>).</summary>
     public static ReadOnlySpan<byte> StreamSupplementField => "raft-stream-supplement"u8;
 
-    /// <summary>The set that follows has another form than its members tell (<see cref="SetForm"/>).</summary>
+    /// <summary>
+    /// Marks the next set as not having the default encoding for its members (<see cref="SetForm"/>).
+    /// </summary>
     public static ReadOnlySpan<byte> SetFormField => "raft-set-form"u8;
 
     /// <summary>
-    /// A pair of <see cref="OrderField"/> that cannot be: nodes that speak peer protocol 1 do not know
-    /// <see cref="FieldTimesField"/>, and refuse the file for it instead of loading a hash whose fields never expire.
+    /// A deliberately invalid <see cref="OrderField"/> pair. Nodes of peer protocol 1 do not know
+    /// <see cref="FieldTimesField"/>; this makes them reject the file instead of loading hashes whose fields never
+    /// expire.
     /// </summary>
     public static ReadOnlySpan<byte> RefusalOfOldVersions => [0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF];
 
@@ -51,7 +54,9 @@ internal static class RdbFile
         WriteExtras(output, extras);
     }
 
-    /// <summary>The start of a file that says the same of itself as another one.</summary>
+    /// <summary>
+    /// Writes the start of a file with only the given fields, such as those copied from another file.
+    /// </summary>
     public static void WriteHeader(RdbOutput output, RdbExtras extras)
     {
         output.Raw("REDIS0010"u8);
@@ -69,14 +74,14 @@ internal static class RdbFile
         }
     }
 
-    /// <summary>What follows belongs to this database.</summary>
+    /// <summary>Writes SELECTDB, which selects the database of the keys that follow.</summary>
     public static void WriteDatabase(RdbOutput output, int number)
     {
         output.Byte((byte)RdbOpcode.SelectDb);
         output.Length((ulong)number);
     }
 
-    /// <summary>How many keys the database has.</summary>
+    /// <summary>Writes RESIZEDB: the number of keys, and of keys with an expiry.</summary>
     public static void WriteSize(RdbOutput output, int keys, int expiring)
     {
         output.Byte((byte)RdbOpcode.ResizeDb);
@@ -84,7 +89,7 @@ internal static class RdbFile
         output.Length((ulong)expiring);
     }
 
-    /// <summary>What stands before a value: its expiry (-1 for none), type and key.</summary>
+    /// <summary>Writes what precedes a value: its expiry (-1 for none), type and key.</summary>
     public static void WriteKey(RdbOutput output, ReadOnlySpan<byte> key, RdbType type, long expiry)
     {
         if (expiry >= 0)
@@ -104,7 +109,7 @@ internal static class RdbFile
         output.String(value);
     }
 
-    /// <summary>The same of what is mostly random.</summary>
+    /// <summary>Writes an auxiliary field without compression, for content that is mostly random.</summary>
     public static void WriteRandomField(RdbOutput output, ReadOnlySpan<byte> name, ReadOnlySpan<byte> value)
     {
         output.Byte((byte)RdbOpcode.Aux);

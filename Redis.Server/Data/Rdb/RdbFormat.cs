@@ -3,14 +3,14 @@ namespace Redis.Server.Data;
 /// <summary>The byte before a record of an RDB file, where it is not a value's type.</summary>
 internal enum RdbOpcode : byte
 {
-    /// <summary>Value types count up from 0, and these down from 255: what is from here on is no type.</summary>
+    /// <summary>The lower bound for opcodes. Value types count up from 0 and opcodes down from 255.</summary>
     Lowest = 128,
 
     /// <summary>The field names that several hashes share (Redis 8.10).</summary>
     HashTemplate = 242,
 
     /// <summary>
-    /// Slots on their way from another node (Valkey 9.0). In Redis: what modules attach to the next key.
+    /// Slots being imported from another node (Valkey 9.0). In Redis, module metadata of the next key.
     /// </summary>
     SlotImport = 243,
 
@@ -77,7 +77,7 @@ internal enum RdbType : byte
     StreamListPacks3 = 21,
 
     /// <summary>
-    /// Of a release candidate of Redis 7.4. In a file of Valkey (9.0) a hash whose fields may expire: per field its
+    /// In Redis, a hash format of a 7.4 release candidate. In Valkey 9.0, a hash with expiring fields: per field its
     /// name, value, and expiry or -1.
     /// </summary>
     HashMetadataPreRelease = 22,
@@ -94,10 +94,10 @@ internal enum RdbType : byte
     /// </summary>
     HashListPackExpiry = 25,
 
-    /// <summary>A stream with what its producers have sent, so that nothing is added twice (8.6).</summary>
+    /// <summary>A stream with the state of its idempotent producers (8.6).</summary>
     StreamListPacks4 = 26,
 
-    /// <summary>The same with entries that consumers have given back to their groups (8.8).</summary>
+    /// <summary>A stream that also has pending entries released by XNACK (8.8).</summary>
     StreamListPacks5 = 27,
 
     /// <summary>An array (8.8).</summary>
@@ -108,33 +108,31 @@ internal enum RdbType : byte
     LastHashTemplate = 32,
 }
 
-/// <summary>Numbers of the format.</summary>
+/// <summary>Constants of the RDB format.</summary>
 internal static class RdbFormat
 {
-    /// <summary>What we write: redis-server 7.0's version.</summary>
+    /// <summary>The RDB version that this server writes: that of Redis 7.0.</summary>
     public const int Version = 10;
 
-    /// <summary>
-    /// The newest of Redis that we know: redis-server 8.10's version, which only adds hash templates.
-    /// </summary>
+    /// <summary>The newest known RDB version of Redis: that of 8.10, which only adds hash templates.</summary>
     public const int NewestReadable = 15;
 
-    /// <summary>The newest that groups before <see cref="GroupVersion.Redis88Details"/> know: 8.8's.</summary>
+    /// <summary>Redis 8.8's version, the newest known before <see cref="GroupVersion.Redis88Details"/>.</summary>
     private const int Redis88 = 14;
 
-    /// <summary>The newest that groups before <see cref="GroupVersion.Redis88"/> know: 8.6's.</summary>
+    /// <summary>Redis 8.6's version, the newest known before <see cref="GroupVersion.Redis88"/>.</summary>
     private const int NewestBefore = 13;
 
-    /// <summary>The newest that members of every release take in a payload.</summary>
+    /// <summary>The newest version that every release accepts in a RESTORE payload.</summary>
     public const int NewestPayloadOfAll = 12;
 
     /// <summary>
-    /// Valkey 9.0's version. Valkey left a gap behind the last that it shares with Redis (11). From there on its files
-    /// begin with its own name, and new types mean other things than Redis's.
+    /// Valkey 9.0's version. Valkey skipped ahead after 11, the last version that it shares with Redis. Its files now
+    /// start with its own name, and its new type numbers differ in meaning from Redis's.
     /// </summary>
     public const int Valkey = 80;
 
-    /// <summary>Whether all that such a file may hold is known.</summary>
+    /// <summary>Whether all members of a group know this RDB version.</summary>
     public static bool IsKnown(int version, int groupVersion) => version == Valkey
         || (version >= 1 && version <= NewestOf(groupVersion));
 
@@ -167,8 +165,8 @@ internal static class RdbFormat
     public const byte Length64 = 0x81;
 }
 
-/// <summary>The bytes are not an RDB file, or a damaged one, or hold what this server cannot.</summary>
+/// <summary>The input is not an RDB file, is corrupt, or contains something unsupported.</summary>
 internal class RdbFormatException(string message) : Exception(message);
 
-/// <summary>The bytes are in order, as far as they were read, but hold what this server does not have.</summary>
+/// <summary>The input is well-formed so far, but uses a feature that this server does not support.</summary>
 internal sealed class RdbUnsupportedException(string message) : RdbFormatException(message);

@@ -5,14 +5,14 @@ using System.Numerics;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Reads the primitives of an RDB file or a DUMP payload. Memory grows only with bytes that have really arrived,
-/// whatever a damaged length claims. The checksum covers all that was consumed.
+/// Reads the primitives of an RDB file or a DUMP payload. Allocation is bounded by the bytes actually read, so a
+/// corrupt length cannot exhaust memory. The checksum covers all bytes consumed.
 /// </summary>
 internal sealed class RdbInput
 {
     private const int BufferSize = 128 * 1024;
 
-    // Up to here memory is taken for a claimed length before its bytes have arrived.
+    // The most memory that is allocated for a declared length before its bytes have been read.
     private const int TrustedLength = 1 << 20;
 
     private readonly Stream? _source;
@@ -52,11 +52,11 @@ internal sealed class RdbInput
         return _checksum;
     }
 
-    /// <summary>The listpack in a string that was read.</summary>
+    /// <summary>Validates and loads a listpack from a string that was read.</summary>
     public ListPack LoadPack(byte[] bytes) =>
         ListPack.TryLoad(bytes, out ListPack pack) ? pack : throw Damaged("Damaged listpack");
 
-    /// <summary>An error that says where it was seen.</summary>
+    /// <summary>Creates a format error that includes the current offset.</summary>
     public RdbFormatException Damaged(string what) =>
         new(string.Create(CultureInfo.InvariantCulture, $"{what}, near byte {Offset}"));
 
@@ -120,7 +120,7 @@ internal sealed class RdbInput
             : throw Damaged("Score is not a number");
     }
 
-    /// <summary>A length; a string's encoding in its place is an error.</summary>
+    /// <summary>Reads a length, and throws if it finds a special string encoding instead.</summary>
     public ulong ReadLength()
     {
         byte first = ReadByte();
@@ -128,14 +128,14 @@ internal sealed class RdbInput
             ? throw Damaged("Length expected, found a string's encoding") : ReadLength(first);
     }
 
-    /// <summary>A number of elements: as a length, but one that fits memory.</summary>
+    /// <summary>Reads an element count, which must fit in an int.</summary>
     public int ReadCount()
     {
         ulong length = ReadLength();
         return length <= int.MaxValue ? (int)length : throw Damaged($"Impossible number of elements {length}");
     }
 
-    /// <summary>A string in an array of its own.</summary>
+    /// <summary>Reads a string into a new array.</summary>
     public byte[] ReadString()
     {
         byte first = ReadByte();

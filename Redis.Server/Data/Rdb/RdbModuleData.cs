@@ -1,8 +1,8 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Data of modules in an RDB file: numbers, strings and an end mark, each with its kind before it, so that it can be
-/// skipped.
+/// Module data in an RDB file: type-tagged numbers and strings followed by an end marker, so that it can be skipped
+/// without the module.
 /// </summary>
 internal static class RdbModuleData
 {
@@ -25,7 +25,7 @@ internal static class RdbModuleData
             name[i] = Letters[(int)(letters & 63)];
     });
 
-    /// <summary>Passes over the parts up to and with their end.</summary>
+    /// <summary>Skips module data, including its end marker.</summary>
     public static void Skip(RdbInput input)
     {
         while (true)

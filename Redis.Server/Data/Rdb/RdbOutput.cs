@@ -5,7 +5,7 @@ using Raft.Storage;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Takes the full chunks of an <see cref="RdbOutput"/>; the array is pooled and now belongs to the receiver.
+/// Receives the full chunks of an <see cref="RdbOutput"/> and takes ownership of their pooled arrays.
 /// </summary>
 internal interface IRdbChunks
 {
@@ -13,15 +13,15 @@ internal interface IRdbChunks
 }
 
 /// <summary>
-/// Writes the primitives of an RDB file or a DUMP payload. With a receiver, full chunks of a fixed size leave by it, so
-/// that memory here stays at one chunk; without, everything is kept in <see cref="Written"/>.
+/// Writes the primitives of an RDB file or a DUMP payload. With a receiver, it passes on each full chunk and buffers
+/// only one. Without one, everything is kept in <see cref="Written"/>.
 /// </summary>
 internal sealed class RdbOutput : IDisposable
 {
     private const int InitialCapacity = 4096;
     private const int ShortestCompressed = 21;
 
-    // A compressed string is built in one piece, before the length of the result is known.
+    // Longer strings are not compressed, because the result must be buffered whole before its length can be written.
     private const int LongestCompressed = 16 << 20;
 
     private readonly IRdbChunks? _receiver;
@@ -47,20 +47,20 @@ internal sealed class RdbOutput : IDisposable
         _buffer = Buffers.Rent(chunkSize);
     }
 
-    /// <summary>What has been written and not handed on.</summary>
+    /// <summary>The buffered bytes that have not been passed to the receiver.</summary>
     public ReadOnlySpan<byte> Written => _buffer.AsSpan(0, _length);
 
     /// <summary>Bytes written since the start.</summary>
     public long Count => _passed + _length;
 
-    /// <summary>Forgets what is kept, to begin another payload.</summary>
+    /// <summary>Discards the buffered bytes, to start another payload.</summary>
     public void Clear()
     {
         _passed += _length;
         _length = 0;
     }
 
-    /// <summary>Ends what is kept with its checksum.</summary>
+    /// <summary>Appends the CRC-64 of the buffered bytes.</summary>
     public void Checksum() => Int64LittleEndian((long)Crc64.Update(0, Written));
 
     /// <summary>Ends the payload of a DUMP: the version of its format, and the checksum.</summary>
@@ -72,7 +72,7 @@ internal sealed class RdbOutput : IDisposable
         Checksum();
     }
 
-    /// <summary>Hands on a chunk that is not full.</summary>
+    /// <summary>Passes a partly filled chunk to the receiver.</summary>
     public void Flush()
     {
         if (_receiver is not null && _length > 0)
@@ -175,14 +175,14 @@ internal sealed class RdbOutput : IDisposable
             String(element.Text);
     }
 
-    /// <summary>A string as it is, because trying to make it smaller does not pay.</summary>
+    /// <summary>Writes a string without trying integer encoding or compression.</summary>
     public void RawString(ReadOnlySpan<byte> value)
     {
         Length((ulong)value.Length);
         Raw(value);
     }
 
-    /// <summary>A string that is a number, as <see cref="String"/> writes its digits.</summary>
+    /// <summary>Writes an integer as a string value, without formatting it first if it fits in 32 bits.</summary>
     public void IntegerString(long value)
     {
         if (value is >= int.MinValue and <= int.MaxValue)
@@ -220,7 +220,7 @@ internal sealed class RdbOutput : IDisposable
         }
     }
 
-    /// <summary>Whether these bytes are exactly how a 32 bit integer is written.</summary>
+    /// <summary>Whether the text is the canonical decimal form of a 32-bit integer.</summary>
     private static bool TryInteger(ReadOnlySpan<byte> text, out int value)
     {
         value = 0;

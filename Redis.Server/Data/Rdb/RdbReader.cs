@@ -4,17 +4,16 @@ using System.Globalization;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Loads an RDB file of Redis, of Valkey or of this server from a stream into empty databases. Damage, truncation and
-/// what this server does not have are an <see cref="RdbFormatException"/> that says what and where; the databases are
-/// then of no use.
+/// Loads an RDB file of Redis, Valkey or this server into empty databases. Corruption, truncation and unsupported
+/// features throw an <see cref="RdbFormatException"/> with the cause and location; the databases must then be
+/// discarded.
 /// </summary>
 internal sealed class RdbReader
 {
-    // The least that a key takes: a type, and an empty name and value.
+    // The minimum bytes per key: a type, an empty name and an empty value.
     private const int ShortestKey = 3;
 
-    // The record that RedisRaft adds to its snapshots: its members and its place in its own log, which mean nothing
-    // here.
+    // The module whose data RedisRaft adds to its snapshots. Its members and log position do not apply here.
     private const string RedisRaft = "redisraft";
 
     private readonly RdbInput _input;
@@ -41,37 +40,35 @@ internal sealed class RdbReader
     /// <summary>The auxiliary fields and function libraries met so far, in order.</summary>
     public RdbExtras Extras { get; } = [];
 
-    /// <summary>Told of each key that was read.</summary>
+    /// <summary>Called after each key is read.</summary>
     public Action? KeyRead { get; init; }
 
-    /// <summary>What all members of the group understand: each of them has to read the same.</summary>
+    /// <summary>The group version, which limits the accepted formats so that all members read a file alike.</summary>
     public int GroupVersion
     {
         get => _values.GroupVersion;
         init => _values.GroupVersion = value;
     }
 
-    /// <summary>How many databases there may be: a file with keys in others is refused.</summary>
+    /// <summary>The number of databases. A file with keys in a higher one is rejected.</summary>
     public int DatabaseLimit { get; init; } = int.MaxValue;
 
-    /// <summary>How keys come into their keyspace.</summary>
+    /// <summary>Creates the loader that inserts the keys.</summary>
     public Func<IKeyLoader> Loader { get; init; } = static () => new DirectKeyLoader();
 
-    /// <summary>Whether the loader puts keys into their keyspaces, or only looks at them.</summary>
+    /// <summary>Whether the loader inserts the keys into their keyspaces or only inspects them.</summary>
     public bool KeepsKeys { get; init; } = true;
 
-    /// <summary>Bytes read so far. Another thread may ask.</summary>
+    /// <summary>Bytes read so far. Readable from any thread.</summary>
     public long Offset => _input.Offset;
 
-    /// <summary>What the writer of the file used in memory, as far as it says so. Another thread may ask.</summary>
+    /// <summary>The file's used-mem field, or 0 if it has none. Readable from any thread.</summary>
     public long UsedMemory => Volatile.Read(ref _usedMemory);
 
-    /// <summary>Keys loaded so far. Another thread may ask.</summary>
+    /// <summary>Keys loaded so far. Readable from any thread.</summary>
     public long KeysRead => Volatile.Read(ref _keysRead);
 
-    /// <summary>
-    /// Reads only what stands before the first key: the fields that describe the file.
-    /// </summary>
+    /// <summary>Reads only the auxiliary fields at the start of the file.</summary>
     public void ReadFields()
     {
         ReadMagic();
@@ -79,8 +76,8 @@ internal sealed class RdbReader
             ReadField();
     }
 
-    /// <summary>Reads the same and the function libraries, which stand behind it in files of this server.</summary>
-    /// <returns>Whether anything follows them: in a file of this server, whether it has keys.</returns>
+    /// <summary>Reads the auxiliary fields and function libraries at the start of the file.</summary>
+    /// <returns>Whether more follows, which in a file of this server means that it has keys.</returns>
     public bool ReadStart()
     {
         ReadMagic();
@@ -131,7 +128,7 @@ internal sealed class RdbReader
         }
     }
 
-    /// <summary>A key's name for a message, not all of it when it is long.</summary>
+    /// <summary>Formats a key for an error message, truncated to 128 bytes.</summary>
     public static string Printable(byte[] key) =>
         System.Text.Encoding.Latin1.GetString(key.AsSpan(0, Math.Min(key.Length, 128)));
 
@@ -193,7 +190,9 @@ internal sealed class RdbReader
         }
     }
 
-    /// <summary>What a module keeps besides keys. Leaving out another's would lose data in silence.</summary>
+    /// <summary>
+    /// Skips RedisRaft's module data. Any other module's is rejected, so that no data is silently lost.
+    /// </summary>
     private void ReadModuleData()
     {
         string module = RdbModuleData.NameOf(_input.ReadLength());
@@ -202,7 +201,7 @@ internal sealed class RdbReader
         RdbModuleData.Skip(_input);
     }
 
-    /// <summary>A key that stands twice in a file.</summary>
+    /// <summary>Creates the error for a duplicate key.</summary>
     internal static RdbFormatException Twice(byte[] key) => new($"Key '{Printable(key)}' is there twice");
 
     private void ReadField()
@@ -248,7 +247,7 @@ internal sealed class RdbReader
 
         if (name.AsSpan().SequenceEqual(RdbFile.FormatField))
         {
-            // A snapshot of a later release may mean more than its keys.
+            // Reject a later release's snapshot, which may hold state that this release would ignore.
             if (!RdbFormat.IsKnown(_version, GroupVersion))
                 throw new RdbUnsupportedException($"RDB version {_version} is not one of 1 to {RdbFormat.NewestOf(GroupVersion)}");
 
@@ -285,7 +284,7 @@ internal sealed class RdbReader
             throw new RdbFormatException($"{e.Message}, in key '{Printable(key)}'");
         }
 
-        // An empty collection that an old Redis left is no key.
+        // Skip empty collections, which old versions of Redis could save.
         if (value.IsNone)
             return;
         keys.Add(Current().Add(), key, value, expiry);
@@ -299,14 +298,12 @@ internal sealed class RdbReader
             return;
         ulong computed = _input.TakeChecksum();
         ulong stored = (ulong)_input.ReadInt64LittleEndian();
-        // 0: written with rdbchecksum no.
+        // A checksum of 0 means that the file was written with rdbchecksum no.
         if (stored != 0 && stored != computed)
             throw _input.Damaged($"Wrong checksum: the file says {stored:x16}, its bytes give {computed:x16}");
     }
 
-    /// <summary>
-    /// So many keys will come in this database: a claim, but believed no further than the file could hold.
-    /// </summary>
+    /// <summary>Presizes the current database. The declared key count is capped at what the file could hold.</summary>
     private void Reserve(ulong claimed)
     {
         if (claimed == 0 || !KeepsKeys)

@@ -3,9 +3,7 @@ namespace Redis.Server.Data;
 /// <summary>Where values come from, which decides what is checked and which encodings are kept.</summary>
 internal enum RdbOrigin
 {
-    /// <summary>
-    /// A file with a checksum, of a redis-server: tables become small encodings where they fit, as Redis does.
-    /// </summary>
+    /// <summary>A checksummed file from Redis. Collections get compact encodings where they fit, as in Redis.</summary>
     Redis,
 
     /// <summary>A snapshot of this server: every value keeps its encoding, and a table its order.</summary>
@@ -16,8 +14,8 @@ internal enum RdbOrigin
 }
 
 /// <summary>
-/// Reads values in every form that Redis up to 8.10 and Valkey 9 write, but arrays and hash templates. Memory grows
-/// only with what has arrived. Returns no value for an empty collection, which Redis skips.
+/// Reads values in all formats of Redis up to 8.10 and Valkey 9, except arrays and hash templates. Allocation is
+/// bounded by the bytes read. An empty collection yields no value, since Redis skips it too.
 /// </summary>
 internal sealed class RdbValueReader(DataOptions options)
 {
@@ -32,13 +30,13 @@ internal sealed class RdbValueReader(DataOptions options)
     /// <summary>The RDB version that they are written in.</summary>
     public int Version { get; set; } = RdbFormat.Version;
 
-    /// <summary>What all members of the group understand: each of them has to read the same.</summary>
+    /// <summary>The group version, which limits the accepted formats so that all members read a value alike.</summary>
     public int GroupVersion { get; set; } = Data.GroupVersion.Newest;
 
     /// <summary>Reads a value of this type.</summary>
     public RedisValue Read(RdbInput input, RdbType type) => type switch
     {
-        // From there on Valkey's types are others than Redis's of the same number.
+        // From type 22 on, Valkey's type numbers differ in meaning from Redis's.
         RdbType.HashMetadataPreRelease when Version >= RdbFormat.Valkey => ValueOf(_hashes.Read(input, type, Origin)),
         > RdbType.HashMetadataPreRelease when Version >= RdbFormat.Valkey => throw Unknown(input, type),
         RdbType.String => RedisValue.FromArray(input.ReadString()),
@@ -66,15 +64,18 @@ internal sealed class RdbValueReader(DataOptions options)
     };
 
     /// <summary>
-    /// Whether a feature that Redis has since an RDB version is refused by its name. The reason can become replicated
-    /// state, so all members must give the same.
+    /// Whether the error for an unsupported feature of an RDB version may name that feature. The text can become
+    /// replicated state, so it depends on the group version.
     /// </summary>
     public bool NamesUnsupported(int sinceVersion) =>
         Version >= sinceVersion && Version < RdbFormat.Valkey && GroupVersion >= Data.GroupVersion.Redis88Details;
 
     private static RedisValue ValueOf(RedisObject? value) => value is { Count: > 0 } ? new RedisValue(value) : default;
 
-    /// <summary>Newer versions may be read as far as their types are known: no type has ever changed.</summary>
+    /// <summary>
+    /// Creates the error for an unknown type. Files of newer versions are read until one occurs, because existing types
+    /// never change.
+    /// </summary>
     private RdbFormatException Unknown(RdbInput input, RdbType type) =>
         RdbFormat.IsKnown(Version, GroupVersion)
         ? input.Damaged($"Unknown value type {(byte)type}")

@@ -1,7 +1,7 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Writes values in RDB's form. A large one may be written in parts, as long as it does not change in between.
+/// Writes values in RDB format. A large value can be written in parts, provided that it does not change meanwhile.
 /// </summary>
 internal sealed class RdbValueWriter(RdbDialect dialect)
 {
@@ -34,8 +34,7 @@ internal sealed class RdbValueWriter(RdbDialect dialect)
     }
 
     /// <summary>
-    /// Writes on, until the output of <see cref="Begin"/> holds <paramref name="limit"/> bytes in all or the value is
-    /// finished.
+    /// Continues the current value until it is finished or the output's total reaches <paramref name="limit"/> bytes.
     /// </summary>
     public void Continue(RdbOutput output, long limit)
     {

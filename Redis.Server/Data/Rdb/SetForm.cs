@@ -3,12 +3,12 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Whether a set is a pack or a table where its members do not tell, as a snapshot says it: by an auxiliary field before
-/// the key. In the form of a set that redis-server 7.0 reads both are the same.
+/// Preserves whether a set is a listpack or a hash table, which Redis 7.0's format does not record. An auxiliary field
+/// before the key marks a set whose encoding differs from the default for its members.
 /// </summary>
 internal sealed class SetForm
 {
-    /// <summary>A set within these limits is a pack unless something else is said.</summary>
+    /// <summary>The limits within which an unmarked set is loaded as a listpack.</summary>
     public static readonly DataOptions Usual = new() { SetMaxListpackEntries = 128, SetMaxListpackValue = 64 };
 
     private bool _isOther;
@@ -20,10 +20,10 @@ internal sealed class SetForm
             RdbFile.WriteField(output, RdbFile.SetFormField, default);
     }
 
-    /// <summary>The set that follows has the other form.</summary>
+    /// <summary>Records that the next set has the non-default encoding.</summary>
     public void Read() => _isOther = true;
 
-    /// <summary>Gives the value that was read the form that was said.</summary>
+    /// <summary>Converts the set that was just read, if it was marked.</summary>
     public void GiveTo(in RedisValue value)
     {
         if (!_isOther)

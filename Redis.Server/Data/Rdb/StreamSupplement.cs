@@ -1,20 +1,21 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// What the form of a stream that redis-server 7.0 reads has no place for, as a snapshot says it: in an auxiliary field
-/// before the key. First the groups with entries that were given back, each with its name, whether their consumer was
-/// made up, and their ids in order; then, behind a 1, what is remembered of producers.
+/// Stores the stream state that Redis 7.0's format lacks, in an auxiliary field before the key. First come the groups
+/// with released entries (XNACK), each with its name, whether it has a placeholder consumer, and the ids in order. Then
+/// a flag byte says whether the state of idempotent producers follows.
 /// </summary>
 internal sealed class StreamSupplement
 {
     private byte[]? _read;
 
     /// <summary>
-    /// Whether a consumer without a name has to be made up for a reader that wants one for each pending entry.
+    /// Whether a placeholder consumer with an empty name must be written, because Redis 7.0's format requires an owner
+    /// for every pending entry.
     /// </summary>
     public static bool NeedsOwner(StreamGroup group) => group.GivenBackCount > 0 && group.FindConsumer(default) is null;
 
-    /// <summary>Writes it before its stream, if there is any.</summary>
+    /// <summary>Writes the field if the stream needs one. Call it before writing the key.</summary>
     public static void Write(StreamValue stream, RdbOutput output)
     {
         StreamGroup[] groups = [.. stream.Groups.Where(static group => group.GivenBackCount > 0)];
@@ -37,10 +38,10 @@ internal sealed class StreamSupplement
         RdbFile.WriteField(output, RdbFile.StreamSupplementField, field.Written);
     }
 
-    /// <summary>Keeps what such a field says for the stream that follows.</summary>
+    /// <summary>Holds the field's content until the next value has been read.</summary>
     public void Read(byte[] field) => _read = field;
 
-    /// <summary>Gives the value that was read what was kept for it.</summary>
+    /// <summary>Applies the pending field, if any, to the stream that was just read.</summary>
     public void GiveTo(in RedisValue value)
     {
         if (_read is null)
