@@ -5,10 +5,12 @@ namespace Redis.Server.Data;
 /// <summary>The common part of HSCAN, SSCAN and ZSCAN: a step over a table, of about COUNT elements.</summary>
 internal static class CollectionScan
 {
-    /// <summary>Takes one step from a cursor: appends the elements' numbers and answers the next cursor.</summary>
+    /// <summary>Scans one bucket: appends the indexes of its elements and returns the next cursor.</summary>
     internal delegate ulong Step(ulong cursor, List<int> found);
 
-    /// <summary>Scans as far as COUNT asks, but, as Redis, no more than ten times as many buckets.</summary>
+    /// <summary>
+    /// Scans until COUNT elements are found or, as in Redis, ten times that many buckets were visited.
+    /// </summary>
     public static List<int> Collect(in ScanOptions options, Step step, out ulong cursor)
     {
         List<int> found = [];
@@ -22,7 +24,9 @@ internal static class CollectionScan
         return found;
     }
 
-    /// <summary>The reply's first half: an array of two, the cursor. The elements follow.</summary>
+    /// <summary>
+    /// Writes the start of the reply: an array of two, and the cursor. The caller writes the elements.
+    /// </summary>
     public static void ReplyCursor(CommandContext context, ulong cursor)
     {
         context.Reply.ArrayHeader(2);

@@ -4,10 +4,10 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Redis 7's listpack: small elements one after the other in one array, byte for byte as Redis writes them to RDB files
-/// and DUMP payloads. A position is the offset of an entry; <see cref="None"/> is past either end. Any change
-/// invalidates positions behind it. A struct around an array or a part of one, so that a small collection costs no
-/// second object: never copy it except to hand it over.
+/// Redis 7's listpack: small elements stored contiguously, byte for byte as in RDB files and DUMP payloads. A position
+/// is the byte offset of an entry, and <see cref="None"/> is past either end. A change invalidates the positions after
+/// it. This is a mutable struct over an array or a slice of one, to save an object per collection; copy it only to
+/// transfer ownership.
 /// </summary>
 internal struct ListPack
 {
@@ -26,8 +26,8 @@ internal struct ListPack
     }
 
     /// <summary>
-    /// A pack that lies in an array with other things. Once it needs more than <paramref name="room"/>, it moves to one
-    /// of its own.
+    /// Wraps a listpack in a slice of a shared array. It moves to its own array when it outgrows
+    /// <paramref name="room"/>.
     /// </summary>
     public ListPack(byte[] array, int start, int room)
     {
@@ -42,15 +42,15 @@ internal struct ListPack
     /// <summary>The pack as Redis stores it.</summary>
     public readonly ReadOnlySpan<byte> Bytes => _array.AsSpan(_start, Size);
 
-    /// <summary>Bytes of memory that it holds.</summary>
+    /// <summary>The bytes allocated for the listpack.</summary>
     public readonly int Capacity => _room;
 
     public readonly bool IsEmpty => Size == EmptySize;
 
-    /// <summary>The array that it lies in.</summary>
+    /// <summary>The backing array.</summary>
     public readonly byte[] Holder => _array;
 
-    /// <summary>Whether it lies there with other things.</summary>
+    /// <summary>Whether the listpack is a slice of a shared array.</summary>
     public readonly bool IsPart => _start > 0;
 
     /// <summary>Number of elements: O(1) up to 65,534, else counted.</summary>
@@ -77,7 +77,7 @@ internal struct ListPack
         return CreateIn(array, 0, array.Length);
     }
 
-    /// <summary>An empty pack in an array with other things, where it may take so much room.</summary>
+    /// <summary>Creates an empty listpack in a slice of a shared array.</summary>
     public static ListPack CreateIn(byte[] array, int start, int room)
     {
         ListPack pack = new(array, start, room);
@@ -86,8 +86,7 @@ internal struct ListPack
     }
 
     /// <summary>
-    /// Takes a pack that came from outside, and its array with it; false when any byte of it is not as Redis would
-    /// write it.
+    /// Validates an untrusted listpack and takes ownership of its array. Returns false if it is malformed.
     /// </summary>
     public static bool TryLoad(byte[] array, out ListPack pack)
     {
@@ -122,7 +121,7 @@ internal struct ListPack
 
     public readonly PackedElement this[int position] => ListPackCodec.Read(Room[position..]);
 
-    /// <summary>The integer at a position where one is known to be.</summary>
+    /// <summary>Reads an element that is known to be an integer.</summary>
     public readonly long IntegerAt(int position) =>
         Room[position] is var first && first < ListPackCodec.Text6 ? first : this[position].Integer;
 
@@ -160,8 +159,8 @@ internal struct ListPack
     }
 
     /// <summary>
-    /// The first position from <paramref name="from"/> on with <paramref name="element"/>; looks at one, then leaves
-    /// out <paramref name="skip"/>, and so on.
+    /// Returns the position of the first match at or after <paramref name="from"/>, skipping <paramref name="skip"/>
+    /// elements after each comparison.
     /// </summary>
     public readonly int Find(PackedElement element, int from, int skip = 0)
     {
@@ -193,8 +192,7 @@ internal struct ListPack
     public void Prepend(in PackedElement element) => Splice(HeaderSize, 0, element);
 
     /// <summary>
-    /// Puts <paramref name="element"/> before the one at <paramref name="position"/>, which moves up; at the end for
-    /// <see cref="None"/>. The new element is at the same position.
+    /// Inserts an element at a position, shifting the rest, or appends it if the position is <see cref="None"/>.
     /// </summary>
     public void InsertBefore(int position, in PackedElement element) =>
         Splice(position == None ? Size - 1 : position, 0, element);
@@ -205,14 +203,11 @@ internal struct ListPack
     public void Replace(int position, in PackedElement element) =>
         Splice(position, EntrySize(position), element, isReplacement: true);
 
-    /// <summary>
-    /// Removes the element at <paramref name="position"/>; answers the position of the one that followed.
-    /// </summary>
+    /// <summary>Removes the element at a position, and returns the position of its successor.</summary>
     public int Remove(int position) => RemoveRange(position, 1);
 
     /// <summary>
-    /// Removes up to <paramref name="count"/> elements from <paramref name="position"/> on; answers the position of the
-    /// one behind them.
+    /// Removes up to <paramref name="count"/> elements from a position on, and returns the position of the next one.
     /// </summary>
     public int RemoveRange(int position, int count)
     {
@@ -240,7 +235,7 @@ internal struct ListPack
         SetHeaderCount(count);
     }
 
-    /// <summary>Bytes that an element standing for <paramref name="text"/> takes.</summary>
+    /// <summary>Returns the encoded size of an element with this text.</summary>
     public static int SizeOf(ReadOnlySpan<byte> text)
     {
         if (Numbers.TryParseInteger(text, out long integer))
@@ -249,12 +244,10 @@ internal struct ListPack
         return size + ListPackCodec.BackLengthSize(size);
     }
 
-    /// <summary>Bytes that an integer takes. Its backward length is always one of them.</summary>
+    /// <summary>Returns the encoded size of an integer, including its one-byte back length.</summary>
     public static int SizeOf(long integer) => ListPackCodec.SizeOf(integer) + 1;
 
-    /// <summary>
-    /// Makes room for so many bytes of elements, so that adding them one by one does not move the others each time.
-    /// </summary>
+    /// <summary>Reserves capacity for more bytes of elements, to avoid repeated reallocation.</summary>
     public void Reserve(int bytes)
     {
         int needed = checked(Size + bytes);
@@ -263,8 +256,8 @@ internal struct ListPack
     }
 
     /// <summary>
-    /// Makes room at the end for so many elements of so many bytes, which the caller writes there. An array that has to
-    /// grow gets at least <paramref name="capacity"/> bytes.
+    /// Appends space for encoded elements, which the caller must fill. If the array has to grow, it gets at least
+    /// <paramref name="capacity"/> bytes.
     /// </summary>
     public Span<byte> Extend(int elements, int bytes, int capacity)
     {
@@ -278,21 +271,23 @@ internal struct ListPack
         return Room.Slice(at, bytes);
     }
 
-    /// <summary>Moves a pack that lies in an array with other things to one of its own.</summary>
+    /// <summary>Moves the listpack from a shared array to its own.</summary>
     public void LeaveArray()
     {
         if (_start > 0)
             MoveTo(Size);
     }
 
-    /// <summary>Gives back what the array has too much.</summary>
+    /// <summary>Releases unused capacity.</summary>
     public void Trim()
     {
         if (_room - Size >= 8)
             MoveTo(Size);
     }
 
-    /// <summary>Leaves the room that it does not need to others; answers where in the array that begins.</summary>
+    /// <summary>
+    /// Shrinks the slice to the bytes in use, and returns the offset of the freed space in the array.
+    /// </summary>
     public int GiveBackRoom()
     {
         _room = Math.Min((Size + 7) & ~7, _room);
@@ -354,7 +349,7 @@ internal struct ListPack
     }
 
     /// <summary>
-    /// Makes <paramref name="removed"/> bytes at <paramref name="position"/> into <paramref name="added"/> bytes.
+    /// Replaces <paramref name="removed"/> bytes at a position with space for <paramref name="added"/> bytes.
     /// </summary>
     private void Resize(int position, int removed, int added)
     {
@@ -372,8 +367,8 @@ internal struct ListPack
     }
 
     /// <summary>
-    /// An eighth more than needed, so that growth stays linear and memory tight; arrays are laid out in steps of eight
-    /// anyway.
+    /// Adds an eighth of spare capacity, which amortizes growth at little memory cost, and rounds up to the heap's
+    /// 8-byte alignment.
     /// </summary>
     private static int CapacityFor(int size) => (int)Math.Min(((long)size + size / 8 + 7) & ~7L, Array.MaxLength);
 

@@ -3,14 +3,14 @@ using System.Buffers.Binary;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// How Redis 7 writes one listpack entry: an encoding byte with the length or the value, the data, and the size of both
-/// backwards so that the pack can be read from its end ("listpack.md" of antirez/listpack).
+/// Encodes and decodes one listpack entry: an encoding byte with the length or value, the data, and a "back length"
+/// that allows walking backwards ("listpack.md" of antirez/listpack).
 /// </summary>
 internal static class ListPackCodec
 {
     public const byte End = 0xFF;
 
-    /// <summary>From this encoding on there is more than a small integer.</summary>
+    /// <summary>The encoding of strings with a 6-bit length. Lower bytes are 7-bit integers.</summary>
     public const byte Text6 = 0x80;
 
     private const byte Integer13 = 0xC0;
@@ -36,7 +36,7 @@ internal static class ListPackCodec
         _ => 9,
     };
 
-    /// <summary>The same of so many bytes that stay bytes.</summary>
+    /// <summary>The size of the encoding and data of a string of this length, without the back length.</summary>
     public static int SizeOfBytes(int length) => length + (length < 64 ? 1 : length < 4096 ? 2 : 5);
 
     /// <summary>Bytes that the backward length of an entry of <paramref name="size"/> takes.</summary>
@@ -49,7 +49,9 @@ internal static class ListPackCodec
         _ => 5,
     };
 
-    /// <summary>Writes a whole entry of <see cref="SizeOf(in PackedElement)"/> = <paramref name="size"/>.</summary>
+    /// <summary>
+    /// Writes a whole entry. <paramref name="size"/> must be the element's <see cref="SizeOf(in PackedElement)"/>.
+    /// </summary>
     public static void Write(Span<byte> to, in PackedElement element, int size)
     {
         if (element.IsInteger)
@@ -118,7 +120,7 @@ internal static class ListPackCodec
         };
     }
 
-    /// <summary>The size written backwards before <paramref name="end"/>; -1 when it is not a length.</summary>
+    /// <summary>Reads the back length that ends before <paramref name="end"/>; -1 if it is malformed.</summary>
     public static int ReadBackLength(ReadOnlySpan<byte> bytes, int end)
     {
         long size = 0;

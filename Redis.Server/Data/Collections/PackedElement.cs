@@ -25,11 +25,11 @@ internal readonly ref struct PackedElement
     /// <summary>The bytes of an element that is not an integer.</summary>
     public ReadOnlySpan<byte> Text => _text;
 
-    /// <summary>The element that stands for <paramref name="text"/>.</summary>
+    /// <summary>Creates an element from text, as an integer if it is the canonical form of one.</summary>
     public static PackedElement Of(ReadOnlySpan<byte> text) =>
         Numbers.TryParseInteger(text, out long integer) ? new PackedElement(integer) : new PackedElement(text);
 
-    /// <summary>Bytes that are stored as bytes.</summary>
+    /// <summary>Creates a string element without checking whether it is an integer.</summary>
     public static PackedElement OfBytes(ReadOnlySpan<byte> text) => new(text);
 
     /// <summary>The element as bytes; <paramref name="scratch"/> holds the digits of an integer.</summary>
