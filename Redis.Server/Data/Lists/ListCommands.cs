@@ -237,7 +237,7 @@ internal static class ListCommands
         }
     }
 
-    /// <summary>LEFT or RIGHT; false after an error reply.</summary>
+    /// <summary>Parses LEFT or RIGHT. Returns false after replying with an error.</summary>
     public static bool TryEnd(CommandContext context, ReadOnlySpan<byte> argument, out ListEnd end)
     {
         end = System.Text.Ascii.EqualsIgnoreCase(argument, "right"u8) ? ListEnd.Tail : ListEnd.Head;

@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>A list outside of memory.</summary>
+/// <summary>Serializes lists as RDB, as commands and into a digest.</summary>
 internal sealed class ListForms : ValueForms<QuickList>
 {
     public static ListForms Instance { get; } = new();

@@ -6,8 +6,7 @@ namespace Redis.Server.Data;
 internal static class ListPops
 {
     /// <summary>
-    /// What LMPOP and BLMPOP ask for: keys from argument <paramref name="FirstKey"/> on, an end, and at most so many
-    /// elements.
+    /// The arguments of LMPOP and BLMPOP: the range of keys, the end to pop from, and the maximum count.
     /// </summary>
     internal readonly record struct Multiple(int FirstKey, int KeyCount, ListEnd End, long Count);
 
@@ -55,8 +54,8 @@ internal static class ListPops
     }
 
     /// <summary>
-    /// LMPOP: pops from the first list there is and replies with its key and the elements; false, without a reply, when
-    /// there is none.
+    /// LMPOP: pops from the first existing list and replies with its key and the elements. Returns false without
+    /// replying if no list exists.
     /// </summary>
     public static bool TryPopFirst(CommandContext context, CommandArgs args, Multiple pop)
     {
@@ -82,8 +81,8 @@ internal static class ListPops
     }
 
     /// <summary>
-    /// BLPOP: pops one element and replies with the key and it; false, without a reply, when there is no list. An error
-    /// counts as a reply.
+    /// BLPOP: pops one element and replies with the key and the element. Returns false without replying if the list
+    /// does not exist, and true after an error reply.
     /// </summary>
     public static bool TryPopPair(CommandContext context, ReadOnlySpan<byte> key, ListEnd end)
     {
@@ -142,7 +141,7 @@ internal static class ListPops
         Removed(context, key, list, end == ListEnd.Head ? "lpop"u8 : "rpop"u8);
     }
 
-    /// <summary>After elements were removed: reports it, and removes the key if none are left.</summary>
+    /// <summary>Publishes the events for removed elements, and deletes the key if the list is empty.</summary>
     public static void Removed(CommandContext context, ReadOnlySpan<byte> key, QuickList list, ReadOnlySpan<byte> name)
     {
         context.Keyspace.Notify(EventClass.List, name, key);

@@ -1,6 +1,6 @@
 namespace Redis.Server.Data;
 
-/// <summary>Reads a list in each of its forms.</summary>
+/// <summary>Reads a list in any of its RDB encodings.</summary>
 internal sealed class ListRdbReader(DataOptions options)
 {
     private readonly ZipListReader _zipList = new();

@@ -5,7 +5,10 @@ namespace Redis.Server.Data;
 /// <summary>Ranges of lists as replies.</summary>
 internal static class ListReplies
 {
-    /// <summary>Redis's index ranges: negative from the end, both ends included, cut to what is there.</summary>
+    /// <summary>
+    /// Resolves an inclusive Redis index range, in which negative indexes count from the end, and clamps it to the
+    /// length.
+    /// </summary>
     public static (long Start, long Count) Clamp(long start, long end, long length)
     {
         if (start < 0)

@@ -2,10 +2,10 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>What LPOS looks for: from which match on, how many, among how many elements.</summary>
+/// <summary>The RANK, COUNT and MAXLEN options of LPOS.</summary>
 internal readonly record struct ListSearch(long Rank, long? Count, long MaxLength)
 {
-    /// <summary>Parses the options behind the element; false after an error reply.</summary>
+    /// <summary>Parses the options after the element. Returns false after replying with an error.</summary>
     public static bool TryParse(CommandContext context, CommandArgs args, out ListSearch search)
     {
         search = default;

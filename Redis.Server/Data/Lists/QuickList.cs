@@ -8,7 +8,7 @@ namespace Redis.Server.Data;
 /// </summary>
 internal sealed class QuickList : RedisObject
 {
-    // The least list-max-listpack-size.
+    // The minimum of list-max-listpack-size.
     private const int LeastFill = -5;
 
     private readonly int _fill;
@@ -18,17 +18,15 @@ internal sealed class QuickList : RedisObject
     private long _packBytes;
     private bool _isInRecord;
 
-    /// <param name="fill">list-max-listpack-size: elements a node, or, when negative, -1 … -5 for 4 … 64 kB a
-    /// node.</param>
+    /// <summary>Creates an empty list.</summary>
+    /// <param name="fill">list-max-listpack-size: elements per node, or -1 to -5 for 4 to 64 kB per node.</param>
     public QuickList(int fill) => _fill = fill;
 
     public override RedisType Type => RedisType.List;
 
     public override ValueForms Forms => ListForms.Instance;
 
-    /// <summary>
-    /// What Redis calls a list that is one listpack within its limit; it has been kept as such since 7.2.
-    /// </summary>
+    /// <summary>As since Redis 7.2, a list that fits in one node reports the listpack encoding.</summary>
     public override string Encoding => _head == _tail && _head?.IsWithin(_fill) != false ? "listpack" : "quicklist";
 
     public override int Count => _count;
@@ -39,7 +37,7 @@ internal sealed class QuickList : RedisObject
 
     public override int Pieces => NodeCount;
 
-    /// <summary>list-max-listpack-size of when the list was made.</summary>
+    /// <summary>The list-max-listpack-size in effect when the list was created.</summary>
     public int Fill => _fill;
 
     public QuickListNode? Head => _head;
@@ -78,9 +76,9 @@ internal sealed class QuickList : RedisObject
         _count += node.Count;
     }
 
-    /// <summary>A list that is one listpack, which has been checked.</summary>
+    /// <summary>Creates a list from one validated listpack.</summary>
     /// <param name="pack">The elements.</param>
-    /// <param name="tag">What <see cref="Pack"/> answered.</param>
+    /// <param name="tag">The tag that <see cref="Pack"/> returned.</param>
     public static QuickList FromPack(ListPack pack, byte tag)
     {
         QuickList list = new(tag + LeastFill) { _isInRecord = true };
@@ -212,7 +210,9 @@ internal sealed class QuickList : RedisObject
         Resized(neighbour, 1);
     }
 
-    /// <summary>Replaces the element, in place unless it becomes large or was (quicklistReplaceEntry).</summary>
+    /// <summary>
+    /// Replaces an element, in place unless it changes between packed and plain (quicklistReplaceEntry).
+    /// </summary>
     public void Replace(QuickListCursor at, ReadOnlySpan<byte> text, DataOptions options)
     {
         QuickListNode node = at.Node;
@@ -227,7 +227,7 @@ internal sealed class QuickList : RedisObject
         Remove(new QuickListCursor(node, node.Count - 1, node.Pack.Last)); // a split left it there
     }
 
-    /// <summary>Removes the element; answers the one that comes next on the way forward or backward.</summary>
+    /// <summary>Removes an element and returns the next one in the given direction.</summary>
     public QuickListCursor Remove(QuickListCursor at, bool isForward = true)
     {
         QuickListNode node = at.Node;
@@ -283,8 +283,8 @@ internal sealed class QuickList : RedisObject
     }
 
     /// <summary>
-    /// A full node, or a large element: the elements beyond the new one stay or move as in _quicklistSplitNode, then
-    /// small neighbours are merged, except around a large element.
+    /// Inserts into the middle of a full node, or inserts a large element, by splitting the node as _quicklistSplitNode
+    /// does. Small neighbours are then merged, except around a large element.
     /// </summary>
     private void SplitAndInsert(QuickListCursor at, ReadOnlySpan<byte> text, bool isAfter, bool isPlain)
     {
@@ -313,7 +313,10 @@ internal sealed class QuickList : RedisObject
         MergeAround(node);
     }
 
-    /// <summary>_quicklistMergeNodes: the two before, the two behind, then the centre with either.</summary>
+    /// <summary>
+    /// _quicklistMergeNodes: tries to merge the two nodes before, the two after, and then the centre with either
+    /// neighbour.
+    /// </summary>
     private void MergeAround(QuickListNode center)
     {
         TryMerge(center.Previous?.Previous, center.Previous);
@@ -323,8 +326,8 @@ internal sealed class QuickList : RedisObject
     }
 
     /// <summary>
-    /// Moves the elements of <paramref name="second"/> into <paramref name="first"/>, if both fit. A node that left
-    /// keeps its links.
+    /// Merges <paramref name="second"/> into <paramref name="first"/> if the result fits. The unlinked node keeps its
+    /// own links.
     /// </summary>
     private bool TryMerge(QuickListNode? first, QuickListNode? second)
     {
@@ -367,7 +370,7 @@ internal sealed class QuickList : RedisObject
         _packBytes -= node.AccountedCapacity;
     }
 
-    /// <summary>Notes what a change did to a node.</summary>
+    /// <summary>Updates a node's count and the memory total after a change.</summary>
     private void Resized(QuickListNode node, int added)
     {
         node.Count += added;

@@ -3,7 +3,7 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// One listpack of a <see cref="QuickList"/>, and how many bytes or elements it may grow to; or a large element alone.
+/// A node of a <see cref="QuickList"/>: a size-limited listpack, or a single large ("plain") element.
 /// </summary>
 internal sealed class QuickListNode
 {
@@ -32,9 +32,7 @@ internal sealed class QuickListNode
     public long Size => IsPlain ? _pack[_pack.First].AsText(stackalloc byte[Numbers.MaxIntegerLength]).Length
         : _pack.Size;
 
-    /// <summary>
-    /// The elements, for reading and changing; of a node that a frozen copy reads a copy takes their place first.
-    /// </summary>
+    /// <summary>The node's elements. If a frozen copy shares them, they are copied first.</summary>
     public ref ListPack Pack
     {
         get
@@ -51,14 +49,14 @@ internal sealed class QuickListNode
 
     public int Count { get; set; }
 
-    /// <summary>The pack's capacity as far as the list's account knows it.</summary>
+    /// <summary>The capacity currently included in the list's memory total.</summary>
     public int AccountedCapacity { get; set; }
 
     public QuickListNode? Previous { get; set; }
 
     public QuickListNode? Next { get; set; }
 
-    /// <summary>The elements as they are now; whoever changes this node copies them first.</summary>
+    /// <summary>Returns the elements for a frozen copy, and makes this node copy-on-write.</summary>
     public ListPack Share()
     {
         _isShared = true;
@@ -78,7 +76,7 @@ internal sealed class QuickListNode
         && Allows(fill, (long)first._pack.Size + second._pack.Size - ListPack.HeaderSize - 1,
             first.Count + second.Count);
 
-    /// <summary>Whether it is a listpack no larger than a node may grow.</summary>
+    /// <summary>Whether this is a packed node within the size limit.</summary>
     public bool IsWithin(int fill) => !IsPlain && Allows(fill, _pack.Size, Count);
 
     private static bool Allows(int fill, long size, int count) => fill < 0
