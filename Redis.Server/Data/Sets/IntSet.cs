@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Redis's intset: sorted integers in one array, all as wide as the widest needs, byte for byte as in RDB files. A
-/// struct around an array or a part of one: never copy it except to hand it over.
+/// Redis's intset: sorted integers of one width, byte for byte as in RDB files. This is a mutable struct over an array
+/// or a slice of one; copy it only to transfer ownership.
 /// </summary>
 internal struct IntSet
 {
@@ -20,8 +20,8 @@ internal struct IntSet
     }
 
     /// <summary>
-    /// A set that lies in an array with other things. Once it needs more than <paramref name="room"/>, it moves to one
-    /// of its own.
+    /// Wraps an intset in a slice of a shared array. It moves to its own array when it outgrows
+    /// <paramref name="room"/>.
     /// </summary>
     public IntSet(byte[] array, int start, int room)
     {
@@ -35,7 +35,7 @@ internal struct IntSet
     /// <summary>The set as Redis stores it.</summary>
     public readonly ReadOnlySpan<byte> Bytes => Room[..(HeaderSize + Count * Width)];
 
-    /// <summary>Bytes of memory that it holds.</summary>
+    /// <summary>The bytes allocated for the intset.</summary>
     public readonly int Capacity => _room;
 
     private readonly int Width => Room[0];
@@ -50,7 +50,8 @@ internal struct IntSet
     }
 
     /// <summary>
-    /// Takes a set that came from outside; false unless it is sorted, without doubles and of a known width.
+    /// Validates and copies an untrusted intset. Returns false unless it is non-empty, strictly ascending and of a
+    /// known width.
     /// </summary>
     public static bool TryLoad(ReadOnlySpan<byte> bytes, out IntSet set)
     {
@@ -125,7 +126,7 @@ internal struct IntSet
         return true;
     }
 
-    /// <summary>Moves a set that lies in an array with other things to one of its own.</summary>
+    /// <summary>Moves the intset from a shared array to its own.</summary>
     public void LeaveArray()
     {
         if (_start > 0)

@@ -1,17 +1,18 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Members of a small set as a listpack: a table of three takes ten times as much. They are numbered as the entries of
-/// a <see cref="HashTable{TItem}"/> are, so that nodes pick the same random members, whichever of the two each has.
+/// The members of a small set in a listpack, which for three members takes a tenth of a hash table's memory. They are
+/// ordered like the entries of a <see cref="HashTable{TItem}"/>, so that replicas pick the same random members in
+/// either encoding.
 /// </summary>
 internal struct MemberPack
 {
-    // Of the members that are moved without an array of their own.
+    // Members up to this length are moved through a stack buffer.
     private const int ShortMember = 64;
 
     private ListPack _pack;
 
-    // The member that was asked for last: the next one is usually asked for next.
+    // Caches the last lookup, because members are usually accessed in order.
     private int _index;
     private int _position;
 
@@ -31,7 +32,7 @@ internal struct MemberPack
 
     public readonly bool Contains(ReadOnlySpan<byte> member) => Find(member) != ListPack.None;
 
-    /// <summary>Adds a member that is not there.</summary>
+    /// <summary>Appends a member that is not yet in the set.</summary>
     public void Append(ReadOnlySpan<byte> member)
     {
         _pack.Append(PackedElement.Of(member));
@@ -51,7 +52,7 @@ internal struct MemberPack
 
     private readonly int Find(ReadOnlySpan<byte> member) => _pack.Find(PackedElement.Of(member), _pack.First);
 
-    /// <summary>The last member takes the place.</summary>
+    /// <summary>Removes a member by moving the last one into its place.</summary>
     private void RemovePosition(int position)
     {
         int last = _pack.Last;

@@ -64,7 +64,8 @@ internal static class SetAlgebra
     }
 
     /// <summary>
-    /// "[LIMIT n]" from argument <paramref name="at"/> on; no limit is long.MaxValue. False after an error reply.
+    /// Parses "[LIMIT n]" from argument <paramref name="at"/> on; long.MaxValue means no limit. Returns false after
+    /// replying with an error.
     /// </summary>
     public static bool TryLimit(CommandContext context, CommandArgs args, int at, out long limit)
     {
@@ -182,7 +183,7 @@ internal static class SetAlgebra
         return false;
     }
 
-    /// <summary>Walks the members of the smallest set that all others have.</summary>
+    /// <summary>Enumerates an intersection by testing each member of the smallest set against the others.</summary>
     private ref struct IntersectionCursor
     {
         private readonly SetValue?[] _sets;

@@ -45,7 +45,7 @@ internal static class SetCommands
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
     ];
 
-    /// <summary>After members were removed: reports it, and removes the key if none are left.</summary>
+    /// <summary>Publishes the events for removed members, and deletes the key if the set is empty.</summary>
     public static void Removed(CommandContext context, ReadOnlySpan<byte> key, SetValue set, ReadOnlySpan<byte> name)
     {
         context.Keyspace.Notify(EventClass.Set, name, key);

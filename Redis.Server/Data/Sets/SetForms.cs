@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>A set outside of memory.</summary>
+/// <summary>Serializes sets as RDB, as commands and into a digest.</summary>
 internal sealed class SetForms : ValueForms<SetValue>
 {
     public static SetForms Instance { get; } = new();

@@ -5,7 +5,7 @@ namespace Redis.Server.Data;
 /// <summary>SPOP and SRANDMEMBER: random members, the same on every node.</summary>
 internal static class SetRandom
 {
-    // Like Redis: if at least this many times more members are popped than stay, a new set is made of those that stay.
+    // As in Redis, if the popped members outnumber the rest by this factor, the rest are copied to a new set.
     private const long FewStay = 5;
 
     public static void SPop(CommandContext context, CommandArgs args)
@@ -105,7 +105,7 @@ internal static class SetRandom
         set.RemoveAt(index);
     }
 
-    /// <summary>Pops all but a few, which may be integers alone and so become an intset again.</summary>
+    /// <summary>Pops most members by rebuilding the set from the rest, which may turn it back into an intset.</summary>
     private static void PopAllBut(CommandContext context, ReadOnlySpan<byte> key, SetValue set, int staying)
     {
         bool[] stays = new bool[set.Count];

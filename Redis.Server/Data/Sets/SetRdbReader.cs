@@ -1,6 +1,6 @@
 namespace Redis.Server.Data;
 
-/// <summary>Reads a set in each of its forms.</summary>
+/// <summary>Reads a set in any of its RDB encodings.</summary>
 internal sealed class SetRdbReader(DataOptions options)
 {
     private readonly ListPackReader _listPack = new();

@@ -3,8 +3,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// A set: an intset while it is small and holds only integers, a pack of members while it is small, then a table for
-/// good. Members are numbered in a defined order, which is the same for a pack and a table.
+/// A set: an intset while it is small and holds only integers, a listpack while it is small, and permanently a hash
+/// table after that. Members have a deterministic index order, which is the same for a listpack and a table.
 /// </summary>
 internal sealed class SetValue : RedisObject
 {
@@ -18,8 +18,8 @@ internal sealed class SetValue : RedisObject
 
     /// <summary>An empty set with the encoding that its first members need (Redis's setTypeCreate).</summary>
     /// <param name="first">The first member to be added.</param>
-    /// <param name="options">How many members are few.</param>
-    /// <param name="members">As many members are about to come; 0: they come one by one.</param>
+    /// <param name="options">The encoding thresholds.</param>
+    /// <param name="members">The number of members about to be added, or 0 if they are added one by one.</param>
     public static SetValue CreateFor(ReadOnlySpan<byte> first, DataOptions options, int members = 1) =>
         Numbers.TryParseInteger(first, out _) && members <= options.SetMaxIntsetEntries ? CreateIntegers()
         : members <= options.SetMaxListpackEntries ? FromMembers(ListPack.Create())
@@ -92,14 +92,16 @@ internal sealed class SetValue : RedisObject
         return _table == null ? AddToPack(member, options) : AddToTable(member);
     }
 
-    /// <summary>As many members are about to be added: too many make a table of it at once, as in Redis.</summary>
+    /// <summary>
+    /// Converts to a hash table in advance if this many new members exceed the threshold, as Redis does.
+    /// </summary>
     public void Expect(int members, DataOptions options)
     {
         if (_table == null && members > (_isPacked ? options.SetMaxListpackEntries : options.SetMaxIntsetEntries))
             ConvertToTable();
     }
 
-    /// <summary>Makes a table of a pack, or a pack of a table.</summary>
+    /// <summary>Switches between the listpack and hash table encodings.</summary>
     public void ChangeForm()
     {
         if (_table is not { } table)
@@ -157,7 +159,7 @@ internal sealed class SetValue : RedisObject
             _integers.Remove(_integers[index]);
     }
 
-    /// <summary>One step of SSCAN; what is no table comes whole and ends at once.</summary>
+    /// <summary>One step of SSCAN. An intset or listpack is returned whole.</summary>
     public ulong Scan(ulong cursor, List<int> found)
     {
         if (_table != null)
@@ -167,7 +169,7 @@ internal sealed class SetValue : RedisObject
         return 0;
     }
 
-    /// <summary>The same as release 0.1.0 does it, which has a table for all but integers.</summary>
+    /// <summary>One step of SSCAN as in release 0.1.0, where every set but an intset is a hash table.</summary>
     public ulong ScanBuckets(ulong cursor, List<int> found)
     {
         if (HasIntegers)
@@ -250,7 +252,7 @@ internal sealed class SetValue : RedisObject
         _table.RemoveAt(index);
     }
 
-    /// <summary>The first member that is no integer is about to come.</summary>
+    /// <summary>Converts an intset to a listpack or hash table before the first non-integer is added.</summary>
     private void PackIntegers(DataOptions options)
     {
         int count = _integers.Count;
