@@ -50,7 +50,7 @@ internal static class FieldBlock
         return true;
     }
 
-    /// <summary>Any other word after the block is a field too many.</summary>
+    /// <summary>Whether an argument is an option. Any other word after the block is an excess field.</summary>
     private static bool IsOption(CommandArgs args, int at) =>
         args.Is(at, "nx"u8) || args.Is(at, "xx"u8) || args.Is(at, "gt"u8) || args.Is(at, "lt"u8)
         || args.Is(at, "ex"u8) || args.Is(at, "px"u8) || args.Is(at, "exat"u8) || args.Is(at, "pxat"u8)

@@ -3,12 +3,12 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Finds hashes. A hash whose fields are all due is absent. A writer first removes some due fields, among them all that
-/// it names; active expiry removes the rest.
+/// Looks up hashes, taking field expiry into account. A hash whose fields have all expired is absent. A write first
+/// removes a bounded number of expired fields plus those that it names; active expiry removes the rest.
 /// </summary>
 internal static class HashAccess
 {
-    /// <summary>How many due fields a write removes besides those that it names.</summary>
+    /// <summary>The most expired fields that a write removes besides those that it names.</summary>
     public const int ExpiriesPerWrite = 256;
 
     /// <summary>
@@ -33,7 +33,7 @@ internal static class HashAccess
         if (hash?.Expiry == null || hash.RemoveDue(context.Horizon, budget, context.Keyspace, key) == 0)
             return true;
 
-        // Handlers rely on meeting no due field. An argument that only happens to equal one does no harm.
+        // Handlers assume that no field they name has expired. Matching other arguments as well is harmless.
         for (int index = 2; index < args.Count && hash.EarliestExpiry < context.Horizon; index++)
         {
             if (hash.IsDue(args[index], context.Horizon))
@@ -49,7 +49,7 @@ internal static class HashAccess
         return true;
     }
 
-    /// <summary>After fields have changed: reports it, and lets the keyspace watch their expiry.</summary>
+    /// <summary>Publishes the event for modified fields and reschedules their expiry.</summary>
     public static void Changed(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, ReadOnlySpan<byte> name)
     {
         context.Keyspace.WatchFields(key, hash);
@@ -68,7 +68,7 @@ internal static class HashAccess
         return true;
     }
 
-    /// <summary>After fields were removed: reports it, and removes the key if none are left.</summary>
+    /// <summary>Publishes the events for removed fields, and deletes the key if the hash is empty.</summary>
     public static void Removed(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, ReadOnlySpan<byte> name)
     {
         Changed(context, key, hash, name);

@@ -154,7 +154,7 @@ internal static class HashCommands
             context.Reply.Integer(hash != null && hash.Contains(args[2], context.Horizon));
     }
 
-    /// <summary>The field's value or null.</summary>
+    /// <summary>Replies with the field's value, or null.</summary>
     public static void ReplyField(CommandContext context, HashValue? hash, ReadOnlySpan<byte> field)
     {
         if (hash != null && hash.TryGet(field, context.Horizon, out PackedElement value))
@@ -179,7 +179,7 @@ internal static class HashCommands
     }
 
     /// <summary>
-    /// Sets the fields from argument <paramref name="first"/> on to the values behind them; answers how many are new.
+    /// Sets the field-value pairs from argument <paramref name="first"/> on, and returns the number of new fields.
     /// </summary>
     public static int SetPairs(CommandContext context, HashValue hash, CommandArgs args, int first,
         bool keepExpiry = false)

@@ -69,7 +69,7 @@ internal static class HashCounters
         context.Reply.BulkString(text);
     }
 
-    /// <summary>Sets the field; an expiry of it stays, as its value only changes.</summary>
+    /// <summary>Stores the new value of a field, keeping its expiry.</summary>
     private static void Store(CommandContext context, CommandArgs args, ReadOnlySpan<byte> value,
         ReadOnlySpan<byte> name)
     {

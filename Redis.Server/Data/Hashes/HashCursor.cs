@@ -16,9 +16,7 @@ internal readonly ref struct HashField
     public PackedElement Value { get; }
 }
 
-/// <summary>
-/// Walks the fields of a hash, in either encoding, leaving out those that are due. Changes to the hash make it invalid.
-/// </summary>
+/// <summary>Enumerates the unexpired fields of a hash in either encoding. Modifying the hash invalidates it.</summary>
 internal ref struct HashCursor
 {
     private readonly ListPack _pack;

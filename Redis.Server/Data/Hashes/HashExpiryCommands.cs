@@ -121,7 +121,7 @@ internal static class HashExpiryCommands
         if (!hash.Contains(field, context.Horizon))
             return NoField;
         long current = hash.Expiry?.TimeOf(field) ?? -1;
-        // A field without expiry lives forever: nothing is later, everything is sooner.
+        // A field without an expiry compares as expiring later than any time.
         bool isMet = condition switch
         {
             Condition.NoExpiryYet => current < 0,
@@ -163,7 +163,8 @@ internal static class HashExpiryCommands
     }
 
     /// <summary>
-    /// Argument <paramref name="at"/>, so many units after a moment, as a time; false after an error reply.
+    /// Parses argument <paramref name="at"/> as an offset from <paramref name="from"/> in the given unit, and yields
+    /// the absolute time. Returns false after replying with an error.
     /// </summary>
     public static bool TryTime(CommandContext context, CommandArgs args, int at, long from, long unit, out long time)
     {

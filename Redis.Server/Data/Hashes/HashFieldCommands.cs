@@ -102,7 +102,7 @@ internal static class HashFieldCommands
         context.Reply.Integer(1);
     }
 
-    /// <summary>Gives a field its time, or removes it if that has passed.</summary>
+    /// <summary>Sets a field's expiry, or deletes the field if that time has passed.</summary>
     private static bool Expire(CommandContext context, HashValue hash, ReadOnlySpan<byte> field, long time)
     {
         if (time > context.Horizon)
@@ -132,7 +132,9 @@ internal static class HashFieldCommands
         return true;
     }
 
-    /// <summary>Whether argument <paramref name="at"/> says how the time behind it is meant, and how.</summary>
+    /// <summary>
+    /// Whether argument <paramref name="at"/> is EX, PX, EXAT or PXAT, with the base time and unit that it implies.
+    /// </summary>
     private static bool IsExpiry(CommandContext context, CommandArgs args, int at, out long from, out long unit)
     {
         bool isAbsolute = args.Is(at, "exat"u8) || args.Is(at, "pxat"u8);
@@ -141,7 +143,9 @@ internal static class HashFieldCommands
         return isAbsolute || unit > 1 || args.Is(at, "px"u8);
     }
 
-    /// <summary>HSETEX's options and the place of its first field. False after an error reply.</summary>
+    /// <summary>
+    /// Parses HSETEX's options and finds its first field. Returns false after replying with an error.
+    /// </summary>
     private static bool TryOptions(CommandContext context, CommandArgs args, out SetOptions options)
     {
         options = default;

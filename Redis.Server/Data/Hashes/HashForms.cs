@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>A hash outside of memory.</summary>
+/// <summary>Serializes hashes as RDB, as commands and into a digest.</summary>
 internal sealed class HashForms : ValueForms<HashValue>
 {
     public static HashForms Instance { get; } = new();

@@ -53,7 +53,9 @@ internal static class HashIteration
             ScanTable(context, hash, options);
     }
 
-    /// <summary>"count [WITHVALUES]", of ZRANDMEMBER "count [WITHSCORES]"; false after an error reply.</summary>
+    /// <summary>
+    /// Parses "count [WITHVALUES]", or ZRANDMEMBER's "count [WITHSCORES]". Returns false after replying with an error.
+    /// </summary>
     public static bool TryCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> with, out long count,
         out bool isWith)
     {
@@ -120,7 +122,9 @@ internal static class HashIteration
         }
     }
 
-    /// <summary>Draws until it has enough fields that are not due. At least one draw in eight or so succeeds.</summary>
+    /// <summary>
+    /// Samples until it has enough distinct unexpired fields. About one draw in eight succeeds at worst.
+    /// </summary>
     private static void ReplySkippingDue(CommandContext context, HashValue hash, int count, bool hasValues)
     {
         HashSet<int> picked = new(count);
@@ -133,14 +137,15 @@ internal static class HashIteration
         }
     }
 
-    /// <param name="context">The command's.</param>
-    /// <param name="hash">Has a field that is not due.</param>
+    /// <summary>Picks a random unexpired field.</summary>
+    /// <param name="context">The command's context.</param>
+    /// <param name="hash">A hash with at least one unexpired field.</param>
     /// <param name="random">The source of draws.</param>
     /// <param name="firstLive">No field before this index is live; kept from draw to draw.</param>
     private static HashField RandomField(
         CommandContext context, HashValue hash, DeterministicRandom random, ref int firstLive)
     {
-        // Due fields are absent; when nearly all are due, the first live one has to do.
+        // Expired fields must not be returned. If nearly all have expired, fall back to the first live one.
         const int MaxTries = 100;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         for (int tries = 0; tries < MaxTries; tries++)

@@ -1,9 +1,9 @@
 namespace Redis.Server.Data;
 
-/// <summary>Reads a hash in each of its forms.</summary>
+/// <summary>Reads a hash in any of its RDB encodings.</summary>
 internal sealed class HashRdbReader(DataOptions options)
 {
-    // A field longer than any limit makes a table.
+    // A length that exceeds every listpack limit.
     private const int Endless = int.MaxValue;
 
     private readonly ListPackReader _listPack = new();
@@ -29,7 +29,7 @@ internal sealed class HashRdbReader(DataOptions options)
         return hash;
     }
 
-    /// <summary>Reads a field and its value into the hash, and answers the field.</summary>
+    /// <summary>Reads a field and its value into the hash, and returns the field.</summary>
     private byte[] ReadField(RdbInput input, HashValue hash)
     {
         byte[] field = input.ReadString();
@@ -69,7 +69,7 @@ internal sealed class HashRdbReader(DataOptions options)
     {
         HashValue hash = new();
         reader.Reset(bytes);
-        // As Redis: only of a zipmap are the lengths looked at, which knew no limit when it was written.
+        // As in Redis, check value lengths only for a zipmap, which was written without a limit.
         DataOptions limits = reader is ZipMapReader ? options : new DataOptions
         {
             HashMaxListpackEntries = options.HashMaxListpackEntries,

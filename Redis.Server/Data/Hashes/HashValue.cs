@@ -4,8 +4,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// A hash: a listpack of field, value, field, value while it is small, then a table for good. Fields may expire: one
-/// that is due is absent to readers until a write or active expiry removes it.
+/// A hash: a listpack of alternating fields and values while it is small, and permanently a hash table after that. An
+/// expired field ("due") appears absent until a write or active expiry removes it.
 /// </summary>
 internal sealed class HashValue : RedisObject
 {
@@ -73,8 +73,7 @@ internal sealed class HashValue : RedisObject
         !IsDue(field, now) && (_table?.Contains(field) ?? Find(field) != ListPack.None);
 
     /// <summary>
-    /// Gives a field a value; true when the field is new. An expiry of the field goes unless
-    /// <paramref name="keepExpiry"/>.
+    /// Sets a field and returns whether it is new. Its expiry is removed unless <paramref name="keepExpiry"/> is true.
     /// </summary>
     public bool Set(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value, DataOptions options, bool keepExpiry = false)
     {
@@ -100,15 +99,15 @@ internal sealed class HashValue : RedisObject
             _pack.Append(PackedElement.Of(value));
         }
 
-        // Also when nothing was added: the limit may have changed meanwhile.
+        // Check even if no field was added, because the limit may have been lowered.
         if (Count > options.HashMaxListpackEntries)
             ConvertToTable();
         return position == ListPack.None;
     }
 
     /// <summary>
-    /// Makes room before any of a command's pairs is set: for the longest of them, as Redis does, and for
-    /// <paramref name="size"/> bytes in all.
+    /// Prepares for a command's pairs: converts to a hash table if the longest exceeds the limit, as Redis does, or
+    /// else reserves <paramref name="size"/> bytes in an empty listpack.
     /// </summary>
     public void Expect(int longest, int size, DataOptions options)
     {
@@ -135,10 +134,10 @@ internal sealed class HashValue : RedisObject
         return true;
     }
 
-    /// <summary>Makes a field that is there expire at <paramref name="time"/>.</summary>
+    /// <summary>Sets the expiry of an existing field.</summary>
     public void SetExpiry(ReadOnlySpan<byte> field, long time) => (_expiry ??= new ExpiryTable()).Set(field, time);
 
-    /// <summary>Takes the field's expiry away; false when it had none.</summary>
+    /// <summary>Removes the field's expiry; false if it had none.</summary>
     public bool ClearExpiry(ReadOnlySpan<byte> field)
     {
         if (_expiry == null || !_expiry.Remove(field))
@@ -149,8 +148,8 @@ internal sealed class HashValue : RedisObject
     }
 
     /// <summary>
-    /// Removes fields that are due at <paramref name="now"/>, soonest first, at most <paramref name="budget"/>; answers
-    /// how many. Its keyspace tells of them.
+    /// Removes at most <paramref name="budget"/> fields that have expired at <paramref name="now"/>, earliest first,
+    /// and reports each to the keyspace. Returns their number.
     /// </summary>
     public int RemoveDue(long now, int budget, Keyspace keyspace, ReadOnlySpan<byte> key)
     {
@@ -165,7 +164,7 @@ internal sealed class HashValue : RedisObject
     }
 
     /// <summary>
-    /// Walks the fields that are not due at <paramref name="now"/>, in the order they were added as far as none was
+    /// Enumerates the fields that have not expired at <paramref name="now"/>, in insertion order unless some were
     /// removed.
     /// </summary>
     public HashCursor Walk(long now) =>
@@ -187,7 +186,7 @@ internal sealed class HashValue : RedisObject
     /// <summary>One step of HSCAN over the table of a large hash.</summary>
     public ulong Scan(ulong cursor, List<int> found) => _table!.Scan(cursor, found);
 
-    /// <summary>The same as release 0.1.0 does it.</summary>
+    /// <summary>One step of HSCAN with the cursors of release 0.1.0.</summary>
     public ulong ScanBuckets(ulong cursor, List<int> found) => _table!.ScanBuckets(cursor, found);
 
     /// <summary>Whether the field is due at <paramref name="now"/>.</summary>
