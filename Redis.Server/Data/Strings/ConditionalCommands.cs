@@ -5,8 +5,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Strings that are written or deleted if something holds, in one command: MSETEX, DELEX and DIGEST of Redis 8.4,
-/// DELIFEQ of Valkey 9. SET is in <see cref="StringCommands"/>.
+/// Conditional writes and deletes of strings: MSETEX, DELEX and DIGEST (Redis 8.4) and DELIFEQ (Valkey 9). SET is in
+/// <see cref="StringCommands"/>.
 /// </summary>
 internal static class ConditionalCommands
 {

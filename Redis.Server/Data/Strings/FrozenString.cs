@@ -1,8 +1,8 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// A long string as it was when a snapshot began: its own bytes, which may change in place meanwhile, and copies of the
-/// pieces that did before they were written. So a change costs the copying of what it touches, not of the whole string.
+/// A copy-on-write view of a long string for a snapshot. It shares the live buffer and saves a piece just before that
+/// is modified, so a write copies only the pieces that it touches.
 /// </summary>
 internal sealed class FrozenString(byte[] bytes, int length)
 {
@@ -19,10 +19,10 @@ internal sealed class FrozenString(byte[] bytes, int length)
     /// <summary>Whether all pieces have been taken.</summary>
     public bool IsFinished => (long)_next * PieceLength >= length;
 
-    /// <summary>Whether the string lies in this buffer.</summary>
+    /// <summary>Whether this view shares the given buffer.</summary>
     public bool IsIn(Span<byte> buffer) => bytes.AsSpan() == buffer;
 
-    /// <summary>Some bytes of the buffer are about to change: those that were not taken yet are copied.</summary>
+    /// <summary>Saves the unwritten pieces in a range that is about to be modified.</summary>
     public void Save(int start, int count)
     {
         int last = Math.Min(start + count, length) - 1;
@@ -33,7 +33,7 @@ internal sealed class FrozenString(byte[] bytes, int length)
         }
     }
 
-    /// <summary>The next piece, as it was.</summary>
+    /// <summary>Returns the next piece with its content from when the snapshot began.</summary>
     public ReadOnlySpan<byte> Take() => _saved.Remove(_next, out byte[]? saved) ? Taken(saved) : Taken(Piece(_next));
 
     private ReadOnlySpan<byte> Taken(ReadOnlySpan<byte> piece)

@@ -80,7 +80,7 @@ internal static class IncrementCommand
             return;
         }
 
-        // A sum beyond all numbers lies beyond the bound on its side, too.
+        // A sum that overflows to infinity also exceeds the bound on that side.
         bool isFinite = LongDouble.TryAdd(value, options.Float, out LongDouble result);
         bool isBelow = isFinite ? result.CompareTo(lowest) < 0 : options.Float.Sign < 0;
         bool isAbove = isFinite ? result.CompareTo(highest) > 0 : options.Float.Sign > 0;

@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>What INCREX is called with. An option stands at most once.</summary>
+/// <summary>The options of INCREX. Each may occur at most once.</summary>
 internal ref struct IncrementOptions
 {
     private ReadOnlySpan<byte> _lowest;
@@ -19,13 +19,13 @@ internal ref struct IncrementOptions
 
     public LongDouble Float { get; private set; }
 
-    /// <summary>SATURATE: goes as far as the bound instead of doing nothing.</summary>
+    /// <summary>SATURATE: clamps the result to the bound instead of leaving the value unchanged.</summary>
     public bool Saturates { get; private set; }
 
-    /// <summary>PERSIST: takes the expiry away.</summary>
+    /// <summary>PERSIST: removes the expiry.</summary>
     public bool Persists { get; private set; }
 
-    /// <summary>ENX: leaves an expiry that is there.</summary>
+    /// <summary>ENX: sets the expiry only if the key has none.</summary>
     public bool OnlyWithoutExpiry { get; private set; }
 
     public readonly bool HasExpiry => _expiry.IsGiven;
@@ -33,7 +33,7 @@ internal ref struct IncrementOptions
     /// <summary>The expiry is a point in time, which may have passed.</summary>
     public readonly bool IsAbsolute => _expiry.IsAbsolute;
 
-    /// <summary>False after an error reply.</summary>
+    /// <summary>Parses the options. Returns false after replying with an error.</summary>
     public static bool TryParse(CommandContext context, CommandArgs args, out IncrementOptions options)
     {
         options = new IncrementOptions { Integer = 1 };
@@ -56,7 +56,7 @@ internal ref struct IncrementOptions
         return true;
     }
 
-    /// <summary>The bounds of an integer. False after an error reply.</summary>
+    /// <summary>Parses LBOUND and UBOUND as integers. Returns false after replying with an error.</summary>
     public readonly bool TryBounds(CommandContext context, out long lowest, out long highest)
     {
         (lowest, highest) = (long.MinValue, long.MaxValue);
@@ -67,7 +67,7 @@ internal ref struct IncrementOptions
             && AreInOrder(context, lowest <= highest);
     }
 
-    /// <summary>The bounds of a float. False after an error reply.</summary>
+    /// <summary>Parses LBOUND and UBOUND as floats. Returns false after replying with an error.</summary>
     public readonly bool TryBounds(CommandContext context, out LongDouble lowest, out LongDouble highest)
     {
         (lowest, highest) = (LongDouble.MaxValue.Negated, LongDouble.MaxValue);
@@ -76,7 +76,7 @@ internal ref struct IncrementOptions
             && AreInOrder(context, lowest.CompareTo(highest) <= 0);
     }
 
-    /// <summary>When the key is to expire, if it is. False after an error reply.</summary>
+    /// <summary>Computes the absolute expiry, if one was given. Returns false after replying with an error.</summary>
     public readonly bool TryGetExpiry(CommandContext context, out long at)
     {
         at = 0;

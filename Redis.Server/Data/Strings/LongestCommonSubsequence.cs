@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>LCS: https://redis.io/docs/latest/commands/lcs/, by the table of all prefixes' lengths.</summary>
+/// <summary>The LCS command (https://redis.io/docs/latest/commands/lcs/), by dynamic programming.</summary>
 internal static class LongestCommonSubsequence
 {
     public static IReadOnlyList<Command> Rows { get; } =
@@ -78,7 +78,7 @@ internal static class LongestCommonSubsequence
     }
 
     /// <summary>
-    /// For each pair of prefixes the length of what they have in common; a row for each prefix of <paramref name="a"/>.
+    /// Computes the LCS length of every pair of prefixes, with one row per prefix of <paramref name="a"/>.
     /// </summary>
     private static uint[] Fill(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b, int cells)
     {
@@ -94,7 +94,7 @@ internal static class LongestCommonSubsequence
         return table;
     }
 
-    /// <summary>One step back towards the beginnings; true when it was over a byte that both have.</summary>
+    /// <summary>Backtracks one step through the table, and returns whether the step was a matching byte.</summary>
     private static bool StepBack(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b, uint[] table, ref int i, ref int j)
     {
         if (a[i - 1] == b[j - 1])
@@ -125,7 +125,7 @@ internal static class LongestCommonSubsequence
         reply.BulkString(text);
     }
 
-    /// <summary>The ranges of bytes that follow each other in both, last ones first.</summary>
+    /// <summary>Replies with the ranges of contiguous matches, last first.</summary>
     private static void ReplyRanges(RespWriter reply, ReadOnlySpan<byte> a, ReadOnlySpan<byte> b, uint[] table,
         in Options options)
     {
@@ -142,7 +142,7 @@ internal static class LongestCommonSubsequence
                 (startA, startB) = (i, j);
             }
 
-            // A step aside ends the range that the steps before it made; so does the beginning of a string.
+            // A mismatch or the start of either string ends the current range.
             if (length == 0 || (isMatch && i > 0 && j > 0))
                 continue;
             if (length >= options.ShortestRange)

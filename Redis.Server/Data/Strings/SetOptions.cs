@@ -15,7 +15,7 @@ internal ref struct SetOptions
     {
         Set,
 
-        /// <summary>SET in a group where all know IFEQ and the like.</summary>
+        /// <summary>SET at a group version that supports IFEQ and the other conditions.</summary>
         SetIf,
         GetEx,
         MSetEx,
@@ -31,7 +31,7 @@ internal ref struct SetOptions
 
     public bool Persist { get; private set; }
 
-    /// <summary>What the old value has to be.</summary>
+    /// <summary>The condition on the previous value.</summary>
     public ValueCondition Condition { get; private set; }
 
     public ExpiryArgument Expiry { get; private set; }
@@ -50,14 +50,14 @@ internal ref struct SetOptions
         return options.TryParse(args, 2);
     }
 
-    /// <summary>Parses those that stand behind MSETEX's values. False for a syntax error.</summary>
+    /// <summary>Parses the options after MSETEX's values. Returns false for a syntax error.</summary>
     public static bool TryParseMSetEx(CommandArgs args, int first, out SetOptions options)
     {
         options = new SetOptions(CallKind.MSetEx);
         return options.TryParse(args, first);
     }
 
-    /// <summary>NX and XX: whether a key may be written that is there, or is not.</summary>
+    /// <summary>Whether NX or XX allows the write, given whether the key exists.</summary>
     public readonly bool Allows(bool isThere) => IfAbsent ? !isThere : !IfPresent || isThere;
 
     private bool TryParse(CommandArgs args, int first)
@@ -90,7 +90,10 @@ internal ref struct SetOptions
         return false;
     }
 
-    /// <summary>As Redis: NX or XX may stand behind it, and not before it; of several of a kind the last counts.</summary>
+    /// <summary>
+    /// Parses a value condition. As in Redis, NX or XX may follow it but not precede it, and if it is repeated the last
+    /// one counts.
+    /// </summary>
     private bool TryCondition(CommandArgs args, int i)
     {
         if (_caller != CallKind.SetIf || IfAbsent || IfPresent

@@ -193,7 +193,7 @@ internal static class StringCommands
             context.Reply.Integer(value.Length);
     }
 
-    /// <summary>A string to change that is also the reply: it counts as a read.</summary>
+    /// <summary>Finds a string that is both modified and returned, counting a keyspace hit or miss.</summary>
     private static bool TryAnswerString(CommandContext context, ReadOnlySpan<byte> key, out RedisValue value)
     {
         if (!context.TryWriteString(key, out value, out _))

@@ -3,26 +3,26 @@ using System.IO.Hashing;
 
 namespace Redis.Server.Data;
 
-/// <summary>How a string has to be for SET or DELEX to do something.</summary>
+/// <summary>The condition that the current value must meet for SET or DELEX to take effect.</summary>
 internal enum ComparisonKind
 {
-    /// <summary>Any way.</summary>
+    /// <summary>No condition.</summary>
     None,
 
-    /// <summary>IFEQ</summary>
+    /// <summary>IFEQ: the value equals the operand.</summary>
     Equal,
 
-    /// <summary>IFNE: another one, or none.</summary>
+    /// <summary>IFNE: the value differs from the operand or is absent.</summary>
     NotEqual,
 
-    /// <summary>IFDEQ: with this DIGEST.</summary>
+    /// <summary>IFDEQ: the value's DIGEST equals the operand.</summary>
     EqualDigest,
 
-    /// <summary>IFDNE: with another, or none.</summary>
+    /// <summary>IFDNE: the value's DIGEST differs from the operand, or the value is absent.</summary>
     NotEqualDigest,
 }
 
-/// <summary>IFEQ, IFNE, IFDEQ or IFDNE with what the string is compared with.</summary>
+/// <summary>An IFEQ, IFNE, IFDEQ or IFDNE condition with its operand.</summary>
 internal readonly ref struct ValueCondition
 {
     private const int DigestLength = 16;
@@ -33,7 +33,7 @@ internal readonly ref struct ValueCondition
 
     private bool IsNegated => Kind is ComparisonKind.NotEqual or ComparisonKind.NotEqualDigest;
 
-    /// <summary>False when there is no condition of this name.</summary>
+    /// <summary>Parses a condition. Returns false if the name is not one.</summary>
     public static bool TryParse(ReadOnlySpan<byte> name, ReadOnlySpan<byte> operand, out ValueCondition condition)
     {
         ComparisonKind kind = System.Text.Ascii.EqualsIgnoreCase(name, "ifeq"u8) ? ComparisonKind.Equal
@@ -46,7 +46,8 @@ internal readonly ref struct ValueCondition
     }
 
     /// <summary>
-    /// Whether a value is as it has to be. False after an error reply: it is no string, or the operand no digest.
+    /// Evaluates the condition. Returns false after replying with an error, if the value is not a string or the operand
+    /// not a digest.
     /// </summary>
     public bool TryCompare(CommandContext context, in RedisValue value, out bool isMet)
     {
