@@ -19,9 +19,7 @@ internal static class DatabaseCommands
         { ReachesOtherDatabaseIf = static _ => true },
     ];
 
-    /// <summary>
-    /// The commands behind it, up to the end of the transaction or script, are about another database.
-    /// </summary>
+    /// <summary>Selects the database for the remaining commands of a transaction or script.</summary>
     public static void Select(CommandContext context, CommandArgs args)
     {
         if (!TryFind(context, args[1], out int database, before: Errors.NoSuchDatabase))
@@ -113,11 +111,11 @@ internal static class DatabaseCommands
         context.Reply.Ok();
     }
 
-    /// <summary>An argument that must be the number of a database. False after an error reply.</summary>
-    /// <param name="context">Of the command.</param>
-    /// <param name="argument">Which.</param>
-    /// <param name="database">The number.</param>
-    /// <param name="before">As of <see cref="HasSeveral"/>, for numbers that are too long.</param>
+    /// <summary>Parses a database number. Returns false after replying with an error.</summary>
+    /// <param name="context">The command's context.</param>
+    /// <param name="argument">The argument to parse.</param>
+    /// <param name="database">The database number.</param>
+    /// <param name="before">The error that earlier releases give for a number that exceeds 32 bits.</param>
     private static bool TryFind(
         CommandContext context, ReadOnlySpan<byte> argument, out int database, ReadOnlySpan<byte> before = default)
     {
@@ -148,9 +146,9 @@ internal static class DatabaseCommands
     }
 
     /// <summary>
-    /// Whether the group has other databases than 0 yet, and does not share its slots with others. Before, a script
-    /// must be told what members of an earlier release tell it, as it may store that; everybody else is told the
-    /// reason.
+    /// Whether databases other than 0 are available, which needs an upgraded group that does not share its slots.
+    /// Otherwise replies with an error. A script gets the text of earlier releases, because it may store the text and
+    /// replicas must not diverge.
     /// </summary>
     private static bool HasSeveral(CommandContext context, ReadOnlySpan<byte> before)
     {

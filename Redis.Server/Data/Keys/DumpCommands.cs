@@ -134,6 +134,6 @@ internal static class DumpCommands
         return false;
     }
 
-    /// <summary>FREQ is taken and not kept: there is no eviction that would use it.</summary>
+    /// <summary>The options of RESTORE. FREQ is accepted but ignored, because there is no eviction.</summary>
     private readonly record struct RestoreOptions(bool Replaces, bool IsAbsolute, long IdleSeconds, long Frequency);
 }

@@ -102,7 +102,9 @@ internal static class ExpireCommands
         context.Reply.Integer(1);
     }
 
-    /// <summary>A key that does not expire counts as expiring never, later than any time.</summary>
+    /// <summary>
+    /// Evaluates NX, XX, GT and LT. A key without an expiry compares as expiring later than any time.
+    /// </summary>
     private static bool Holds(Condition condition, long current, long at)
     {
         if ((condition & Condition.IfNone) != 0 && current != -1)

@@ -3,16 +3,16 @@ namespace Redis.Server.Data;
 /// <summary>An expiry as SET, GETEX and SETEX take it: EX or PX relative, EXAT or PXAT absolute.</summary>
 internal readonly ref struct ExpiryArgument
 {
-    /// <summary>Whether one was given.</summary>
+    /// <summary>Whether an expiry was given.</summary>
     public bool IsGiven { get; init; }
 
-    /// <summary>The number.</summary>
+    /// <summary>The unparsed number.</summary>
     public ReadOnlySpan<byte> Text { get; init; }
 
     /// <summary>EX, EXAT: seconds; else milliseconds.</summary>
     public bool IsSeconds { get; init; }
 
-    /// <summary>EXAT, PXAT.</summary>
+    /// <summary>Whether the number is a Unix time (EXAT, PXAT) rather than a duration.</summary>
     public bool IsAbsolute { get; init; }
 
     /// <summary>

@@ -143,8 +143,8 @@ internal static class KeyCommands
     }
 
     /// <summary>
-    /// As by Redis, whose reply waits for the end of it, a client that caches hears of it first; not where nothing
-    /// waits.
+    /// Replies to a flush. As in Redis, a tracking client gets the invalidation before the reply, unless the flush is
+    /// asynchronous or in a transaction.
     /// </summary>
     private static void EndFlush(CommandContext context, CommandArgs args)
     {

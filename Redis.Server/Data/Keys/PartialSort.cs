@@ -1,25 +1,25 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Quicksort that goes no further than to put a range of places in order, as Redis sorts for SORT … BY … LIMIT and
-/// GEOSEARCH … COUNT. Which of several equal elements come into the range follows from its steps alone, and a server
-/// that follows another one must keep the same ones.
+/// A quicksort that orders only a range of positions, as Redis does for SORT … BY … LIMIT and GEOSEARCH … COUNT. Which
+/// of several equal elements land in the range depends on the exact steps, and a server that replicates from Redis must
+/// store the same ones.
 /// </summary>
 /// <remarks>
 /// J. Bentley, M. McIlroy: Engineering a Sort Function. Software: Practice and Experience 23 (1993): insertion sort
 /// below 7 elements, pivots by the median of 3 or of 9, what equals the pivot gathered at both ends.
 /// </remarks>
-/// <param name="items">What is sorted.</param>
-/// <param name="compare">By what.</param>
-/// <param name="settle">The same, but nothing is equal to it.</param>
+/// <param name="items">The elements to sort in place.</param>
+/// <param name="compare">The ordering.</param>
+/// <param name="settle">The same ordering with all ties broken.</param>
 internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare, Comparison<T> settle)
 {
-    // Far more than any but a malicious order needs, with which quicksort takes a step for each pair.
+    // Only adversarial input, on which quicksort is quadratic, needs this many rounds.
     private const int MostRounds = 200;
 
     private readonly Span<T> _items = items;
 
-    /// <summary>Puts the places from the first to the last one, which counts, in order.</summary>
+    /// <summary>Sorts the positions from <paramref name="first"/> to <paramref name="last"/>, inclusive.</summary>
     public void Run(int first, int last) => Sort(0, _items.Length, first, last, rounds: 0);
 
     private void Sort(int start, int length, int first, int last, int rounds)
@@ -50,7 +50,7 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
     }
 
     /// <summary>
-    /// Gathers what is smaller than a pivot at the start and what is larger at the end. Answers how many these are.
+    /// Moves the elements smaller than a pivot to the start and the larger ones to the end, and returns both counts.
     /// </summary>
     private (int Smaller, int Larger) Partition(int start, int length)
     {
@@ -106,7 +106,10 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
         ? Compare(b, c) < 0 ? b : Compare(a, c) < 0 ? c : a
         : Compare(b, c) > 0 ? b : Compare(a, c) < 0 ? a : c;
 
-    /// <summary>Exchanges so many elements from one place on with those before another.</summary>
+    /// <summary>
+    /// Swaps <paramref name="count"/> elements from <paramref name="start"/> on with those that end at
+    /// <paramref name="end"/>.
+    /// </summary>
     private void SwapRanges(int start, int end, int count)
     {
         for (int i = 0; i < count; i++)

@@ -37,7 +37,7 @@ internal static class ScanCommands
         Keyspace keyspace = context.Keyspace;
         List<int> found = [];
         ulong cursor = options.Cursor;
-        // As in Redis, sparse tables must not make one call long.
+        // As in Redis, bound the number of steps so that a sparse table cannot make one call slow.
         long steps = options.Count > long.MaxValue / 10 ? long.MaxValue : options.Count * 10;
         do
         {
@@ -64,7 +64,7 @@ internal static class ScanCommands
     public static void RandomKey(CommandContext context, CommandArgs args)
     {
         Keyspace keyspace = context.Keyspace;
-        // Due keys are absent; when nearly all are due, Redis too gives up looking after 100 tries.
+        // Expired keys must not be returned. Like Redis, stop after 100 tries if nearly all have expired.
         const int MaxTries = 100;
         for (int tries = 0; tries < MaxTries && keyspace.Count > 0; tries++)
         {

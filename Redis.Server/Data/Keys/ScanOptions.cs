@@ -6,7 +6,7 @@ namespace Redis.Server.Data;
 /// <summary>The cursor and options of SCAN, HSCAN, SSCAN and ZSCAN.</summary>
 internal readonly ref struct ScanOptions
 {
-    /// <summary>Where to go on; 0 starts.</summary>
+    /// <summary>The cursor to continue from; 0 starts a scan.</summary>
     public ulong Cursor { get; private init; }
 
     /// <summary>COUNT: about how many elements to look at.</summary>
@@ -23,15 +23,16 @@ internal readonly ref struct ScanOptions
     /// <summary>NOVALUES: the fields of a hash alone.</summary>
     public bool OmitsValues { get; private init; }
 
-    /// <summary>Whether MATCH lets this key or element through.</summary>
+    /// <summary>Whether a key or element matches the MATCH pattern.</summary>
     public bool Matches(ReadOnlySpan<byte> element) => !HasPattern || Glob.Matches(Pattern, element);
 
-    /// <summary>Whether TYPE lets this type through.</summary>
+    /// <summary>Whether a value matches the TYPE filter.</summary>
     public bool MatchesType(in RedisValue value) => !HasType || Ascii.EqualsIgnoreCase(TypeName, value.TypeName);
 
     /// <summary>
-    /// Parses the cursor at <paramref name="position"/> and the options behind it. False after an error reply. A
-    /// command on a key answers for an absent key between the two; it calls <see cref="TryParseCursor"/> first.
+    /// Parses the cursor at <paramref name="position"/> and the options after it. Returns false after replying with an
+    /// error. A command that must reply for an absent key between the two steps calls <see cref="TryParseCursor"/> and
+    /// <see cref="TryParseOptions"/> instead.
     /// </summary>
     public static bool TryParse(CommandContext context, CommandArgs args, int position, RedisType within,
         out ScanOptions options)
@@ -42,7 +43,7 @@ internal readonly ref struct ScanOptions
     }
 
     /// <summary>
-    /// Redis's string2ull: a decimal number, or what C's strtoull takes, which skips spaces and lets signs through.
+    /// Parses a cursor like Redis's string2ull, which falls back to strtoull and so accepts leading spaces and a sign.
     /// </summary>
     public static bool TryParseCursor(CommandContext context, ReadOnlySpan<byte> text, out ulong cursor)
     {
@@ -68,9 +69,8 @@ internal readonly ref struct ScanOptions
     }
 
     /// <summary>
-    /// Parses the options from argument <paramref name="first"/> on, for a scan of the keys
-    /// (<see cref="RedisType.None"/>), which may say TYPE, or of a value; of a hash it may say NOVALUES. False after an
-    /// error reply.
+    /// Parses the options from argument <paramref name="first"/> on. TYPE is allowed only for a scan of keys
+    /// (<see cref="RedisType.None"/>), and NOVALUES only for a hash. Returns false after replying with an error.
     /// </summary>
     public static bool TryParseOptions(
         CommandContext context, CommandArgs args, int first, RedisType within, ulong cursor, out ScanOptions options)

@@ -44,7 +44,10 @@ internal static class SortCommands
         return true;
     }
 
-    /// <summary>The same before <see cref="GroupVersion.ParsedKeys"/>: it takes STORE's key for an option.</summary>
+    /// <summary>
+    /// Finds the STORE key as before <see cref="GroupVersion.ParsedKeys"/>, where that key could be misread as an
+    /// option.
+    /// </summary>
     private static bool TryFindStore(CommandArgs args, List<KeyPosition> keys)
     {
         if (keys.Count > 0)
@@ -76,7 +79,8 @@ internal static class SortCommands
             return;
         }
 
-        // Redis's SORT turns a small sorted set into a large one for good; SORT_RO does here what its name says.
+        // In Redis, SORT permanently converts a listpack sorted set to a skiplist. SORT_RO must not write, so it does
+        // not.
         if (mayStore && source.Object is SortedSetValue { Packed: not null })
             ((SortedSetValue)context.Keyspace.FindForWrite(args[1]).Object!).ConvertToTable();
 
@@ -88,8 +92,8 @@ internal static class SortCommands
             options.By = null;
         }
 
-        // Unsorted, a list and a sorted set are in their own order, from the end when descending; a set has none to
-        // turn round.
+        // Without sorting, lists and sorted sets keep their own order, reversed for DESC. A set has no order to
+        // reverse.
         Range limit = Limit(options, source.Object?.Count ?? 0);
         SortItem[] items = Elements(source, isSorted ? Range.All : limit,
             isReversed: !isSorted && options.IsDescending && source.Type != RedisType.Set);
@@ -106,7 +110,9 @@ internal static class SortCommands
             Store(context, args[options.StoreAt], options, wanted);
     }
 
-    /// <summary>The elements of this range, of which the one from the end, turned round, when reversed.</summary>
+    /// <summary>
+    /// Returns the elements in a range. If reversed, the range counts from the end and the order is descending.
+    /// </summary>
     private static SortItem[] Elements(in RedisValue source, Range range, bool isReversed)
     {
         int length = source.Object?.Count ?? 0;
@@ -142,8 +148,8 @@ internal static class SortCommands
     }
 
     /// <summary>
-    /// Sorts; what is equal stays in the order it was in, or, with BY and LIMIT, comes into Redis's. False if something
-    /// to compare as a number is none.
+    /// Sorts the items. Ties keep their order, or get Redis's order with BY and LIMIT. Returns false if a numeric sort
+    /// meets a value that is not a number.
     /// </summary>
     private static bool TrySort(CommandContext context, SortOptions options, SortItem[] items, Range wanted)
     {
@@ -153,7 +159,7 @@ internal static class SortCommands
             ref SortItem item = ref items[i];
             item.Position = i;
             item.By = options.By == null ? item.Element : options.By.Find(context, item.Element);
-            // Redis compares what it does not store as C strings (strcoll).
+            // Without STORE, Redis compares with strcoll, which stops at a NUL.
             if (options.IsAlphabetic && options.StoreAt == 0 && item.By != null
                 && Array.IndexOf(item.By, (byte)0) is >= 0 and int end)
             {
@@ -199,9 +205,9 @@ internal static class SortCommands
     }
 
     /// <summary>
-    /// A number and nothing else, as in ZADD. Groups before <see cref="GroupVersion.Redis88"/>, and a source that may be
-    /// as old, take C's strtod over the text up to its first NUL, as Redis did: leading space is skipped, nothing at all
-    /// is 0.
+    /// Parses a sort weight strictly, as ZADD does. Before <see cref="GroupVersion.Redis88"/>, and for commands
+    /// replicated from a possibly older Redis, it follows strtod instead: the text ends at a NUL, leading space is
+    /// skipped, and empty text is 0.
     /// </summary>
     private static bool TryScore(CommandContext context, ReadOnlySpan<byte> text, out double score)
     {
@@ -213,7 +219,7 @@ internal static class SortCommands
         return text.IsEmpty || Numbers.TryParseDouble(text.TrimStart(" \t\n\v\f\r"u8), out score);
     }
 
-    /// <summary>Which of the elements LIMIT lets through.</summary>
+    /// <summary>Returns the range of elements that LIMIT selects.</summary>
     private static Range Limit(SortOptions options, int length)
     {
         int start = (int)Math.Clamp(options.LimitStart, 0, length);

@@ -3,13 +3,13 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>What SORT is asked to do.</summary>
+/// <summary>The options of SORT.</summary>
 internal sealed class SortOptions
 {
-    /// <summary>Sort by what this gives; null: by the elements.</summary>
+    /// <summary>The BY pattern, or null to sort by the elements themselves.</summary>
     public SortPattern? By { get; set; }
 
-    /// <summary>Answer with what these give; empty: with the elements.</summary>
+    /// <summary>The GET patterns, or empty to return the elements themselves.</summary>
     public List<SortPattern> Get { get; } = [];
 
     public bool IsDescending { get; private set; }
@@ -19,10 +19,10 @@ internal sealed class SortOptions
 
     public long LimitStart { get; private set; }
 
-    /// <summary>Negative: all.</summary>
+    /// <summary>The count of LIMIT; negative means all.</summary>
     public long LimitCount { get; private set; } = -1;
 
-    /// <summary>Which argument is the key to store under; 0: none.</summary>
+    /// <summary>The index of STORE's key among the arguments, or 0.</summary>
     public int StoreAt { get; private set; }
 
     /// <summary>Reads the options. Null after an error reply.</summary>
@@ -41,7 +41,8 @@ internal sealed class SortOptions
     }
 
     /// <summary>
-    /// Reads the option at <paramref name="at"/>; answers how many arguments it took, 0 after an error reply.
+    /// Parses the option at <paramref name="at"/>. Returns the number of arguments consumed, or 0 after replying with
+    /// an error.
     /// </summary>
     private int ReadOne(CommandContext context, CommandArgs args, int at, bool mayStore)
     {
@@ -92,7 +93,8 @@ internal sealed class SortOptions
     }
 
     /// <summary>
-    /// Rules about keys cannot cover those that BY and GET find, so the user must be allowed to read all.
+    /// ACL key patterns cannot be checked against the keys that BY and GET compute, so the user needs read access to
+    /// all keys.
     /// </summary>
     private static bool MayReadAnyKey(CommandContext context, CommandArgs args) =>
         context.Caller is not { } caller

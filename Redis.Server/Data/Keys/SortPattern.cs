@@ -1,8 +1,8 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// A pattern of SORT's BY and GET: "#" is the element itself; else '*' stands for the element in a key's name, and what
-/// follows "->" behind it is a field of the hash there.
+/// A BY or GET pattern of SORT. "#" is the element itself. Otherwise the element replaces '*' to form a key name, and a
+/// "->" suffix selects a hash field.
 /// </summary>
 internal sealed class SortPattern
 {
@@ -32,11 +32,11 @@ internal sealed class SortPattern
         _suffix = rest.ToArray();
     }
 
-    /// <summary>Whether all elements have the same: BY such a pattern means not to sort.</summary>
+    /// <summary>Whether the pattern has no '*'. BY with such a pattern disables sorting.</summary>
     public bool IsConstant => !_hasStar;
 
     /// <summary>
-    /// What the pattern gives for an element; null if the key or field is not there or of another type.
+    /// Looks up the pattern's value for an element; null if the key or field is absent or of the wrong type.
     /// </summary>
     public byte[]? Find(CommandContext context, byte[] element)
     {

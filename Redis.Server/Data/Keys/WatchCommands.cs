@@ -3,8 +3,7 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// WATCH: a confirmed read that remembers its keys for the client. UNWATCH, EXEC and DISCARD, which end it, belong to
-/// the connection.
+/// WATCH, a linearizable read that registers its keys for the client. The connection handles UNWATCH, EXEC and DISCARD.
 /// </summary>
 internal static class WatchCommands
 {
@@ -25,7 +24,7 @@ internal static class WatchCommands
             return;
         }
 
-        // A key that is due by the leader's clock only: the command comes again once cluster time has caught up.
+        // If a key has expired only by the leader's clock, the command is rerun once cluster time has caught up.
         for (int i = 1; i < args.Count; i++)
             context.Keyspace.Peek(args[i]);
         if (context.Databases.MetDueKey)
