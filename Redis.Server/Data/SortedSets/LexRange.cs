@@ -18,13 +18,13 @@ internal readonly ref struct LexRange
     public bool IsEmpty => Start.IsAfter(End);
 }
 
-/// <summary>The place just before a member, just behind it, or at either end of all members.</summary>
+/// <summary>A lexicographic bound: just before a member, just after it, or at either infinity.</summary>
 internal readonly ref struct LexBound : IScoreBound
 {
     private readonly ReadOnlySpan<byte> _member;
     private readonly bool _isBehind;
 
-    /// <summary>-1: before everything; 1: behind everything; 0: at the member.</summary>
+    /// <summary>-1 for minus infinity, 1 for plus infinity, 0 for a bound at the member.</summary>
     private readonly int _infinity;
 
     private LexBound(int infinity) => _infinity = infinity;
@@ -47,7 +47,7 @@ internal readonly ref struct LexBound : IScoreBound
         return order < 0 || (_isBehind && order == 0);
     }
 
-    /// <summary>Whether this start lies behind <paramref name="end"/>, so that the range is empty.</summary>
+    /// <summary>Whether this start bound is after <paramref name="end"/>, so that the range is empty.</summary>
     public bool IsAfter(LexBound end)
     {
         if (_infinity > 0 || end._infinity < 0)

@@ -8,7 +8,7 @@ namespace Redis.Server.Data;
 /// </summary>
 internal static class RangeArguments
 {
-    /// <summary>False after an error reply.</summary>
+    /// <summary>Parses a score range. Returns false after replying with an error.</summary>
     public static bool TryScores(CommandContext context, ReadOnlySpan<byte> min, ReadOnlySpan<byte> max,
         out ScoreRange range)
     {
@@ -23,7 +23,7 @@ internal static class RangeArguments
         return false;
     }
 
-    /// <summary>False after an error reply.</summary>
+    /// <summary>Parses a lexicographic range. Returns false after replying with an error.</summary>
     public static bool TryMembers(CommandContext context, ReadOnlySpan<byte> min, ReadOnlySpan<byte> max,
         out LexRange range)
     {
@@ -56,7 +56,7 @@ internal static class RangeArguments
             return true;
         const NumberStyles Style = NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint |
             NumberStyles.AllowExponent;
-        // What is left are numbers out of range, which strtod accepts; names begin with a letter.
+        // Accept out-of-range numbers, as strtod does, but not the names of special values that .NET would parse.
         return !text.IsEmpty && !char.IsAsciiLetter((char)text[^1])
             && double.TryParse(text, Style, CultureInfo.InvariantCulture, out score) && !double.IsNaN(score);
     }

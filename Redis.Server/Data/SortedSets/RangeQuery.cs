@@ -34,13 +34,14 @@ internal ref struct RangeQuery
 
     public readonly bool IsReverse => _isReverse == true;
 
+    /// <summary>Parses a command of the ZRANGE family.</summary>
     /// <param name="context">Gets the error reply.</param>
     /// <param name="args">The command.</param>
-    /// <param name="key">Where the key stands that is read.</param>
-    /// <param name="kind">What the command's name says of the kind.</param>
-    /// <param name="isReverse">What the command's name says of the direction; null lets REV decide.</param>
+    /// <param name="key">The index of the source key among the arguments.</param>
+    /// <param name="kind">The kind of range that the command's name implies.</param>
+    /// <param name="isReverse">The direction that the command's name implies, or null if REV decides.</param>
     /// <param name="isStored">ZRANGESTORE, which has no WITHSCORES.</param>
-    /// <param name="query">What was asked for.</param>
+    /// <param name="query">The parsed query.</param>
     /// <returns>False after an error reply.</returns>
     public static bool TryParse(
         CommandContext context, CommandArgs args, int key, RangeKind kind, bool? isReverse, bool isStored,
@@ -132,7 +133,7 @@ internal ref struct RangeQuery
     {
         if (_kind == RangeKind.Rank)
             return context.TryInteger(args[key + 1], out _start) && context.TryInteger(args[key + 2], out _end);
-        // Backwards, the larger end comes first.
+        // A reverse range gives the maximum first.
         int min = IsReverse ? key + 2 : key + 1;
         int max = IsReverse ? key + 1 : key + 2;
         return _kind == RangeKind.Score

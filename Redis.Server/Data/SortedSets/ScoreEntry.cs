@@ -13,14 +13,16 @@ internal readonly record struct ScoreEntry(double Score, byte[] Member)
     }
 }
 
-/// <summary>A place between two entries of a sorted set.</summary>
+/// <summary>A boundary between two entries of a sorted set.</summary>
 internal interface IScoreBound
 {
-    /// <summary>Whether the entry lies before this place. True for a prefix of the set, false for the rest.</summary>
+    /// <summary>
+    /// Whether the entry is before this boundary. It is true for a prefix of the set and false for the rest.
+    /// </summary>
     bool IsAbove(double score, scoped ReadOnlySpan<byte> member);
 }
 
-/// <summary>The place just before an entry.</summary>
+/// <summary>The boundary just before an entry.</summary>
 internal readonly ref struct EntryBound : IScoreBound
 {
     private readonly double _score;

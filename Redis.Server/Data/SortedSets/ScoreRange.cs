@@ -12,7 +12,7 @@ internal readonly record struct ScoreRange(double Min, bool IsMinExcluded, doubl
     public ScoreBound End => new(Max, !IsMaxExcluded);
 }
 
-/// <summary>The place just before all entries with a score, or just behind them.</summary>
+/// <summary>The boundary just before or just after all entries with a score.</summary>
 internal readonly struct ScoreBound : IScoreBound
 {
     private readonly double _score;

@@ -1,6 +1,8 @@
 namespace Redis.Server.Data;
 
-/// <summary>Children, how many entries lie under each, and a lower bound of each.</summary>
+/// <summary>
+/// An inner node of a <see cref="ScoreTree"/>: its children, with the entry count and lower bound of each.
+/// </summary>
 internal sealed class ScoreTreeBranch : ScoreTreeNode
 {
     private const int MostChildren = 32;
@@ -32,7 +34,9 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
 
     protected override int Capacity => MostChildren;
 
-    /// <summary>The child with the entry of <paramref name="rank"/>, which becomes the rank within it.</summary>
+    /// <summary>
+    /// Returns the child that contains a rank, and makes <paramref name="rank"/> relative to that child.
+    /// </summary>
     public ScoreTreeNode ChildAt(ref int rank) => _children[IndexOf(ref rank)];
 
     public override ScoreTreeNode? Insert(in ScoreEntry entry)
@@ -152,7 +156,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         _size += child.Size;
     }
 
-    /// <summary>Evens out the child at <paramref name="left"/> and the next, or makes them one.</summary>
+    /// <summary>Rebalances or merges the child at <paramref name="left"/> and its right sibling.</summary>
     private void BalanceChildren(int left)
     {
         int right = left + 1;

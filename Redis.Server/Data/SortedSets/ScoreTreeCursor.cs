@@ -1,6 +1,6 @@
 namespace Redis.Server.Data;
 
-/// <summary>A place in a <see cref="ScoreTree"/> that walks both ways. Changes to the tree make it invalid.</summary>
+/// <summary>A bidirectional cursor in a <see cref="ScoreTree"/>. Modifying the tree invalidates it.</summary>
 internal struct ScoreTreeCursor
 {
     private ScoreTreeLeaf? _leaf;

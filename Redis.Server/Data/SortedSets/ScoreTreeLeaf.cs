@@ -34,7 +34,7 @@ internal sealed class ScoreTreeLeaf : ScoreTreeNode
         ScoreTreeLeaf right = new() { Previous = this, Next = Next };
         if (Next != null)
             Next.Previous = right;
-        // Sets are often filled in order: at either end of the tree a full leaf stays full.
+        // Sets are often filled in order, so at either end of the tree a split leaves the full leaf full.
         int kept = at == MostEntries && Next == null ? MostEntries : at == 0 && Previous == null ? 0 : MostEntries / 2;
         Next = right;
         GiveTail(right, MostEntries - kept);

@@ -1,8 +1,8 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// A leaf or a branch of a <see cref="ScoreTree"/>. At rest a leaf is not empty and a branch has two children or more,
-/// except at the root.
+/// A leaf or branch of a <see cref="ScoreTree"/>. Between operations, every leaf but the root is non-empty and every
+/// branch but the root has at least two children.
 /// </summary>
 internal abstract class ScoreTreeNode
 {
@@ -22,19 +22,20 @@ internal abstract class ScoreTreeNode
 
     protected abstract int Capacity { get; }
 
-    /// <summary>Adds an entry; answers a new right sibling when the node had to be split.</summary>
+    /// <summary>Adds an entry. Returns the new right sibling if the node was split.</summary>
     public abstract ScoreTreeNode? Insert(in ScoreEntry entry);
 
     /// <summary>
-    /// Removes up to <paramref name="count"/> entries of one leaf from <paramref name="rank"/> on; answers how many.
+    /// Removes up to <paramref name="count"/> entries of one leaf from <paramref name="rank"/> on, and returns their
+    /// number.
     /// </summary>
     public abstract int RemoveAt(int rank, int count);
 
     public abstract int CountBelow<TBound>(TBound bound) where TBound : IScoreBound, allows ref struct;
 
     /// <summary>
-    /// Takes everything of its right sibling when that leaves room, or else evens both out; true when the sibling is
-    /// empty now and has to go.
+    /// Merges the right sibling into this node if there is ample space, or else evens the two out. Returns true if the
+    /// sibling is now empty and must be removed.
     /// </summary>
     public bool Balance(ScoreTreeNode right)
     {

@@ -35,8 +35,8 @@ internal static class SortedSetAlgebra
     }
 
     /// <summary>
-    /// Gives <paramref name="key"/> the result, or removes it when there is none, and replies with the number of
-    /// members.
+    /// Stores the result in <paramref name="key"/>, or deletes the key if the result is empty, and replies with the
+    /// number of members.
     /// </summary>
     public static void Store(CommandContext context, ReadOnlySpan<byte> key, SortedSetValue? result,
         ReadOnlySpan<byte> name)
@@ -171,7 +171,7 @@ internal static class SortedSetAlgebra
     }
 
     /// <summary>
-    /// Smallest first, equal ones in the order given. The order in which scores are added shows in their last digits.
+    /// Sorts the inputs stably by size. The order matters because floating-point addition is not associative.
     /// </summary>
     private static void SortBySize(SortedSetSource[] sources)
     {

@@ -84,7 +84,7 @@ internal static class SortedSetCommands
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
     ];
 
-    /// <summary>After members were removed: reports it, and removes the key if none are left.</summary>
+    /// <summary>Publishes the events for removed members, and deletes the key if the set is empty.</summary>
     public static void Removed(CommandContext context, ReadOnlySpan<byte> key, SortedSetValue set,
         ReadOnlySpan<byte> name)
     {
@@ -219,7 +219,9 @@ internal static class SortedSetCommands
         context.Reply.EndDeferred(place, '*', count);
     }
 
-    /// <summary>Redis 7.0 writes it as it is stored: a whole number without a fraction.</summary>
+    /// <summary>
+    /// Writes a score of a listpack. Redis 7.0 writes it as stored, so an integral score has no exponent.
+    /// </summary>
     private static void ReplyPackedScore(RespWriter reply, double score)
     {
         if (reply.Speaks70 && SortedSetPack.IsStoredWhole(score))
@@ -241,7 +243,7 @@ internal static class SortedSetCommands
             if (!options.Matches(members.KeyAt(index)))
                 continue;
             context.Reply.BulkString(members.KeyAt(index));
-            // with 17 digits, here alone
+            // Only this reply formats scores with 17 digits.
             context.Reply.BulkString(digits[..Numbers.FormatLongDouble(members.ValueAt(index), digits)]);
             count += 2;
         }

@@ -1,8 +1,6 @@
 namespace Redis.Server.Data;
 
-/// <summary>
-/// An entry of a sorted set that walks both ways, in either encoding. Changes to the set make it invalid.
-/// </summary>
+/// <summary>A bidirectional cursor over a sorted set in either encoding. Modifying the set invalidates it.</summary>
 internal ref struct SortedSetCursor
 {
     private readonly SortedSetPack _pack;

@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>A sorted set outside of memory.</summary>
+/// <summary>Serializes sorted sets as RDB, as commands and into a digest.</summary>
 internal sealed class SortedSetForms : ValueForms<SortedSetValue>
 {
     public static SortedSetForms Instance { get; } = new();

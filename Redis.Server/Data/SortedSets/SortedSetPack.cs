@@ -31,13 +31,13 @@ internal struct SortedSetPack
             Append(score, member);
             return;
         }
-        // Each is put before the entry at this position: the score first, so that the member comes to stand before it.
+        // Both are inserted at the same position, so insert the score first to leave the member before it.
         Span<byte> digits = stackalloc byte[Numbers.MaxDoubleLength];
         _pack.InsertBefore(position, WriteScore(score, digits));
         _pack.InsertBefore(position, PackedElement.Of(member));
     }
 
-    /// <summary>Adds a member that belongs behind all others.</summary>
+    /// <summary>Appends a member that sorts after all others.</summary>
     public void Append(double score, ReadOnlySpan<byte> member)
     {
         Span<byte> digits = stackalloc byte[Numbers.MaxDoubleLength];
@@ -71,8 +71,8 @@ internal struct SortedSetPack
     private readonly int Next(int position) => _pack.Next(_pack.Next(position));
 
     /// <summary>
-    /// Counts the entries above <paramref name="bound"/> from <paramref name="position"/> on; answers the position of
-    /// the first behind it.
+    /// Counts the entries before <paramref name="bound"/> from <paramref name="position"/> on, and returns the position
+    /// of the first entry after it.
     /// </summary>
     private readonly int Below<TBound>(TBound bound, int position, out int count)
         where TBound : IScoreBound, allows ref struct

@@ -6,8 +6,7 @@ namespace Redis.Server.Data;
 internal static class SortedSetPops
 {
     /// <summary>
-    /// What ZMPOP and BZMPOP ask for: keys from argument <paramref name="FirstKey"/> on, an end, and at most so many
-    /// members.
+    /// The arguments of ZMPOP and BZMPOP: the range of keys, the end to pop from, and the maximum count.
     /// </summary>
     internal readonly record struct Multiple(int FirstKey, int KeyCount, bool IsMax, long Count);
 
@@ -43,8 +42,8 @@ internal static class SortedSetPops
     }
 
     /// <summary>
-    /// ZMPOP: pops from the first sorted set there is and replies with its key and the members; false, without a reply,
-    /// when there is none. An error counts as a reply.
+    /// ZMPOP: pops from the first existing sorted set and replies with its key and the members. Returns false without
+    /// replying if none exists, and true after an error reply.
     /// </summary>
     public static bool TryPopFirst(CommandContext context, CommandArgs args, Multiple pop)
     {
@@ -72,8 +71,8 @@ internal static class SortedSetPops
     }
 
     /// <summary>
-    /// BZPOPMIN: pops one member and replies with the key, it and its score; false, without a reply, when there is no
-    /// sorted set. An error counts as a reply.
+    /// BZPOPMIN: pops one member and replies with the key, member and score. Returns false without replying if the set
+    /// does not exist, and true after an error reply.
     /// </summary>
     public static bool TryPopTriple(CommandContext context, ReadOnlySpan<byte> key, bool isMax)
     {

@@ -1,9 +1,9 @@
 namespace Redis.Server.Data;
 
-/// <summary>Reads a sorted set in each of its forms.</summary>
+/// <summary>Reads a sorted set in any of its RDB encodings.</summary>
 internal sealed class SortedSetRdbReader(DataOptions options)
 {
-    // Limits by which every table stays one.
+    // Thresholds that prevent conversion to a listpack.
     private static readonly DataOptions Tables = new() { ZsetMaxListpackEntries = 0 };
 
     private readonly ListPackReader _listPack = new();

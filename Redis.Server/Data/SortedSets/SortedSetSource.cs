@@ -7,7 +7,7 @@ internal readonly record struct SortedSetSource(RedisObject? Value, double Weigh
 {
     public int Count => Value?.Count ?? 0;
 
-    /// <summary>Its members count, not their scores: each is 1.</summary>
+    /// <summary>Whether every score is treated as 1 (AGGREGATE COUNT).</summary>
     public bool Counts { get; init; }
 
     public bool TryGetScore(ReadOnlySpan<byte> member, out double score)

@@ -39,7 +39,9 @@ internal sealed class SortedSetTable
         }
     }
 
-    /// <summary>The members and scores as they are now, for reading by number; without the order.</summary>
+    /// <summary>
+    /// Returns a copy-on-write view of the members and scores, readable by index and without the tree.
+    /// </summary>
     public SortedSetTable Freeze() => new(_scores.Freeze());
 
     public bool TryGetScore(ReadOnlySpan<byte> member, out double score)

@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>A sorted set: a listpack while it is small, then a table and a tree for good.</summary>
+/// <summary>A sorted set: a listpack while it is small, and permanently a hash table with a tree after that.</summary>
 internal sealed class SortedSetValue : RedisObject
 {
     private SortedSetPack _pack;
@@ -131,7 +131,7 @@ internal sealed class SortedSetValue : RedisObject
         ? new SortedSetCursor(_pack, _pack.Seek(rank))
         : new SortedSetCursor(_table.Order.Seek(rank));
 
-    /// <summary>Converts it into a table and a tree.</summary>
+    /// <summary>Converts the listpack to a hash table with a tree.</summary>
     public void ConvertToTable()
     {
         SortedSetTable table = new();
