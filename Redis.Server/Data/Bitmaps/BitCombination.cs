@@ -3,15 +3,13 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>
-/// What BITOP stores: its source strings combined bit by bit, each followed by zeros up to the longest.
-/// </summary>
+/// <summary>Computes the result of BITOP. Shorter sources are padded with zeros to the longest.</summary>
 internal static class BitCombination
 {
-    // Behind the destination.
+    // The index of the first source key, after the destination.
     private const int FirstSource = 3;
 
-    /// <summary>False when there is no operation of this name in a group of this version.</summary>
+    /// <summary>Parses an operation's name. Returns false if it is unknown at this group version.</summary>
     public static bool TryParse(ReadOnlySpan<byte> name, int groupVersion, out BitOperation operation)
     {
         (operation, int since) =
@@ -27,7 +25,7 @@ internal static class BitCombination
         return since <= groupVersion;
     }
 
-    /// <summary>The strings, which are there as strings or absent, combined to <paramref name="length"/> bytes.</summary>
+    /// <summary>Combines the sources, which must be strings or absent, into <paramref name="length"/> bytes.</summary>
     public static byte[] Of(CommandContext context, CommandArgs args, BitOperation operation, int length)
     {
         switch (operation)

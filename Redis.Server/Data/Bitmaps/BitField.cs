@@ -23,9 +23,9 @@ internal readonly record struct BitField(bool IsSigned, int Width)
     public void Set(Span<byte> bytes, long bit, long value) => Bitmap.SetField(bytes, bit, Width, (ulong)value);
 
     /// <summary>
-    /// Adds and makes the sum fit; false if it does not and is to fail. <paramref name="value"/> need not fit itself:
-    /// BITFIELD SET adds 0. Overflow is told by Redis's own arithmetic, which wraps around for values near the least
-    /// there is.
+    /// Adds with the given overflow behaviour, and returns false on overflow with FAIL. <paramref name="value"/> itself
+    /// may be out of range, because BITFIELD SET adds 0. Overflow is detected with Redis's arithmetic, which wraps
+    /// around near the minimum value.
     /// </summary>
     public bool TryAdd(long value, long increment, BitFieldOverflow overflow, out long result)
     {

@@ -46,7 +46,8 @@ internal static class BitFieldCommands
     }
 
     /// <summary>
-    /// Checks all steps before any is taken; <paramref name="lastWritten"/> is -1 when all only read.
+    /// Validates all operations before any is executed. <paramref name="lastWritten"/> is the highest bit written, or
+    /// -1 if all only read.
     /// </summary>
     private static bool TryCheck(CommandContext context, CommandArgs args, out int count, out long lastWritten)
     {

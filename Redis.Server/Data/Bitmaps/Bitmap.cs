@@ -14,7 +14,7 @@ internal static class Bitmap
         return at < bytes.Length && (bytes[(int)at] >> (int)(7 - (bit & 7)) & 1) != 0;
     }
 
-    /// <summary>Sets or clears a bit that is there.</summary>
+    /// <summary>Sets or clears a bit, which must be within the string.</summary>
     public static void Set(Span<byte> bytes, long bit, bool value)
     {
         ref byte target = ref bytes[(int)(bit >> 3)];
@@ -23,7 +23,8 @@ internal static class Bitmap
     }
 
     /// <summary>
-    /// Bits set from bit <paramref name="first"/> to bit <paramref name="last"/>, both inclusive and there.
+    /// Counts the set bits from <paramref name="first"/> to <paramref name="last"/>, inclusive. Both must be within the
+    /// string.
     /// </summary>
     public static long Count(ReadOnlySpan<byte> bytes, long first, long last)
     {
@@ -35,10 +36,10 @@ internal static class Bitmap
         return count;
     }
 
-    /// <summary>Bits set.</summary>
+    /// <summary>Counts the set bits.</summary>
     public static long Count(ReadOnlySpan<byte> bytes)
     {
-        // Four independent sums: the processor counts one word a cycle, each of these adds needs three.
+        // Four independent sums hide the three-cycle latency of popcount.
         ReadOnlySpan<ulong> words = MemoryMarshal.Cast<byte, ulong>(bytes);
         long a = 0, b = 0, c = 0, d = 0;
         int i = 0;
@@ -60,8 +61,8 @@ internal static class Bitmap
     }
 
     /// <summary>
-    /// The first bit of this value from bit <paramref name="first"/> to bit <paramref name="last"/>, both inclusive and
-    /// there; or -1.
+    /// Finds the first bit with a value from <paramref name="first"/> to <paramref name="last"/>, inclusive, or returns
+    /// -1. Both must be within the string.
     /// </summary>
     public static long Find(ReadOnlySpan<byte> bytes, bool value, long first, long last)
     {
@@ -69,7 +70,7 @@ internal static class Bitmap
         int start = (int)(first >> 3);
         int end = (int)(last >> 3);
 
-        // In the first byte, what lies before the range is made to look like the other value.
+        // Mask the bits before the range in the first byte so that they cannot match.
         int before = 0xFF & ~(0xFF >> (int)(first & 7));
         int head = value ? bytes[start] & ~before : bytes[start] | before;
         long found;
@@ -121,7 +122,7 @@ internal static class Bitmap
         }
     }
 
-    /// <summary>Turns every bit over.</summary>
+    /// <summary>Inverts every bit.</summary>
     public static void Invert(Span<byte> bytes)
     {
         int i = 0;
@@ -148,7 +149,7 @@ internal static class Bitmap
         return (ulong)(bits >> (72 - (int)(bit & 7) - width)) & Mask(width);
     }
 
-    /// <summary>Writes an unsigned integer of up to 64 bits at any bit that is there.</summary>
+    /// <summary>Writes an unsigned integer of up to 64 bits at a bit offset. It must fit within the string.</summary>
     public static void SetField(Span<byte> bytes, long bit, int width, ulong value)
     {
         for (int i = 0; i < width; i++)
@@ -169,15 +170,15 @@ internal enum BitOperation
     Xor,
     Not,
 
-    /// <summary>In the first and in no other.</summary>
+    /// <summary>Bits set in the first source and in no other.</summary>
     Diff,
 
-    /// <summary>In another and not in the first.</summary>
+    /// <summary>Bits set in another source but not in the first.</summary>
     Diff1,
 
-    /// <summary>In the first and in another.</summary>
+    /// <summary>Bits set in the first source and in at least one other.</summary>
     AndOr,
 
-    /// <summary>In exactly one.</summary>
+    /// <summary>Bits set in exactly one source.</summary>
     One,
 }

@@ -113,7 +113,7 @@ internal static class BitmapCommands
         if (ToBits(bytes.Length, isBits, ref start, ref end))
         {
             found = Bitmap.Find(bytes, wanted == 1, start, end);
-            // Without an end the string counts as followed by zeros.
+            // Without an explicit end, the string is treated as padded with zeros.
             if (found < 0 && wanted == 0 && args.Count < 5)
                 found = bytes.Length * 8L;
         }
@@ -165,8 +165,8 @@ internal static class BitmapCommands
     }
 
     /// <summary>
-    /// A bit's number; with a <paramref name="width"/> also "#n", the n-th field of that width. False after an error
-    /// reply.
+    /// Parses a bit offset. With a <paramref name="width"/> it also accepts "#n", the n-th field of that width. Returns
+    /// false after replying with an error.
     /// </summary>
     public static bool TryOffset(CommandContext context, ReadOnlySpan<byte> argument, out long bit, int width = 0)
     {
@@ -186,7 +186,7 @@ internal static class BitmapCommands
     }
 
     /// <summary>
-    /// Makes the string at a key, found for writing, long enough for a bit and gives it its own buffer.
+    /// Creates or extends a string that was found for writing, so that it contains <paramref name="lastBit"/>.
     /// </summary>
     public static RedisValue StoreWithRoom(CommandContext context, ReadOnlySpan<byte> key, RedisValue value, int entry,
         long lastBit)
@@ -204,10 +204,10 @@ internal static class BitmapCommands
         return value;
     }
 
-    /// <summary>BITPOS's start and end as given; without an end, the last byte. False after an error reply.</summary>
+    /// <summary>Whether both ends of a range are negative and the start is after the end.</summary>
     private static bool IsBackwards(long start, long end) => start < 0 && end < 0 && start > end;
 
-    /// <summary>Answers for a missing key; false if it is there.</summary>
+    /// <summary>Replies with <paramref name="answer"/> if the key is absent, and returns whether it was.</summary>
     private static bool ReplyEmpty(CommandContext context, RedisValue value, int answer)
     {
         if (value.IsNone)
@@ -241,7 +241,8 @@ internal static class BitmapCommands
     }
 
     /// <summary>
-    /// A range as given (negative: from the end; inclusive) as numbers of bits that are there; false if it is empty.
+    /// Converts an inclusive range, in which negative values count from the end, to bit offsets within the string.
+    /// Returns false if it is empty.
     /// </summary>
     private static bool ToBits(int length, bool isBits, ref long start, ref long end)
     {
