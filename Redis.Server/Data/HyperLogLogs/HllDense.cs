@@ -29,7 +29,7 @@ internal static class HllDense
             registers[at + 1] = (byte)((registers[at + 1] & ~(Mask >> (8 - shift))) | (value >> (8 - shift)));
     }
 
-    /// <summary>Raises a register; false if it was as high already.</summary>
+    /// <summary>Raises a register to a value. Returns false if it was already at least that high.</summary>
     public static bool Raise(Span<byte> registers, int index, byte value)
     {
         if (Get(registers, index) >= value)

@@ -15,10 +15,10 @@ internal static class HllSparse
     private const int MaxValueRun = 4;
     private const int MaxShortZeros = 64;
 
-    // Runs looked at for merging after a change, from the one before it on.
+    // The number of runs to check for merging after a change, starting with the one before it.
     private const int MergeWindow = 5;
 
-    /// <summary>One run.</summary>
+    /// <summary>A decoded run: its byte position and size, and the registers that it covers.</summary>
     internal readonly record struct Run(int Position, int Size, int First, int Length, byte Value)
     {
         public int Last => First + Length - 1;
@@ -95,7 +95,9 @@ internal static class HllSparse
         return false;
     }
 
-    /// <summary>The run with one register changed: what is left of it, the register, what is left of it.</summary>
+    /// <summary>
+    /// Encodes a run split around one changed register: the part before, the register, and the part after.
+    /// </summary>
     private static int Split(Run run, int index, byte value, Span<byte> destination)
     {
         int size = 0;
@@ -145,9 +147,7 @@ internal static class HllSparse
     private static bool CanJoin(byte left, byte right) =>
         (left & ~3) == (right & ~3) && (left & 3) + (right & 3) + 2 <= MaxValueRun;
 
-    /// <summary>
-    /// Enumerates runs. A long run of zeros whose second byte is missing comes out with the size of two.
-    /// </summary>
+    /// <summary>Enumerates runs. A truncated two-byte run of zeros is still reported with a size of two.</summary>
     internal ref struct Runs(ReadOnlySpan<byte> bytes)
     {
         private readonly ReadOnlySpan<byte> _bytes = bytes;
@@ -178,17 +178,17 @@ internal static class HllSparse
     }
 }
 
-/// <summary>What came of raising a register.</summary>
+/// <summary>The result of raising a register.</summary>
 internal enum HllChange
 {
-    /// <summary>It was as high already.</summary>
+    /// <summary>The register was already at least that high.</summary>
     None,
 
     Raised,
 
-    /// <summary>The sparse form cannot hold it, or would become too long.</summary>
+    /// <summary>The sparse encoding cannot hold the value, or would become too long.</summary>
     NeedsDense,
 
-    /// <summary>The registers are not what a HyperLogLog has.</summary>
+    /// <summary>The registers are corrupt.</summary>
     Damaged,
 }

@@ -3,9 +3,9 @@ using System.Buffers.Binary;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The HyperLogLog that a string value holds, in Redis's bytes: "HYLL", encoding, three unused, cached cardinality (8,
-/// little endian, highest bit: stale), registers. Here is what both encodings share; <see cref="HllDense"/> and
-/// <see cref="HllSparse"/> have the registers.
+/// A HyperLogLog in a string, in Redis's format: "HYLL", encoding, three unused bytes, cached cardinality (8 bytes,
+/// little-endian; the highest bit means stale), registers. <see cref="HllDense"/> and <see cref="HllSparse"/> implement
+/// the two register encodings.
 /// </summary>
 internal static class HyperLogLog
 {
@@ -30,7 +30,7 @@ internal static class HyperLogLog
     // 0.5 / ln 2
     private const double AlphaInfinity = 0.721347520444481703680;
 
-    /// <summary>An empty one: sparse, one run of zeros over all registers.</summary>
+    /// <summary>Creates an empty HyperLogLog: sparse, with one run of zeros.</summary>
     public static byte[] Create()
     {
         byte[] bytes = new byte[HeaderLength + 2];
@@ -64,7 +64,7 @@ internal static class HyperLogLog
     public static void Cache(Span<byte> value, ulong cardinality) =>
         BinaryPrimitives.WriteUInt64LittleEndian(value[CachedAt..], cardinality);
 
-    /// <summary>The dense form of a sparse one; null if that is damaged.</summary>
+    /// <summary>Converts a sparse HyperLogLog to a dense one; null if it is corrupt.</summary>
     public static byte[]? ToDense(ReadOnlySpan<byte> sparse)
     {
         byte[] dense = new byte[DenseLength];
@@ -84,7 +84,8 @@ internal static class HyperLogLog
     }
 
     /// <summary>
-    /// Raises every register of <paramref name="maxima"/> (a byte each) to the one here; false if this one is damaged.
+    /// Merges the registers into <paramref name="maxima"/>, which has one byte per register. Returns false if they are
+    /// corrupt.
     /// </summary>
     public static bool TryMergeInto(ReadOnlySpan<byte> value, Span<byte> maxima)
     {

@@ -6,8 +6,8 @@ namespace Redis.Server.Data;
 
 /// <summary>Counting distinct elements: https://redis.io/docs/latest/commands/?group=hyperloglog</summary>
 /// <remarks>
-/// PFCOUNT of one key stores the estimate in the value, as in Redis. It is a read, so that is left to an entry, which
-/// the leader asks for when there is none stored. On a follower it stores nothing.
+/// As in Redis, PFCOUNT of one key caches the estimate in the value. A read must not change replicated state, so the
+/// leader proposes a log entry when the cache is stale. A follower caches nothing.
 /// </remarks>
 internal static class HyperLogLogCommands
 {
@@ -256,8 +256,8 @@ internal static class HyperLogLogCommands
     }
 
     /// <summary>
-    /// The value at a key for changing, none when absent (after an error reply if there is an
-    /// <paramref name="absent"/>).
+    /// Finds a HyperLogLog for writing; none if the key is absent. A non-empty <paramref name="absent"/> is the error
+    /// to reply with in that case.
     /// </summary>
     private static bool TryWrite(
         CommandContext context, ReadOnlySpan<byte> key, out RedisValue value, out int entry,

@@ -1,8 +1,8 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Raises registers of one HyperLogLog: in place while the bytes keep their length, else in a copy that is to replace
-/// them.
+/// Raises the registers of one HyperLogLog, in place if its length stays the same and otherwise in a copy that replaces
+/// it.
 /// </summary>
 internal ref struct HyperLogLogEditor
 {
@@ -21,7 +21,7 @@ internal ref struct HyperLogLogEditor
     /// <summary>The bytes as they are now.</summary>
     public readonly Span<byte> Value => _value;
 
-    /// <summary>The array that the bytes are in now, if it is another than they were in at first.</summary>
+    /// <summary>The new array if the value had to be copied; otherwise null.</summary>
     public readonly byte[]? Replacement => _copy;
 
     public HllChange Raise(int register, byte count)
@@ -39,7 +39,7 @@ internal ref struct HyperLogLogEditor
         return change;
     }
 
-    /// <summary>Goes over to dense registers; false if the sparse ones are damaged.</summary>
+    /// <summary>Converts to the dense encoding. Returns false if the sparse registers are corrupt.</summary>
     public bool TryMakeDense()
     {
         if (!HyperLogLog.IsSparse(_value))
