@@ -19,8 +19,8 @@ internal readonly record struct GeoPoint(double Longitude, double Latitude)
 internal readonly record struct GeoBox(double West, double South, double East, double North);
 
 /// <summary>
-/// A cell of the world cut in halves <paramref name="Step"/> times each way: bits of latitude (even) and longitude
-/// (odd) interleaved. A sorted set's score is a cell of step 26, 52 bits, which a double holds exactly.
+/// A geohash cell: the world halved <paramref name="Step"/> times in each dimension, with latitude in the even bits and
+/// longitude in the odd ones. A sorted set's score is a cell of step 26, whose 52 bits a double holds exactly.
 /// </summary>
 internal readonly record struct GeoHash(ulong Bits, int Step)
 {
@@ -56,8 +56,7 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     }
 
     /// <summary>
-    /// The text that geohash.org uses, of 11 characters, the last without information. There latitudes go to 90
-    /// degrees.
+    /// Writes the standard 11-character geohash, which uses latitudes up to 90 degrees. The last character is padding.
     /// </summary>
     public static void WriteText(GeoPoint point, Span<byte> text)
     {
@@ -81,7 +80,7 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     }
 
     /// <summary>
-    /// The cell so many to the east (-1: west) and to the north (-1: south), around the edges of the world.
+    /// Returns the neighbouring cell to the east (-1: west) and north (-1: south), wrapping around the world.
     /// </summary>
     public GeoHash Move(int east, int north)
     {
@@ -92,7 +91,8 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     }
 
     /// <summary>
-    /// Adds one to a number spread over every second bit: the bits between are set to carry over them, or to borrow.
+    /// Increments or decrements a number that occupies every second bit. The bits in between propagate the carry or
+    /// borrow.
     /// </summary>
     private static ulong Advance(ulong value, int direction, ulong between, ulong own) => direction switch
     {

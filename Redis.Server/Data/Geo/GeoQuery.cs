@@ -38,7 +38,7 @@ internal ref struct GeoQuery
         _source = source;
     }
 
-    /// <summary>Where the key to store results under stands; 0 for none.</summary>
+    /// <summary>The index of the destination key among the arguments, or 0.</summary>
     public int StoreAt { get; private set; }
 
     /// <summary>Whether distances are stored, not positions.</summary>
@@ -94,7 +94,7 @@ internal ref struct GeoQuery
                 return GeoArguments.TryPoint(_context, _args, 2, out _centre) && TryReadRadius(4);
             default:
                 next = 5;
-                // Without a source the arguments are read only for their errors, which are fewer.
+                // If the key is absent, the member and radius are not validated.
                 return _source == null || (TryFindMember(2) && TryReadRadius(3));
         }
     }
@@ -131,7 +131,9 @@ internal ref struct GeoQuery
         return true;
     }
 
-    /// <summary>Reads an option with operands; answers how many arguments it took, 0 after an error reply.</summary>
+    /// <summary>
+    /// Parses an option with operands. Returns the number of arguments consumed, or 0 after replying with an error.
+    /// </summary>
     private int TryReadOption(int at, int following)
     {
         ReadOnlySpan<byte> word = _args[at];
@@ -213,7 +215,7 @@ internal ref struct GeoQuery
         return isRead;
     }
 
-    /// <summary>The number of vertices and their coordinates; answers as <see cref="TryReadOption"/>.</summary>
+    /// <summary>Parses the vertex count and coordinates. The result is as for <see cref="TryReadOption"/>.</summary>
     private int TryReadPolygon(int at)
     {
         const int FewestVertices = 3;
@@ -263,7 +265,7 @@ internal ref struct GeoQuery
             return FailNaming("ERR exactly one of BYRADIUS and BYBOX can be specified for "u8);
         if (TakesAny && Count == 0)
             return Fail("ERR the ANY argument requires COUNT argument"u8);
-        // The first so many only make sense in an order.
+        // COUNT without ANY means the nearest results, so it implies ASC.
         if (Count != 0 && Order == 0 && !TakesAny)
             Order = 1;
         return true;

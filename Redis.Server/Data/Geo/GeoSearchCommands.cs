@@ -88,7 +88,7 @@ internal static class GeoSearchCommands
         GeoHash last = default;
         foreach (GeoHash cell in shape.Cells())
         {
-            // Cells of a huge shape meet on the other side of the world.
+            // For a huge shape, neighbouring cells wrap around the world and coincide.
             if (cell.IsNone || cell == last)
                 continue;
             if (query.TakesAny && matches.Count >= query.Count)
@@ -120,8 +120,7 @@ internal static class GeoSearchCommands
     }
 
     /// <summary>
-    /// Nearest or farthest first; what is equally far stays in the order found, or, where not all is wanted, comes into
-    /// Redis's.
+    /// Sorts by distance. Ties keep the order found, or get Redis's order if only some results are wanted.
     /// </summary>
     private static void Sort(List<GeoMatch> matches, int order, int wanted, int groupVersion)
     {

@@ -26,7 +26,7 @@ internal readonly record struct GeoShape
 
     public GeoPoint Centre { get; }
 
-    /// <summary>That of the newest group version, unless another is given.</summary>
+    /// <summary>The trigonometric functions to use; by default those of the newest group version.</summary>
     public GeoTrigonometry Trigonometry { get; init; }
 
     private GeoPolygon? Polygon { get; init; }
@@ -152,7 +152,7 @@ internal readonly record struct GeoShape
 
     private static double Degrees(double radians) => radians / (Math.PI / 180);
 
-    /// <summary>Nine cells; those not wanted are none.</summary>
+    /// <summary>The nine cells to search. Cells that can be skipped are <see cref="GeoHash.IsNone"/>.</summary>
     [InlineArray(9)]
     internal struct CellList
     {
