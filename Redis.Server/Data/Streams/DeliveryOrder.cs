@@ -1,17 +1,17 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The pending entries of a group by the time of their delivery, those of the same time by their ids. It follows from
-/// the entries, so it is made when somebody first claims by it, and is no part of the state.
+/// An index of a group's pending entries by delivery time and then id. It is derived data, built on the first claim
+/// that needs it.
 /// </summary>
 internal sealed class DeliveryOrder(MemoryTally tally)
 {
-    // A node of the tree.
+    // The size of one tree node.
     private const int BytesAnEntry = 72;
 
     private readonly SortedSet<(long Time, StreamId Id)> _entries = [];
 
-    /// <summary>The entries as they are now, oldest first. None may be added or removed while they are looked at.</summary>
+    /// <summary>The ids, oldest delivery first. The index must not change during enumeration.</summary>
     public IEnumerable<StreamId> Ids => _entries.Select(static entry => entry.Id);
 
     public void Add(long time, StreamId id)
@@ -26,6 +26,6 @@ internal sealed class DeliveryOrder(MemoryTally tally)
             tally.Bytes -= BytesAnEntry;
     }
 
-    /// <summary>The group goes: its memory is no longer in the tally.</summary>
+    /// <summary>Subtracts the index's memory from the tally when its group is deleted.</summary>
     public void Release() => tally.Bytes -= (long)BytesAnEntry * _entries.Count;
 }

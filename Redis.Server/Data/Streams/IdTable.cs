@@ -2,13 +2,14 @@ using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Data;
 
-/// <summary>Where an entry of an <see cref="IdTable{T}"/> is. Good until an entry is added or removed.</summary>
+/// <summary>
+/// The position of an entry in an <see cref="IdTable{T}"/>. It is valid until an entry is added or removed.
+/// </summary>
 internal readonly record struct IdPlace(int Page, int Index);
 
 /// <summary>
-/// Values in the order of their ids, in pages of up to 128: finding, adding and removing take the same short time
-/// wherever it is, however many there are. A copy takes no more than a list of the pages: both sides copy a page before
-/// they change it.
+/// A map sorted by stream id, in pages of up to 128 entries, so that lookups, inserts and removals are fast anywhere in
+/// it. Copying takes only the list of pages, which are then copy-on-write on both sides.
 /// </summary>
 internal sealed class IdTable<T>
     where T : struct
@@ -19,7 +20,7 @@ internal sealed class IdTable<T>
     private readonly MemoryTally _tally;
     private Page[] _pages = [];
 
-    // Pages before this one are gone: what is taken from the front moves no others.
+    // The index of the first live page. Removing from the front advances it instead of shifting the others.
     private int _first;
     private int _end;
 
@@ -29,17 +30,17 @@ internal sealed class IdTable<T>
 
     public int Count { get; private set; }
 
-    /// <summary>Whether the place is none: the table ended there, in either direction.</summary>
+    /// <summary>Whether a position is past either end of the table.</summary>
     public bool IsNone(IdPlace place) => place.Page < _first || place.Page >= _end;
 
     public IdPlace First => new(_first, 0);
 
     public IdPlace Last => _end == _first ? new IdPlace(_end, 0) : new IdPlace(_end - 1, _pages[_end - 1].Count - 1);
 
-    /// <summary>Parts of values that bear a smaller number may belong to a copy, too.</summary>
+    /// <summary>The copy-on-write generation. Data marked with an earlier one may be shared with a copy.</summary>
     public int Edition { get; private set; }
 
-    /// <summary>A copy that changes apart from this table.</summary>
+    /// <summary>Returns an independent copy-on-write copy.</summary>
     public IdTable<T> Share(MemoryTally tally)
     {
         Edition++;
@@ -54,17 +55,17 @@ internal sealed class IdTable<T>
         return copy;
     }
 
-    /// <summary>The table goes: its memory is no longer in the tally.</summary>
+    /// <summary>Subtracts the table's memory from the tally when it is discarded.</summary>
     public void Release() => Weigh(-_bytes);
 
     public StreamId IdAt(IdPlace place) => _pages[place.Page].IdAt(place.Index);
 
     public ref readonly T ValueAt(IdPlace place) => ref _pages[place.Page].ValueAt(place.Index);
 
-    /// <summary>The value, to be changed.</summary>
+    /// <summary>Returns a value for modification, copying its page first if that is shared.</summary>
     public ref T ForChange(IdPlace place) => ref OwnPage(place.Page).ValueAt(place.Index);
 
-    /// <summary>Whether this is still where the id is, whatever was added or removed.</summary>
+    /// <summary>Whether a saved position still holds the given id.</summary>
     public bool IsAt(IdPlace place, StreamId id) =>
         !IsNone(place) && place.Index < _pages[place.Page].Count && _pages[place.Page].IdAt(place.Index) == id;
 
@@ -76,7 +77,7 @@ internal sealed class IdTable<T>
         return page < _first ? First : index < _pages[page].Count ? new IdPlace(page, index) : new IdPlace(page + 1, 0);
     }
 
-    /// <summary>The last entry up to <paramref name="id"/>; none when all are behind it.</summary>
+    /// <summary>Finds the last entry at or before <paramref name="id"/>; none if all are after it.</summary>
     public IdPlace SeekBack(StreamId id)
     {
         IdPlace place = Seek(id);
@@ -135,7 +136,9 @@ internal sealed class IdTable<T>
             Merge(place.Page);
     }
 
-    /// <summary>The last page that begins at or before the id; before the first when there is none.</summary>
+    /// <summary>
+    /// Finds the last page that starts at or before the id, or one before the first page if there is none.
+    /// </summary>
     private int LastPageFrom(StreamId id)
     {
         if (_end > _first && _pages[_end - 1].IdAt(0) <= id)
@@ -155,7 +158,8 @@ internal sealed class IdTable<T>
     }
 
     /// <summary>
-    /// Where the entry goes instead of into a full page: behind the last one begins a new one, any other is halved.
+    /// Makes space in a full page and returns the position to insert at. Appending starts a new page; any other insert
+    /// splits the page in half.
     /// </summary>
     private (int Page, int Index) MakeRoom(int page, int index)
     {
@@ -182,7 +186,7 @@ internal sealed class IdTable<T>
         RemovePage(page + 1);
     }
 
-    /// <summary>So many bytes more.</summary>
+    /// <summary>Adds bytes to the table's size and to the tally.</summary>
     private void Weigh(long bytes)
     {
         _bytes += bytes;
@@ -232,14 +236,14 @@ internal sealed class IdTable<T>
         private StreamId[] _ids = new StreamId[capacity];
         private T[] _values = new T[capacity];
 
-        // Entries before this one are gone: most go from the front, which moves no others.
+        // The index of the first live entry. Most removals are from the front and just advance it.
         private int _first;
 
         public int Count { get; private set; }
 
         public int Edition { get; init; }
 
-        /// <summary>Whether the next entry goes elsewhere: there is no room behind these, and little before.</summary>
+        /// <summary>Whether the page must be split: it has no space at the end and is more than half full.</summary>
         public bool IsFull => _first + Count == PageSize && Count > PageSize / 2;
 
         public long MemoryBytes => 48 + 8 + HeapSize.Array(_ids.Length * (16 + Unsafe.SizeOf<T>())) + 24;
@@ -332,7 +336,7 @@ internal sealed class IdTable<T>
             return copy;
         }
 
-        /// <summary>Moves the entries to the beginning, of new arrays where they are to be larger.</summary>
+        /// <summary>Moves the entries to the start of the arrays, growing those to the capacity if needed.</summary>
         private void Restart(int capacity)
         {
             bool grows = capacity > _ids.Length;

@@ -1,6 +1,6 @@
 namespace Redis.Server.Data;
 
-/// <summary>The bytes of all parts of one value, kept up to date by them.</summary>
+/// <summary>The total memory of one value, which each of its parts updates.</summary>
 internal sealed class MemoryTally
 {
     public long Bytes { get; set; }

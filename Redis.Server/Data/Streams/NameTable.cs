@@ -2,13 +2,13 @@ using System.Collections;
 
 namespace Redis.Server.Data;
 
-/// <summary>Something with a name of its own among its kind.</summary>
+/// <summary>An item with a unique name.</summary>
 internal interface INamed
 {
     ReadOnlySpan<byte> Name { get; }
 }
 
-/// <summary>A few things in the order of their names' bytes.</summary>
+/// <summary>A small collection sorted by the bytes of its items' names.</summary>
 internal sealed class NameTable<T>(params IEnumerable<T> sorted) : IReadOnlyList<T>
     where T : class, INamed
 {
@@ -18,10 +18,10 @@ internal sealed class NameTable<T>(params IEnumerable<T> sorted) : IReadOnlyList
 
     public T this[int index] => _items[index];
 
-    /// <summary>The one of this name, or null.</summary>
+    /// <summary>Returns the item with this name, or null.</summary>
     public T? Find(ReadOnlySpan<byte> name) => IndexOf(name) is >= 0 and int index ? _items[index] : null;
 
-    /// <summary>Adds one; false when there is one of its name.</summary>
+    /// <summary>Adds an item. Returns false if its name is taken.</summary>
     public bool TryAdd(T item)
     {
         int index = IndexOf(item.Name);
@@ -30,7 +30,7 @@ internal sealed class NameTable<T>(params IEnumerable<T> sorted) : IReadOnlyList
         return index < 0;
     }
 
-    /// <summary>Takes the one of this name out and answers it, or null.</summary>
+    /// <summary>Removes and returns the item with this name, or returns null.</summary>
     public T? Remove(ReadOnlySpan<byte> name)
     {
         int index = IndexOf(name);
@@ -45,7 +45,7 @@ internal sealed class NameTable<T>(params IEnumerable<T> sorted) : IReadOnlyList
 
     IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
 
-    /// <summary>Its index; when there is none, the complement of where it belongs.</summary>
+    /// <summary>Returns the item's index, or the bitwise complement of its insertion point.</summary>
     private int IndexOf(ReadOnlySpan<byte> name)
     {
         int low = 0;

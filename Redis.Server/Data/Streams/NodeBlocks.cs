@@ -1,22 +1,22 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Memory for the nodes of a large stream, which lie side by side in blocks: a full node takes no more than its bytes,
-/// the garbage collector has nothing to move, and a stream that is trimmed as it grows fills the same blocks again.
+/// Allocates the nodes of a large stream contiguously in blocks. A full node wastes no space, the garbage collector has
+/// nothing to move, and a stream that is trimmed as it grows reuses its blocks.
 /// </summary>
 internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 {
-    // What a node takes by default, and room for what its last entry takes beyond that.
+    // The default node size, and the space reserved for a node, which its last entry may overfill.
     private const int UsualSize = 4096;
     private const int NodeRoom = UsualSize + 512;
 
-    // A pack that begins at 0 has an array of its own.
+    // Offset 0 is skipped, because it marks a listpack that has its own array.
     private const int FirstNode = 8;
 
     private const int SmallestBlock = 16 * 1024;
     private const int LargestBlock = 256 * 1024;
 
-    // So that little is reserved beside what is filled.
+    // A block is at most this fraction of the stream, which bounds the unused space.
     private const int FewestBlocks = 8;
 
     // The block that is being filled, and where its next node begins.
@@ -25,9 +25,9 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 
     private byte[]? _empty;
 
-    /// <summary>Room for a node that begins behind the last, which has been closed.</summary>
-    /// <param name="entryBytes">Of its first entry.</param>
-    /// <param name="streamBytes">Of all nodes.</param>
+    /// <summary>Allocates a new last node. The previous one must have been closed.</summary>
+    /// <param name="entryBytes">The size of the node's first entry.</param>
+    /// <param name="streamBytes">The size of all the stream's nodes.</param>
     public ListPack Begin(int entryBytes, long streamBytes)
     {
         if (entryBytes > UsualSize)
@@ -45,7 +45,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         return ListPack.CreateIn(_block, _next, NodeRoom);
     }
 
-    /// <summary>No entry will come into the last node any more: it gives back what it has too much.</summary>
+    /// <summary>Releases the unused capacity of the last node once it is full.</summary>
     public void Close(ref StreamNode node)
     {
         if (node.Pack.Holder == _block)
@@ -54,12 +54,12 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
             node.Trim();
     }
 
-    /// <summary>From here on a copy of the stream reads the blocks, too.</summary>
+    /// <summary>Stops filling the current block, because a copy of the stream now shares it.</summary>
     public void Share() => _block = null;
 
     /// <summary>
-    /// A node is gone from the table. When few are left in its block they leave it, and it is filled again if no copy
-    /// of the stream may read it. Answers how many bytes more those take.
+    /// Handles a removed node. If few nodes remain in its block they move out, and the block is reused unless a copy of
+    /// the stream shares it. Returns the change in the moved nodes' memory.
     /// </summary>
     public long Remove(StreamId id, in StreamNode gone, long streamBytes)
     {
@@ -69,7 +69,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         if (!gone.Pack.IsPart)
             return 0;
 
-        // They stand side by side in the table, too, but for such as have left the block before.
+        // The nodes of a block are adjacent in the table too, apart from those that have already moved out.
         IdPlace first = nodes.Seek(id);
         IdPlace before = nodes.Previous(first);
         for (; IsIn(block, before); before = nodes.Previous(before))
@@ -79,7 +79,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         for (; IsIn(block, end); end = nodes.Next(end))
             left += nodes.ValueAt(end).Pack.Capacity;
 
-        // Those at the beginning of a long stream will go soon.
+        // Nodes at the start of a long stream will be trimmed soon, so they are not worth moving.
         if (left > (nodes.IsNone(before) && streamBytes > LargestBlock ? 0 : block.Length / 4))
             return 0;
         long more = 0;
@@ -100,6 +100,6 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 
     private bool IsIn(byte[] block, IdPlace place) => !nodes.IsNone(place) && nodes.ValueAt(place).Pack.Holder == block;
 
-    /// <summary>Whether no other node of the block can be on the far side of this one.</summary>
+    /// <summary>Whether the block can have no more nodes beyond this position.</summary>
     private bool HidesNone(IdPlace place) => nodes.IsNone(place) || nodes.ValueAt(place).Pack.IsPart;
 }

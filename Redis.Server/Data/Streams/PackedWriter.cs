@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>Writes elements one after the other into the room that <see cref="ListPack.Extend"/> made.</summary>
+/// <summary>Writes elements in sequence into the space that <see cref="ListPack.Extend"/> returned.</summary>
 internal ref struct PackedWriter(Span<byte> room)
 {
     private Span<byte> _room = room;
@@ -14,7 +14,7 @@ internal ref struct PackedWriter(Span<byte> room)
         _room = _room[(size + 1)..];
     }
 
-    /// <summary>Adds the element that stands for <paramref name="text"/>.</summary>
+    /// <summary>Writes text as an element, as an integer if it is the canonical form of one.</summary>
     public void Add(ReadOnlySpan<byte> text)
     {
         if (Numbers.TryParseInteger(text, out long integer))

@@ -7,28 +7,30 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>XADD's IDMP producer id, and IDMPAUTO producer: an entry that comes again is not added again.</summary>
+/// <summary>XADD's IDMP and IDMPAUTO options, which make a retried XADD idempotent.</summary>
 internal ref struct ProducerArguments
 {
     private const int AutomaticIdLength = 16;
 
     private bool _isAutomatic;
 
-    /// <summary>Whether there is one of them.</summary>
+    /// <summary>Whether either option was given.</summary>
     public bool IsGiven { get; private set; }
 
-    /// <summary>Who adds it.</summary>
+    /// <summary>The producer's name.</summary>
     public ReadOnlySpan<byte> Name { get; private set; }
 
-    /// <summary>What the producer calls the entry.</summary>
+    /// <summary>The producer's idempotency id for the entry.</summary>
     public ReadOnlySpan<byte> Id { get; private set; }
 
-    /// <summary>What release 0.2.0 called an entry of IDMPAUTO, which a stream may still remember; or empty.</summary>
+    /// <summary>
+    /// The IDMPAUTO id as release 0.2.0 computed it, which a stream may still store; otherwise empty.
+    /// </summary>
     public ReadOnlySpan<byte> FormerId { get; private set; }
 
     /// <summary>
-    /// Reads the option at <paramref name="index"/>, and goes behind it. False where it is none of these, and after an
-    /// error reply (<paramref name="isRefused"/>).
+    /// Parses the option at <paramref name="index"/> and advances past it. Returns false for any other argument, or
+    /// after replying with an error (<paramref name="isRefused"/>).
     /// </summary>
     public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool isRefused)
     {
@@ -64,7 +66,7 @@ internal ref struct ProducerArguments
         return true;
     }
 
-    /// <summary>IDMPAUTO: the id follows from fields and values, in whatever order they come.</summary>
+    /// <summary>For IDMPAUTO, computes the id from the fields and values, independent of their order.</summary>
     public void Complete(CommandArgs pairs, int groupVersion)
     {
         if (!_isAutomatic)

@@ -2,19 +2,19 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>XADD: an entry gets its id from the client, from the clock, or a part from each.</summary>
+/// <summary>XADD. The entry's id comes from the client, from cluster time, or partly from each.</summary>
 internal static class StreamAdd
 {
     /// <summary>How much of the new entry's id the client gave.</summary>
     private enum Given
     {
-        /// <summary>*</summary>
+        /// <summary>"*": the whole id is generated.</summary>
         Nothing,
 
-        /// <summary>ms-*</summary>
+        /// <summary>"ms-*": the sequence is generated.</summary>
         Milliseconds,
 
-        /// <summary>ms-seq</summary>
+        /// <summary>"ms-seq": the id is explicit.</summary>
         All,
     }
 
@@ -111,8 +111,8 @@ internal static class StreamAdd
     }
 
     /// <summary>
-    /// Replies with the entry that the producer has added before, if it has. A Redis that is followed passes on only
-    /// those without an id that it did not add.
+    /// Detects a duplicate and replies with the original entry's id. A command replicated from Redis always counts as
+    /// one, because Redis propagates an XADD without an explicit id only if it added nothing.
     /// </summary>
     private static bool IsThere(CommandContext context, StreamProducers? producers, ProducerArguments producer)
     {
@@ -137,7 +137,7 @@ internal static class StreamAdd
         return given switch
         {
             Given.Nothing => true,
-            // What stands before it must have no sequence of its own.
+            // The part before "-*" must not contain a sequence.
             Given.Milliseconds when !text[..^2].Contains((byte)'-') =>
                 StreamArguments.TryId(context, text[..^2], out id),
             _ => StreamArguments.TryId(context, text, out id),
@@ -145,8 +145,7 @@ internal static class StreamAdd
     }
 
     /// <summary>
-    /// The entry's id, from what was given, the last id and cluster time. False when it would not be higher than that
-    /// one.
+    /// Completes the id from the last id and cluster time. Returns false if it is not greater than the last id.
     /// </summary>
     private static bool TryComplete(ref StreamId id, Given given, StreamId last, long now)
     {

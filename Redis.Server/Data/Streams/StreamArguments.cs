@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>Ids as stream commands take them, with the error replies for what is none.</summary>
+/// <summary>Parses the id arguments of stream commands, replying with an error for an invalid one.</summary>
 internal static class StreamArguments
 {
     private static ReadOnlySpan<byte> InvalidId => "ERR Invalid stream ID specified as stream command argument"u8;
@@ -16,7 +16,7 @@ internal static class StreamArguments
         return false;
     }
 
-    /// <summary>As <see cref="TryId"/>, or - for the first id and + for the last that there can be.</summary>
+    /// <summary>Like <see cref="TryId"/>, but also accepts - for the minimum id and + for the maximum.</summary>
     public static bool TryIdOrEdge(CommandContext context, ReadOnlySpan<byte> text, out StreamId id, ulong sequence = 0)
     {
         bool isEdge = text is [(byte)'-'] or [(byte)'+'];
@@ -25,8 +25,8 @@ internal static class StreamArguments
     }
 
     /// <summary>
-    /// The arguments from <paramref name="first"/> to the end, all ids: a command does nothing when one is not. False
-    /// after an error reply.
+    /// Parses all ids from argument <paramref name="first"/> on up front, so that an invalid one leaves the command
+    /// without effect. Returns false after replying with an error.
     /// </summary>
     public static bool TryIds(CommandContext context, CommandArgs args, int first, Span<StreamId> ids)
     {
@@ -40,8 +40,8 @@ internal static class StreamArguments
     }
 
     /// <summary>
-    /// Where a range begins: an id that belongs to it or, behind a parenthesis, the last before it. False after an
-    /// error reply.
+    /// Parses the start of a range, which is exclusive if it begins with "(". Returns false after replying with an
+    /// error.
     /// </summary>
     public static bool TryStart(CommandContext context, ReadOnlySpan<byte> text, out StreamId id)
     {
@@ -56,8 +56,7 @@ internal static class StreamArguments
     }
 
     /// <summary>
-    /// Where a range ends: an id that belongs to it or, behind a parenthesis, the first after it. False after an error
-    /// reply.
+    /// Parses the end of a range, which is exclusive if it begins with "(". Returns false after replying with an error.
     /// </summary>
     public static bool TryEnd(CommandContext context, ReadOnlySpan<byte> text, out StreamId id)
     {

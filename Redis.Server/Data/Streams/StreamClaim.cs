@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>How XCLAIM and XAUTOCLAIM give a pending entry to another consumer.</summary>
+/// <summary>The options of XCLAIM and XAUTOCLAIM, and the transfer of a pending entry to another consumer.</summary>
 internal struct StreamClaim
 {
     private const long UnchangedCount = -1;
@@ -13,10 +13,10 @@ internal struct StreamClaim
     private bool _addsPending;
     private bool _repliesWithIds;
 
-    /// <summary>Whether it may make entries look older than they are: somebody may wait for that.</summary>
+    /// <summary>Whether the claim sets an earlier delivery time, which may wake consumers blocked with CLAIM.</summary>
     public readonly bool IsBackdated(long now) => _deliveryTime < now;
 
-    /// <summary>LASTID: the group has come that far, at least.</summary>
+    /// <summary>LASTID: a lower bound for the group's last delivered id.</summary>
     public StreamId LastId { get; private set; }
 
     /// <summary>
@@ -81,7 +81,7 @@ internal struct StreamClaim
     }
 
     /// <summary>
-    /// Gives an entry that is there to the consumer; false when it is not pending, or was delivered too lately.
+    /// Claims an existing entry for a consumer. Returns false if it is not pending or not idle long enough.
     /// </summary>
     public readonly bool TryTake(CommandContext context, StreamGroup group, StreamConsumer consumer, StreamId id)
     {
@@ -98,7 +98,7 @@ internal struct StreamClaim
         return true;
     }
 
-    /// <summary>The entry, or its id alone.</summary>
+    /// <summary>Replies with the entry, or only its id for JUSTID.</summary>
     public readonly void Reply(RespWriter reply, ref StreamCursor entry)
     {
         if (_repliesWithIds)
@@ -157,7 +157,9 @@ internal struct StreamClaim
         out long number) =>
         context.TryInteger(text, long.MinValue, long.MaxValue, out number, error);
 
-    /// <summary>A time that cannot be is taken for the present: clients may reckon by a clock of their own.</summary>
+    /// <summary>
+    /// A negative or future time is replaced by the current time, because the client's clock may differ.
+    /// </summary>
     private bool SetTime(long now, long time)
     {
         _deliveryTime = time < 0 || time > now ? now : time;

@@ -3,20 +3,20 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// When a consumer that waits with CLAIM has to be looked after again: entries come to it by the mere passing of time.
+/// Computes when to recheck a consumer blocked with CLAIM, for which entries become available just by being idle.
 /// </summary>
 internal static class StreamClaimWait
 {
     /// <summary>
-    /// No entry can be claimed before the time that is returned, unless one is made to look older. If one can be claimed
-    /// at present, <paramref name="key"/> is its stream. Changes nothing.
+    /// Returns the earliest time at which an entry can be claimed, unless one is backdated. If one can be claimed now,
+    /// <paramref name="key"/> is its stream. Has no side effects.
     /// </summary>
     public static long NextTime(CommandContext context, CommandArgs args, int database, out ReadOnlySpan<byte> key)
     {
         key = default;
         if (!StreamReadArguments.TryParse(context, args, isGroup: true, out StreamReadArguments read) || !read.Claims)
             return long.MaxValue;
-        // What is delivered from now on will be due no sooner.
+        // An entry delivered from now on cannot become claimable before this time.
         long next = Later(context.Now, read.LeastIdle);
         for (int i = 0; i < read.KeyCount; i++)
         {

@@ -3,8 +3,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// XCFGSET of Redis 8.6, how long and how much a stream remembers of its producers, and XIDMPRECORD, with which its
-/// append-only file says what that is.
+/// Redis 8.6's XCFGSET, which sets how long and how many idempotency ids a stream keeps, and XIDMPRECORD, which
+/// restores one from an append-only file.
 /// </summary>
 internal static class StreamConfigCommands
 {

@@ -1,6 +1,6 @@
 namespace Redis.Server.Data;
 
-/// <summary>One of those who share the entries that a group reads.</summary>
+/// <summary>A consumer in a consumer group.</summary>
 internal sealed class StreamConsumer : INamed
 {
     private const int OwnBytes = 120;
@@ -19,31 +19,31 @@ internal sealed class StreamConsumer : INamed
 
     public ReadOnlySpan<byte> Name => _name;
 
-    /// <summary>When it last asked for entries, in milliseconds.</summary>
+    /// <summary>The time of its last attempt to read or claim, in milliseconds.</summary>
     public long SeenTime { get; set; }
 
-    /// <summary>When it last got some; -1: never.</summary>
+    /// <summary>The time of its last successful read or claim, or -1.</summary>
     public long ActiveTime { get; set; } = -1;
 
-    /// <summary>Entries it got and has not acknowledged.</summary>
+    /// <summary>The number of entries delivered to it and not acknowledged.</summary>
     public int PendingCount => Pending.Count;
 
-    /// <summary>What the group's pending entries know it by.</summary>
+    /// <summary>The number by which the group's pending entries refer to it.</summary>
     public int Number { get; }
 
-    /// <summary>Bytes besides the pending entries'.</summary>
+    /// <summary>Its memory, excluding the pending entries.</summary>
     public long MemoryBytes => OwnBytes + HeapSize.Array(_name.Length);
 
-    /// <summary>The ids of those entries; the group has the rest.</summary>
+    /// <summary>The ids of its pending entries. The group stores their delivery times and counts.</summary>
     public IdTable<Nothing> Pending { get; }
 
-    /// <summary>A copy that changes apart from this one.</summary>
+    /// <summary>Returns an independent copy-on-write copy.</summary>
     public StreamConsumer Share(MemoryTally tally)
     {
         tally.Bytes += MemoryBytes;
         return new StreamConsumer(_name, Number, Pending.Share(tally)) { SeenTime = SeenTime, ActiveTime = ActiveTime };
     }
 
-    /// <summary>An id that is there needs no value.</summary>
+    /// <summary>The empty value type of a table that is used as a set.</summary>
     internal readonly struct Nothing;
 }

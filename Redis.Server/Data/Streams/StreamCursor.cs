@@ -14,14 +14,14 @@ internal ref struct StreamCursor
     private IdPlace _place;
     private bool _isLoaded;
 
-    // Of the node: its id, listpack, the positions of its first field's name and of the 0 that ends the names.
+    // The current node: its id, its listpack, and the positions of the first master field and of the 0 after the last.
     private StreamId _master;
     private ListPack _pack;
     private int _masterFields;
     private int _firstName;
     private int _masterEnd;
 
-    // Of the entry: where its next field or value is, the next of the master's names, and the fields left.
+    // The current entry: the positions of its next element and of the next master field, and the fields remaining.
     private int _next;
     private int _name;
     private int _left;
@@ -34,7 +34,7 @@ internal ref struct StreamCursor
             _place = nodes.First;
     }
 
-    /// <summary>Forward from the id behind the entry that is marked, whose node is where it was.</summary>
+    /// <summary>Creates a forward cursor that resumes after a mark, which must still be valid.</summary>
     public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamMark before)
         : this(nodes, from, StreamId.Max, isReverse: false, before.Place) => _offsetBefore = before.Offset;
 
@@ -59,20 +59,22 @@ internal ref struct StreamCursor
     /// <summary>The field's value.</summary>
     public PackedElement Value { get; private set; }
 
-    /// <summary>The node that the entry is in.</summary>
+    /// <summary>The position of the current entry's node.</summary>
     public readonly IdPlace Node => _place;
 
-    /// <summary>Where the entry's flags are in its node.</summary>
+    /// <summary>The position of the current entry's flags in its node.</summary>
     public int Position { get; private set; }
 
-    /// <summary>Marks the entry, in a stream of which so many nodes have gone. Its fields are done with.</summary>
+    /// <summary>
+    /// Skips the current entry's fields and returns a mark for it, given the stream's count of removed nodes.
+    /// </summary>
     public StreamMark Mark(long removals)
     {
         PassFields();
         return new StreamMark(Id, _master, _place, _next - _masterEnd, removals);
     }
 
-    /// <summary>Goes to the next entry that is there; false behind the last.</summary>
+    /// <summary>Advances to the next entry that is not deleted. Returns false at the end.</summary>
     public bool MoveNext()
     {
         while (true)
@@ -93,7 +95,7 @@ internal ref struct StreamCursor
         }
     }
 
-    /// <summary>Goes to the entry's next field; false behind the last.</summary>
+    /// <summary>Advances to the entry's next field. Returns false at the end.</summary>
     public bool MoveNextField()
     {
         if (_left == 0)
@@ -115,7 +117,9 @@ internal ref struct StreamCursor
         return true;
     }
 
-    /// <summary>The flags of the entry behind this one, or of the node's first; none at the node's end.</summary>
+    /// <summary>
+    /// Returns the position of the next entry's flags, or of the node's first; none at the end of the node.
+    /// </summary>
     private int EntryBehind()
     {
         if (Position == ListPack.None)
@@ -131,7 +135,9 @@ internal ref struct StreamCursor
         _left = 0;
     }
 
-    /// <summary>The flags of the entry before this one, or of the node's last; none at the node's beginning.</summary>
+    /// <summary>
+    /// Returns the position of the previous entry's flags, or of the node's last; none at the start of the node.
+    /// </summary>
     private readonly int EntryBefore()
     {
         int count = Position == ListPack.None ? _pack.Last : _pack.Previous(Position);
@@ -168,7 +174,7 @@ internal ref struct StreamCursor
     }
 
     /// <summary>
-    /// Goes to the entry before the range from the node's end, if that is nearer: most readers ask for the newest
+    /// Seeks to the start of the range from the node's end if that is nearer, since most readers want the newest
     /// entries.
     /// </summary>
     private void PassOver()
@@ -189,7 +195,7 @@ internal ref struct StreamCursor
             Position = ListPack.None; // from the node's beginning
     }
 
-    /// <summary>Reads what stands before the entry's fields; answers whether it is not deleted.</summary>
+    /// <summary>Reads an entry's header and returns whether the entry is live.</summary>
     private bool ReadEntry(int position)
     {
         Position = position;

@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>XDELEX and XACKDEL of Redis 8.2: each id gets an answer of its own.</summary>
+/// <summary>XDELEX and XACKDEL of Redis 8.2, which reply with one status per id.</summary>
 internal static class StreamDeleteCommands
 {
     private const int NotFound = -1, Deleted = 1, StillNeeded = 2;
@@ -33,13 +33,14 @@ internal static class StreamDeleteCommands
         }
     }
 
-    /// <param name="context">Of the command.</param>
-    /// <param name="args">Its arguments.</param>
-    /// <param name="stream">Null: there is nothing to delete.</param>
-    /// <param name="group">Acknowledges what is to be deleted; null: entries are deleted whoever may need them.</param>
-    /// <param name="first">Where the ids stand.</param>
-    /// <param name="count">How many they are.</param>
-    /// <param name="references">What becomes of them in the groups.</param>
+    /// <summary>Deletes the entries and replies with a status for each.</summary>
+    /// <param name="context">The command's context.</param>
+    /// <param name="args">The command's arguments.</param>
+    /// <param name="stream">The stream, or null if there is nothing to delete.</param>
+    /// <param name="group">The group that acknowledges the entries first (XACKDEL), or null.</param>
+    /// <param name="first">The index of the first id among the arguments.</param>
+    /// <param name="count">The number of ids.</param>
+    /// <param name="references">How to treat the groups' pending references.</param>
     private static void Delete(CommandContext context, CommandArgs args, StreamValue? stream, StreamGroup? group,
         int first, int count, StreamReferences references)
     {
@@ -57,7 +58,7 @@ internal static class StreamDeleteCommands
                 continue;
             }
 
-            // What was pending counts as found, whether or not the entry is there.
+            // For XACKDEL, an entry that was pending counts as deleted even if it no longer exists.
             bool mayGo = StreamDeletion.TryDelete(context, args[1], stream, ids[i], references, out bool isDeleted);
             context.Reply.Integer(!mayGo ? StillNeeded : isDeleted || group is not null ? Deleted : NotFound);
             deleted += isDeleted ? 1 : 0;
@@ -75,7 +76,7 @@ internal static class StreamDeleteCommands
         return true;
     }
 
-    /// <summary>IDS with their number, and one word about references. False after an error reply.</summary>
+    /// <summary>Parses the IDS block and the reference policy. Returns false after replying with an error.</summary>
     private static bool TryParse(CommandContext context, CommandArgs args, int from, out int first, out int count,
         out StreamReferences references)
     {

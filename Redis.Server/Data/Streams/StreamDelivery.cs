@@ -6,8 +6,8 @@ namespace Redis.Server.Data;
 internal static class StreamDelivery
 {
     /// <summary>
-    /// Replies with the key, what the consumer claims (CLAIM), and what is new to the group; false, without a reply,
-    /// when there is nothing.
+    /// Replies with the key, the claimed entries (CLAIM) and the entries new to the group. Returns false without
+    /// replying if there are none.
     /// </summary>
     public static bool TryDeliver(
         CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer,
@@ -55,8 +55,8 @@ internal static class StreamDelivery
     }
 
     /// <summary>
-    /// Pending entries, at most so many, that nobody has been at for so long, in the order in which they may be claimed.
-    /// Those that were deleted are left alone.
+    /// Returns at most <paramref name="most"/> pending entries that have been idle long enough, in claim order. Deleted
+    /// entries are skipped.
     /// </summary>
     public static List<StreamId> Claimable(
         CommandContext context, StreamValue stream, StreamGroup group, long leastIdle, long most)
@@ -99,7 +99,7 @@ internal static class StreamDelivery
         reply.Integer(deliveries);
     }
 
-    /// <summary>The consumer of this name, who is here now; the first command that names it makes it.</summary>
+    /// <summary>Finds or creates a consumer and updates its seen time.</summary>
     public static StreamConsumer Consumer(CommandContext context, ReadOnlySpan<byte> key, StreamGroup group,
         ReadOnlySpan<byte> name)
     {
@@ -116,8 +116,8 @@ internal static class StreamDelivery
     }
 
     /// <summary>
-    /// Replies with the key and what the consumer has not acknowledged behind an id, which counts as delivered once
-    /// more; of deleted entries with the ids alone.
+    /// Replies with the key and the consumer's pending entries after an id, which counts as another delivery. For a
+    /// deleted entry only the id is returned.
     /// </summary>
     public static void Repeat(
         CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer,

@@ -4,14 +4,14 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>A stream outside of memory.</summary>
+/// <summary>Serializes streams as RDB, as commands and into a digest.</summary>
 internal sealed class StreamForms : ValueForms<StreamValue>
 {
     public static StreamForms Instance { get; } = new();
 
     public override ReadOnlySpan<byte> Name => "stream"u8;
 
-    /// <summary>Redis 7.0's form, unless a dump has more to say than that has room for.</summary>
+    /// <summary>Selects Redis 7.0's format, unless a DUMP payload needs a newer one to hold all the state.</summary>
     protected override RdbType TypeOf(StreamValue value, RdbDialect dialect) =>
         !dialect.IsDump ? RdbType.StreamListPacks2
         : HasGivenBack(value) ? RdbType.StreamListPacks5
@@ -101,8 +101,8 @@ internal sealed class StreamForms : ValueForms<StreamValue>
     }
 
     /// <summary>
-    /// Entries that were trimmed or deleted, and are still pending. Only one that is there can become so: they are there
-    /// for a while.
+    /// Finds the ids that are pending although their entries were trimmed or deleted. Only an existing entry can be
+    /// made pending, so these are added as temporary placeholders.
     /// </summary>
     private static StreamId[] PendingWithoutEntry(StreamValue stream)
     {
@@ -119,7 +119,7 @@ internal sealed class StreamForms : ValueForms<StreamValue>
         return [.. gone];
     }
 
-    /// <summary>False when all entries are written, and those that are there for a while.</summary>
+    /// <summary>Writes one piece of the entries and placeholders. Returns false once all are written.</summary>
     private static bool WriteEntries(
         byte[] key, StreamValue stream, ref StreamId from, StreamId[] gone, ref int added, RespWriter output)
     {

@@ -1,14 +1,14 @@
 namespace Redis.Server.Data;
 
-/// <summary>A group of consumers: each entry goes to one of them, which has to acknowledge it.</summary>
+/// <summary>A consumer group: each entry is delivered to one consumer, which must acknowledge it.</summary>
 internal sealed class StreamGroup : INamed
 {
-    /// <summary>How many entries were read is not known.</summary>
+    /// <summary>The value of <see cref="EntriesRead"/> when it is unknown.</summary>
     public const long UnknownCount = -1;
 
     private const int OwnBytes = 250;
 
-    // In place of a consumer's number.
+    // The consumer number of an unowned entry.
     private const int Nobody = -1;
 
     private readonly byte[] _name;
@@ -16,11 +16,11 @@ internal sealed class StreamGroup : INamed
     private readonly IdTable<Delivery> _pending;
     private readonly NameTable<StreamConsumer> _consumers;
 
-    // By number. That of one that is gone is given anew.
+    // The consumers by number. The numbers of deleted consumers are reused.
     private readonly List<StreamConsumer?> _numbered;
     private readonly Stack<int> _free;
 
-    // The time of entries that were given back is their number in the order in which they were.
+    // Released entries store this sequence number as their delivery time, which preserves their order.
     private long _lastGivenBack;
     private DeliveryOrder? _order;
 
@@ -50,45 +50,44 @@ internal sealed class StreamGroup : INamed
 
     public ReadOnlySpan<byte> Name => _name;
 
-    /// <summary>Entries behind it are new to the group.</summary>
+    /// <summary>The last delivered id. Later entries are new to the group.</summary>
     public StreamId LastDeliveredId { get; set; }
 
-    /// <summary>Where the last delivered entry is, if that is known. No part of the state.</summary>
+    /// <summary>A cached position of the last delivered entry; not replicated state.</summary>
     public StreamMark Reached { get; set; }
 
     /// <summary>
-    /// How many entries of the stream, from its very first on, it has read or passed over; -1: not known.
+    /// The number of entries since the stream's creation that the group has read or skipped, or -1 if unknown.
     /// </summary>
     public long EntriesRead { get; set; } = UnknownCount;
 
-    /// <summary>In the order of their names.</summary>
+    /// <summary>The consumers, sorted by name.</summary>
     public IReadOnlyList<StreamConsumer> Consumers => _consumers;
 
     /// <summary>Entries that were delivered and not acknowledged.</summary>
     public int PendingCount => _pending.Count;
 
-    /// <summary>Those of them that consumers have given back: they are nobody's (XNACK).</summary>
+    /// <summary>The number of pending entries that were released (XNACK) and have no owner.</summary>
     public int GivenBackCount { get; private set; }
 
     /// <summary>
-    /// The pending entries in the order in which they may be claimed: first those that were given back, then those that
-    /// were delivered, oldest first.
+    /// The pending entries in claim order: first the released ones, then the delivered ones, oldest first.
     /// </summary>
     public IEnumerable<StreamId> InOrderOfDelivery => (_order ??= MakeOrder()).Ids;
 
-    /// <summary>The first of them; there has to be one.</summary>
+    /// <summary>The lowest pending id. There must be a pending entry.</summary>
     public StreamId FirstPendingId => _pending.IdAt(_pending.First);
 
-    /// <summary>The last of them; there has to be one.</summary>
+    /// <summary>The highest pending id. There must be a pending entry.</summary>
     public StreamId LastPendingId => _pending.IdAt(_pending.Last);
 
     /// <summary>Bytes besides consumers and pending entries.</summary>
     public long MemoryBytes => OwnBytes + HeapSize.Array(_name.Length);
 
-    /// <summary>A copy that changes apart from this one.</summary>
+    /// <summary>Returns an independent copy-on-write copy.</summary>
     public StreamGroup Share(MemoryTally tally) => new(this, tally);
 
-    /// <summary>An entry is delivered: if it is new to the group, that is how far the group has come.</summary>
+    /// <summary>Advances the last delivered id and the read count if the entry is new to the group.</summary>
     public void NoteRead(StreamValue stream, StreamId id)
     {
         if (id <= LastDeliveredId)
@@ -119,7 +118,7 @@ internal sealed class StreamGroup : INamed
         return added;
     }
 
-    /// <summary>Removes a consumer with its pending entries; answers how many they were.</summary>
+    /// <summary>Removes a consumer with its pending entries, and returns their number.</summary>
     public int RemoveConsumer(StreamConsumer consumer)
     {
         int count = consumer.PendingCount;
@@ -136,7 +135,7 @@ internal sealed class StreamGroup : INamed
         return count;
     }
 
-    /// <summary>The group goes: its memory is no longer the stream's.</summary>
+    /// <summary>Subtracts the group's memory from the stream's tally when the group is deleted.</summary>
     public void Release()
     {
         foreach (StreamConsumer consumer in _consumers)
@@ -157,21 +156,21 @@ internal sealed class StreamGroup : INamed
         return isFound;
     }
 
-    /// <summary>An entry is delivered to a consumer, or claimed by it, whoever had it before.</summary>
+    /// <summary>Makes an entry pending for a consumer, replacing any previous owner.</summary>
     public void SetPending(StreamId id, StreamConsumer consumer, long deliveryTime, long deliveryCount)
     {
         if (Store(id, new Delivery(deliveryTime, deliveryCount, consumer.Number)) != consumer.Number)
             consumer.Pending.TryAdd(id, default);
     }
 
-    /// <summary>An entry is pending from now on without being anybody's.</summary>
+    /// <summary>Makes an entry pending without an owner (XNACK).</summary>
     public void GiveBack(StreamId id, long deliveryCount)
     {
         Store(id, new Delivery(++_lastGivenBack, deliveryCount, Nobody));
         GivenBackCount++;
     }
 
-    /// <summary>The entry is done with; false when it is not pending.</summary>
+    /// <summary>Acknowledges an entry. Returns false if it was not pending.</summary>
     public bool Acknowledge(StreamId id)
     {
         if (!_pending.TryFind(id, out IdPlace place))
@@ -184,19 +183,17 @@ internal sealed class StreamGroup : INamed
     /// <summary>The pending entries between two ids, both included.</summary>
     public PendingCursor Pending(StreamId from, StreamId to) => new(this, null, from, to);
 
-    /// <summary>Those of one consumer.</summary>
+    /// <summary>One consumer's pending entries between two ids, inclusive.</summary>
     public PendingCursor PendingOf(StreamConsumer consumer, StreamId from, StreamId to) =>
         new(this, consumer, from, to);
 
-    /// <summary>
-    /// Adds a pending entry whose consumer is not known yet (RDB files name it later); false when it is there.
-    /// </summary>
+    /// <summary>Loads a pending entry whose owner the RDB file names later. Returns false for a duplicate.</summary>
     public bool TryLoadPending(StreamId id, long deliveryTime, long deliveryCount) =>
         _pending.TryAdd(id, new Delivery(deliveryTime, deliveryCount, Nobody));
 
     /// <summary>
-    /// Says that such an entry was given back, after those that were before it; false when there is none, or it is
-    /// somebody's.
+    /// Marks a loaded entry as released, after those marked earlier. Returns false if it is not pending or has an
+    /// owner.
     /// </summary>
     public bool TryLoadGivenBack(StreamId id)
     {
@@ -208,7 +205,7 @@ internal sealed class StreamGroup : INamed
         return true;
     }
 
-    /// <summary>The entries that were given back, in the order in which they were.</summary>
+    /// <summary>Returns the released entries in the order of their release.</summary>
     public List<StreamId> GivenBack()
     {
         List<(long Time, StreamId Id)> found = [];
@@ -222,7 +219,7 @@ internal sealed class StreamGroup : INamed
         return [.. found.Select(static entry => entry.Id)];
     }
 
-    /// <summary>Says whose such an entry is; false when there is none, or it is somebody's.</summary>
+    /// <summary>Assigns the owner of a loaded entry. Returns false if it is not pending or already has one.</summary>
     public bool TryLoadOwner(StreamId id, StreamConsumer consumer)
     {
         if (!_pending.TryFind(id, out IdPlace place) || _pending.ValueAt(place).Consumer != Nobody)
@@ -232,7 +229,7 @@ internal sealed class StreamGroup : INamed
         return consumer.Pending.TryAdd(id, default);
     }
 
-    /// <summary>Keeps a delivery; answers whose the entry was.</summary>
+    /// <summary>Records a delivery and returns the number of the entry's previous owner.</summary>
     private int Store(StreamId id, Delivery delivery)
     {
         _order?.Add(delivery.Time, id);

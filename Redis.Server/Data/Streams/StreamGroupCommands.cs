@@ -2,9 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>
-/// XGROUP makes, changes and removes groups and their consumers; XACK says that entries are done with.
-/// </summary>
+/// <summary>XGROUP, which manages consumer groups and their consumers, and XACK.</summary>
 internal static class StreamGroupCommands
 {
     public static IReadOnlyList<Command> Rows { get; } =
@@ -94,7 +92,7 @@ internal static class StreamGroupCommands
         if (!isRemoved)
             return;
         context.Keyspace.Notify(EventClass.Stream, "xgroup-destroy"u8, args[2]);
-        // those who wait in the group have to hear of it
+        // Rerun the commands that are blocked on the group.
         context.Databases.Blocked.KeyAppeared(context.Keyspace.Number, args[2]);
     }
 
@@ -152,7 +150,7 @@ internal static class StreamGroupCommands
         return true;
     }
 
-    /// <summary>The group that XGROUP names, which has to be there. False after an error reply.</summary>
+    /// <summary>Finds the existing group that XGROUP names. Returns false after replying with an error.</summary>
     private static bool TryGroup(CommandContext context, CommandArgs args, out StreamValue stream,
         out StreamGroup group)
     {
@@ -196,7 +194,7 @@ internal static class StreamGroupCommands
         return true;
     }
 
-    /// <summary>No group has read more than was ever added. Redis before 8 believes it.</summary>
+    /// <summary>Caps ENTRIESREAD at the number of entries ever added. Redis before 8 accepts any value.</summary>
     private static long Possible(CommandContext context, StreamValue stream, long entriesRead) =>
         context.Speaks88 && entriesRead != StreamGroup.UnknownCount && (ulong)entriesRead > (ulong)stream.EntriesAdded
             ? stream.EntriesAdded : entriesRead;

@@ -2,7 +2,7 @@ using System.Buffers.Text;
 
 namespace Redis.Server.Data;
 
-/// <summary>The id of a stream's entry: milliseconds, and a number within them.</summary>
+/// <summary>The id of a stream entry: a time in milliseconds and a sequence number.</summary>
 internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : IComparable<StreamId>
 {
     /// <summary>Bytes of the longest text of an id.</summary>
@@ -24,8 +24,8 @@ internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : I
     public static bool operator >=(StreamId left, StreamId right) => !(left < right);
 
     /// <summary>
-    /// Reads "milliseconds-sequence", or "milliseconds" alone with the sequence given. The words and signs that
-    /// commands take besides (-, +, *, $, an open end) are theirs.
+    /// Parses "milliseconds-sequence", or "milliseconds" with the given default sequence. The callers handle special
+    /// ids (-, +, *, $) and exclusive bounds.
     /// </summary>
     public static bool TryParse(ReadOnlySpan<byte> text, ulong sequence, out StreamId id)
     {
@@ -38,7 +38,7 @@ internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : I
 
     public int CompareTo(StreamId other) => this < other ? -1 : other < this ? 1 : 0;
 
-    /// <summary>The id that follows; false behind the last there can be.</summary>
+    /// <summary>Gets the next id. Returns false at the maximum.</summary>
     public bool TryNext(out StreamId next)
     {
         next = Sequence < ulong.MaxValue
@@ -54,7 +54,7 @@ internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : I
         return previous != Max; // which may be this very id, written over
     }
 
-    /// <summary>Writes the text of the id, and answers its length.</summary>
+    /// <summary>Writes the id as text and returns its length.</summary>
     public int Format(Span<byte> to)
     {
         Utf8Formatter.TryFormat(Milliseconds, to, out int length);
@@ -65,7 +65,7 @@ internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : I
 
     public override string ToString() => $"{Milliseconds}-{Sequence}";
 
-    /// <summary>As C's strtoull, which Redis asks: spaces and a plus may stand before the digits.</summary>
+    /// <summary>Parses like strtoull, which Redis uses: leading spaces and a plus sign are allowed.</summary>
     private static bool TryParse(ReadOnlySpan<byte> digits, out ulong number)
     {
         if (digits is [<= (byte)' ', ..])

@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>XINFO: what there is to know of a stream, its groups and their consumers.</summary>
+/// <summary>XINFO: reports on a stream, its groups and their consumers.</summary>
 internal static class StreamInfoCommands
 {
     private const int DefaultCount = 10;
@@ -99,7 +99,7 @@ internal static class StreamInfoCommands
         Entry(reply, "last-entry"u8, stream.ReverseRange(StreamId.Min, StreamId.Max));
     }
 
-    /// <summary>What is remembered of them, and for how long.</summary>
+    /// <summary>Writes the settings and counters of idempotent producers.</summary>
     private static void Producers(RespWriter reply, StreamProducers producers, long now)
     {
         (int names, int ids) = producers.CountAt(now);
@@ -112,7 +112,8 @@ internal static class StreamInfoCommands
     }
 
     /// <summary>
-    /// Entries, groups with their pending entries, consumers with theirs: so many of each list of entries.
+    /// Writes the entries, groups and consumers of XINFO STREAM FULL, with at most <paramref name="most"/> items in
+    /// each list of entries.
     /// </summary>
     private static void Contents(CommandContext context, StreamValue stream, long most, bool tellsMore)
     {
@@ -144,7 +145,7 @@ internal static class StreamInfoCommands
         }
     }
 
-    /// <summary>How far the group has come.</summary>
+    /// <summary>Writes a group's last delivered id, read count and lag.</summary>
     private static void Progress(CommandContext context, StreamValue stream, StreamGroup group)
     {
         RespWriter reply = context.Reply;

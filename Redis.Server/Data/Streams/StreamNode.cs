@@ -3,20 +3,20 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Neighbouring entries of a stream in one listpack, byte for byte as Redis packs them (t_stream.c). First stands the
-/// master entry: entries there, entries deleted, number of fields, their names, 0. Each entry: flags, milliseconds and
-/// sequence less the node's id, [number of fields,] [field,] value …, number of these elements. Names and their number
-/// are left out where they are the master's. Deleted ones are only marked.
+/// Consecutive entries of a stream in one listpack, byte for byte as in Redis (t_stream.c). The master entry comes
+/// first: live count, deleted count, field count, field names, 0. Each entry has flags, milliseconds and sequence
+/// relative to the node's id, [field count,] [field,] value …, and its element count. The field names and count are
+/// omitted if they equal the master's. Deleted entries are only flagged.
 /// </summary>
 internal struct StreamNode
 {
-    /// <summary>Flag of an entry that is gone.</summary>
+    /// <summary>The flag of a deleted entry.</summary>
     public const long Deleted = 1;
 
     /// <summary>Flag of an entry whose fields are the master's.</summary>
     public const long SameFields = 2;
 
-    /// <summary>Elements of an entry before its fields, and their count behind them.</summary>
+    /// <summary>The elements before an entry's fields: flags, milliseconds and sequence.</summary>
     public const int FixedElements = 3;
 
     private ListPack _pack;
@@ -54,7 +54,7 @@ internal struct StreamNode
         return new StreamNode(pack, edition);
     }
 
-    /// <summary>Whether another entry of so many bytes begins a node of its own.</summary>
+    /// <summary>Whether an entry of this size must start a new node.</summary>
     public readonly bool IsFull(long length, DataOptions options)
     {
         long limit = options.StreamNodeMaxBytes is > 0 and < StreamValue.MaxEntryBytes
@@ -63,14 +63,14 @@ internal struct StreamNode
             || (options.StreamNodeMaxEntries > 0 && Entries + DeletedEntries >= options.StreamNodeMaxEntries);
     }
 
-    /// <summary>Makes the listpack this table's own before it is changed.</summary>
+    /// <summary>Copies the listpack before a change if it may be shared with a copy of the table.</summary>
     public void Own(int edition)
     {
         if (!IsOwn(edition))
             LeaveBlock(edition);
     }
 
-    /// <summary>Whether no copy of the table that was made since this edition may read the listpack.</summary>
+    /// <summary>Whether the listpack belongs to this copy-on-write generation and so is not shared.</summary>
     public readonly bool IsOwn(int edition) => _edition == edition;
 
     /// <summary>Moves the listpack to an array of its own.</summary>
@@ -104,11 +104,11 @@ internal struct StreamNode
     }
 
     /// <summary>
-    /// Marks the entry whose flags are at this position, which moves nothing. <see cref="CountDeleted"/> has to follow.
+    /// Flags the entry at a position as deleted, which moves no bytes. Call <see cref="CountDeleted"/> afterwards.
     /// </summary>
     public void Mark(int position) => _pack.Replace(position, new PackedElement(_pack.IntegerAt(position) | Deleted));
 
-    /// <summary>Counts so many entries that were marked.</summary>
+    /// <summary>Updates the master entry's counts for newly flagged entries.</summary>
     public void CountDeleted(int marked)
     {
         int count = _pack.First;
@@ -133,14 +133,14 @@ internal struct StreamNode
     /// <inheritdoc cref="ListPack.GiveBackRoom"/>
     public int GiveBackRoom() => _pack.GiveBackRoom();
 
-    /// <summary>Gives back what the listpack has too much, if that is worth the copy.</summary>
+    /// <summary>Releases the listpack's unused capacity if that is worth a copy.</summary>
     public void Trim()
     {
         if (_pack.Capacity - _pack.Size > _pack.Size / 16)
             _pack.Trim();
     }
 
-    /// <summary>Whether a listpack from outside is a node's throughout.</summary>
+    /// <summary>Whether an untrusted listpack is a well-formed stream node.</summary>
     public static bool IsWhole(ListPack pack)
     {
         int at = pack.First;

@@ -8,7 +8,7 @@ namespace Redis.Server.Data;
 /// </summary>
 internal static class StreamPendingCommands
 {
-    // As many entries for each that may be claimed are looked at: those that are not idle for long enough cost time,
+    // XAUTOCLAIM examines at most this many entries per requested claim, because entries that are not idle cost time
     // too.
     private const int LooksAClaim = 10;
 
@@ -62,7 +62,7 @@ internal static class StreamPendingCommands
             context.Reply.EmptyArray();
     }
 
-    /// <summary>How many there are, the first, the last, and how many each consumer has.</summary>
+    /// <summary>Writes XPENDING's summary: the count, the lowest and highest ids, and the count per consumer.</summary>
     private static void Summarize(RespWriter reply, StreamGroup group)
     {
         reply.ArrayHeader(4);

@@ -1,9 +1,8 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// What producers have added to a stream lately, each entry under an id of theirs, so that nothing is added twice (XADD
-/// with IDMP). An entry is remembered for <see cref="Duration"/> from the time in its id on, and so many of each
-/// producer.
+/// The idempotency ids of recently added entries, which deduplicate XADD with IDMP. An id is kept for
+/// <see cref="Duration"/> from its entry's timestamp, and at most <see cref="Most"/> per producer.
 /// </summary>
 internal sealed class StreamProducers
 {
@@ -12,13 +11,13 @@ internal sealed class StreamProducers
     public const long DefaultDuration = 100;
     public const long DefaultMost = 100;
 
-    // Table entries, a place in a queue, and the headers of what they refer to.
+    // The estimated overhead per id: table entries, a queue slot and object headers.
     private const int BytesAnEntry = 120;
 
     private readonly MemoryTally _tally;
     private readonly IdTable<Sent> _sent;
 
-    // Made from the table above when it is asked for: a copy that only a snapshot reads does without.
+    // An index by producer, built lazily so that a snapshot's copy does not need one.
     private Dict<Producer>? _producers;
     private long _bytes;
 
@@ -36,30 +35,30 @@ internal sealed class StreamProducers
         Weigh(other._bytes);
     }
 
-    /// <summary>In seconds.</summary>
+    /// <summary>How long an id is kept, in seconds.</summary>
     public long Duration { get; private set; } = DefaultDuration;
 
-    /// <summary>Entries of one producer that are remembered.</summary>
+    /// <summary>The most ids kept per producer.</summary>
     public long Most { get; private set; } = DefaultMost;
 
-    /// <summary>Entries that came with an id of a producer.</summary>
+    /// <summary>The number of entries added with an idempotency id.</summary>
     public long Added { get; set; }
 
-    /// <summary>Those that were there already.</summary>
+    /// <summary>The number of duplicates detected.</summary>
     public long Duplicates { get; set; }
 
-    /// <summary>Whether there is nothing to tell of them.</summary>
+    /// <summary>Whether the settings and counters have their defaults and no id is stored.</summary>
     public bool IsIdle => (Duration, Most, Added, Duplicates) == (DefaultDuration, DefaultMost, 0, 0) && _sent.Count == 0;
 
-    /// <summary>All that is remembered, some of it perhaps for too long, by the ids of the entries.</summary>
+    /// <summary>All stored ids by entry id, possibly including expired ones.</summary>
     public IdTable<Sent> All => _sent;
 
     private Dict<Producer> Producers => _producers ??= Index();
 
-    /// <summary>A copy that changes apart from this one.</summary>
+    /// <summary>Returns an independent copy-on-write copy.</summary>
     public StreamProducers Share(MemoryTally tally) => new(this, tally);
 
-    /// <summary>Other limits make it forget everything, as in Redis.</summary>
+    /// <summary>Sets the limits. As in Redis, changing them discards all ids.</summary>
     public void Configure(long duration, long most)
     {
         if (duration == Duration && most == Most)
@@ -69,7 +68,7 @@ internal sealed class StreamProducers
             Forget(_sent.First);
     }
 
-    /// <summary>The entry that a producer has added under an id, if it is remembered.</summary>
+    /// <summary>Finds the entry that a producer added with an id, after discarding expired ids.</summary>
     public bool TryFind(ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, long now, out StreamId entry)
     {
         while (_sent.Count > 0 && IsOver(_sent.IdAt(_sent.First), now))
@@ -82,7 +81,7 @@ internal sealed class StreamProducers
         return place >= 0;
     }
 
-    /// <summary>Remembers an entry, behind which there is none yet.</summary>
+    /// <summary>Records the id of the stream's newest entry, evicting the producer's oldest if needed.</summary>
     public void Add(ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, StreamId entry)
     {
         int index = Producers.IndexOf(producer);
@@ -98,7 +97,7 @@ internal sealed class StreamProducers
         Added++;
     }
 
-    /// <summary>How many producers and how many ids are remembered at a time.</summary>
+    /// <summary>Counts the producers and ids that have not expired at a time.</summary>
     public (int Producers, int Ids) CountAt(long now)
     {
         Dict<bool> names = new();
@@ -108,7 +107,7 @@ internal sealed class StreamProducers
         return (names.Count, ids);
     }
 
-    /// <summary>Where the entries of each producer are, first ones first.</summary>
+    /// <summary>Returns the positions of each producer's ids, oldest first.</summary>
     public List<(byte[] Name, List<IdPlace> Places)> ByName()
     {
         Dict<List<IdPlace>> byName = new();
@@ -117,11 +116,11 @@ internal sealed class StreamProducers
         return [.. Enumerable.Range(0, byName.Count).Select(i => (byName.KeyArrayAt(i), byName.ValueAt(i)))];
     }
 
-    /// <summary>Sets what a file says, before its entries come.</summary>
+    /// <summary>Loads the settings and counters from a file.</summary>
     public void Load(long duration, long most, long added, long duplicates) =>
         (Duration, Most, Added, Duplicates) = (duration, most, added, duplicates);
 
-    /// <summary>Remembers an entry without counting it; false when something is remembered of it.</summary>
+    /// <summary>Stores an id without counting it. Returns false if the entry already has one.</summary>
     public bool TryLoad(StreamId entry, in Sent sent)
     {
         if (!_sent.TryAdd(entry, sent))
@@ -154,7 +153,7 @@ internal sealed class StreamProducers
     private bool IsOver(StreamId entry, long now) =>
         now > 0 && entry.Milliseconds < (ulong)now && (ulong)now - entry.Milliseconds >= (ulong)(Duration * 1000);
 
-    /// <summary>Forgets an entry that is the oldest of its producer.</summary>
+    /// <summary>Discards an id, which must be its producer's oldest.</summary>
     private void Forget(IdPlace place)
     {
         Sent sent = _sent.ValueAt(place);
@@ -175,9 +174,9 @@ internal sealed class StreamProducers
         _tally.Bytes += bytes;
     }
 
-    /// <summary>An entry that a producer has added.</summary>
-    /// <param name="Producer">Its name.</param>
-    /// <param name="Id">What it calls the entry.</param>
+    /// <summary>The producer and idempotency id of an entry.</summary>
+    /// <param name="Producer">The producer's name.</param>
+    /// <param name="Id">The idempotency id.</param>
     internal readonly record struct Sent(byte[] Producer, byte[] Id);
 
     private readonly record struct Producer(Dict<StreamId> Entries, Queue<StreamId> Order);

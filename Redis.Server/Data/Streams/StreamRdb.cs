@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// A stream in an RDB file or a DUMP payload: all forms that Redis has written are read. That of 7.0 is written, or, for
-/// a payload, the first one that has room for all there is.
+/// Reads and writes streams in RDB files and DUMP payloads. All of Redis's formats are read. Files get Redis 7.0's
+/// format, and payloads the oldest one that can hold all the state.
 /// </summary>
 internal static class StreamRdb
 {
@@ -79,8 +79,8 @@ internal static class StreamRdb
     }
 
     /// <summary>
-    /// For how long and how many entries of producers are remembered; per producer its name and ids, each with its
-    /// entry's; and two counters.
+    /// Writes the state of idempotent producers: the two limits, each producer's name with its ids and their entry ids,
+    /// and the two counters.
     /// </summary>
     public static void WriteProducers(StreamProducers producers, RdbOutput output)
     {
@@ -103,7 +103,7 @@ internal static class StreamRdb
         output.Length((ulong)producers.Duplicates);
     }
 
-    /// <summary>Reads the same.</summary>
+    /// <summary>Reads what <see cref="WriteProducers"/> wrote.</summary>
     public static void ReadProducers(RdbInput input, StreamProducers producers)
     {
         long duration = (long)Math.Clamp(input.ReadLength(), 1, StreamProducers.LongestDuration);
@@ -153,7 +153,8 @@ internal static class StreamRdb
     }
 
     /// <summary>
-    /// Redis 7.0 knows no pending entries that are nobody's: a consumer without a name has them there.
+    /// Writes a nameless placeholder consumer for released entries, since Redis 7.0 requires every pending entry to
+    /// have an owner.
     /// </summary>
     private static void WriteOwner(List<StreamId> givenBack, RdbOutput output)
     {

@@ -2,19 +2,19 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>What XREAD and XREADGROUP are called with: places of arguments, and options.</summary>
+/// <summary>The options and argument positions of XREAD and XREADGROUP.</summary>
 internal readonly struct StreamReadArguments
 {
     private const int FewEntries = 100;
 
     public int FirstKey { get; private init; }
 
-    /// <summary>As many ids follow the keys.</summary>
+    /// <summary>The number of keys, which equals the number of ids after them.</summary>
     public int KeyCount { get; private init; }
 
     public int FirstId => FirstKey + KeyCount;
 
-    /// <summary>The group's name, behind which the consumer's stands; 0: there is none.</summary>
+    /// <summary>The index of the group's name, which the consumer's follows; 0 for XREAD.</summary>
     public int Group { get; private init; }
 
     /// <summary>The most entries of each stream.</summary>
@@ -29,7 +29,9 @@ internal readonly struct StreamReadArguments
     /// <summary>NOACK: what is delivered needs no acknowledgement.</summary>
     public bool IsAcknowledged { get; private init; }
 
-    /// <summary>CLAIM: also gets what others have had for <see cref="LeastIdle"/> milliseconds.</summary>
+    /// <summary>
+    /// CLAIM: also claims pending entries that have been idle for <see cref="LeastIdle"/> milliseconds.
+    /// </summary>
     public bool Claims { get; private init; }
 
     public long LeastIdle { get; private init; }
@@ -124,7 +126,7 @@ internal readonly struct StreamReadArguments
         return Refuse(context, Errors.Syntax);
     }
 
-    /// <summary>Adds the streams. A group or a consumer may be called STREAMS, too.</summary>
+    /// <summary>Extracts the stream keys, allowing for a group or consumer that is named STREAMS.</summary>
     public static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
     {
         int first = PlaceOf(args, "streams"u8) + 1;
@@ -137,13 +139,13 @@ internal readonly struct StreamReadArguments
     /// <summary>Whether the command is called with BLOCK.</summary>
     public static bool HasBlock(CommandArgs args) => PlaceOf(args, "block"u8) > 0;
 
-    /// <summary>Whether it can answer no more than a few entries of one stream, so that it takes microseconds.</summary>
+    /// <summary>Whether the command reads only a few entries of one stream, and so takes microseconds.</summary>
     public static bool AsksForFew(CommandArgs args) =>
         PlaceOf(args, "count"u8) is > 0 and int place && Numbers.TryParseInteger(args[place + 1], out long count)
             && count is > 0 and <= FewEntries && args.Is(args.Count - 3, "streams"u8);
 
     /// <summary>
-    /// The command with the ids that $ stands for when it is called: only what comes later is new to it.
+    /// Rewrites the command with each $ resolved to an id, so that a rerun returns the entries added since it blocked.
     /// </summary>
     public byte[] FrameToWait(CommandArgs args, ReadOnlySpan<StreamId> behind)
     {
@@ -158,7 +160,7 @@ internal readonly struct StreamReadArguments
         return FrameRewriting.Build(words, args, args.Count);
     }
 
-    /// <summary>Where this option stands that has a value; 0: nowhere.</summary>
+    /// <summary>Returns the index of an option that has a value, or 0 if it is absent.</summary>
     private static int PlaceOf(CommandArgs args, ReadOnlySpan<byte> option)
     {
         int step;

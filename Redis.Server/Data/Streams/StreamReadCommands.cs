@@ -2,9 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>
-/// XREAD and XREADGROUP: what came to streams behind an id, at once or, with BLOCK, as soon as there is something.
-/// </summary>
+/// <summary>XREAD and XREADGROUP: read the entries after an id, optionally blocking until there are some.</summary>
 internal static class StreamReadCommands
 {
     public static IReadOnlyList<Command> Rows { get; } =
@@ -62,7 +60,7 @@ internal static class StreamReadCommands
             Wait(context, args, read, behind);
     }
 
-    /// <summary>The id behind which entries are new to the reader. False after an error reply.</summary>
+    /// <summary>Resolves the id after which XREAD starts. Returns false after replying with an error.</summary>
     private static bool TryBehind(CommandContext context, ReadOnlySpan<byte> text, StreamValue? stream,
         out StreamId behind)
     {
@@ -140,8 +138,8 @@ internal static class StreamReadCommands
     }
 
     /// <summary>
-    /// Whether a consumer asks for what it got before, behind an id, or for what is new to its group. False after an
-    /// error reply.
+    /// Parses XREADGROUP's id: ">" for new entries, or an id to read the consumer's history after. Returns false after
+    /// replying with an error.
     /// </summary>
     private static bool TryHistory(CommandContext context, ReadOnlySpan<byte> text, out StreamId behind,
         out bool isHistory)
@@ -160,7 +158,7 @@ internal static class StreamReadCommands
         return false;
     }
 
-    /// <summary>The reply's part for one key begins; its entries have to follow.</summary>
+    /// <summary>Starts the reply for one key. The caller writes its entries.</summary>
     public static void BeginKey(RespWriter reply, ReadOnlySpan<byte> key)
     {
         if (reply.Version != 3)
@@ -171,10 +169,7 @@ internal static class StreamReadCommands
     private static void EndKeys(RespWriter reply, int place, int count) =>
         reply.EndDeferred(place, reply.Version == 3 ? '%' : '*', count);
 
-    /// <summary>
-    /// There is nothing to reply with: yet, if the command waits. It is run again with the ids that its signs stood
-    /// for.
-    /// </summary>
+    /// <summary>Blocks the command with its ids resolved, or replies with null if it must not block.</summary>
     private static void Wait(CommandContext context, CommandArgs args, in StreamReadArguments read,
         ReadOnlySpan<StreamId> behind)
     {

@@ -2,7 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>What becomes of a deleted entry in the groups that it is pending in.</summary>
+/// <summary>How deleting an entry affects the groups in which it is pending.</summary>
 internal enum StreamReferences
 {
     /// <summary>KEEPREF: it stays pending.</summary>
@@ -11,11 +11,13 @@ internal enum StreamReferences
     /// <summary>DELREF: it is pending no longer.</summary>
     Delete,
 
-    /// <summary>ACKED: only entries go that all groups have got and acknowledged.</summary>
+    /// <summary>ACKED: only entries that all groups have read and acknowledged are deleted.</summary>
     Acknowledged,
 }
 
-/// <summary>Deletes entries with regard to the groups of their stream, and tells plain replicas.</summary>
+/// <summary>
+/// Deletes entries according to a <see cref="StreamReferences"/> policy, and records the effects for Redis replicas.
+/// </summary>
 internal static class StreamDeletion
 {
     /// <summary>KEEPREF, DELREF or ACKED. False for another word.</summary>
@@ -27,7 +29,7 @@ internal static class StreamDeletion
         return references != StreamReferences.Keep || args.Is(index, "keepref"u8);
     }
 
-    /// <summary>Removes entries at the beginning; answers how many.</summary>
+    /// <summary>Trims the oldest entries and returns their number.</summary>
     public static long Trim(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, in StreamTrim rule)
     {
         if (rule.References == StreamReferences.Keep)
@@ -45,7 +47,7 @@ internal static class StreamDeletion
         return count;
     }
 
-    /// <summary>Deletes an entry if it is there and may go; false when it may not.</summary>
+    /// <summary>Deletes an entry if it exists. Returns false if the policy forbids it.</summary>
     public static bool TryDelete(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamId id,
         StreamReferences references, out bool isDeleted)
     {

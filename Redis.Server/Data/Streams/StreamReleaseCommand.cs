@@ -2,18 +2,18 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>XNACK of Redis 8.8: a consumer gives entries back, for others to claim them at once.</summary>
+/// <summary>XNACK of Redis 8.8: releases pending entries so that other consumers can claim them at once.</summary>
 internal static class StreamReleaseCommand
 {
     private enum Reason
     {
-        /// <summary>SILENT: as if the last delivery had not been.</summary>
+        /// <summary>SILENT: the last delivery is not counted.</summary>
         Silent,
 
         /// <summary>FAIL: the delivery counts.</summary>
         Fail,
 
-        /// <summary>FATAL: no delivery will help.</summary>
+        /// <summary>FATAL: the delivery count is set to its maximum.</summary>
         Fatal,
     }
 
@@ -131,7 +131,7 @@ internal static class StreamReleaseCommand
         public bool AddsPending;
         public long? Deliveries;
 
-        /// <summary>How often an entry counts as delivered after that.</summary>
+        /// <summary>Returns an entry's delivery count after its release.</summary>
         public readonly long CountAfter(in PendingEntry pending) => Deliveries ?? Reason switch
         {
             Reason.Silent => Math.Max(0, pending.DeliveryCount - 1),

@@ -20,7 +20,7 @@ internal static class StreamReplies
         reply.EntryParts(ref at);
     }
 
-    /// <summary>The same two elements without the array around them.</summary>
+    /// <summary>Writes an entry's id and fields without the enclosing array.</summary>
     public static void EntryParts(this RespWriter reply, ref StreamCursor at)
     {
         reply.StreamId(at.Id);
@@ -32,7 +32,7 @@ internal static class StreamReplies
         }
     }
 
-    /// <summary>An array of the entries that the cursor comes to, at most <paramref name="most"/>.</summary>
+    /// <summary>Writes an array of the cursor's next entries, at most <paramref name="most"/>.</summary>
     public static void Entries(this RespWriter reply, StreamCursor at, long most)
     {
         if (at.MoveNext())

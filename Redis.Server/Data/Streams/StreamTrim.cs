@@ -1,21 +1,21 @@
 namespace Redis.Server.Data;
 
-/// <summary>How far a stream is cut at its beginning: XTRIM's and XADD's MAXLEN or MINID.</summary>
+/// <summary>The MAXLEN or MINID rule of XTRIM and XADD.</summary>
 internal readonly record struct StreamTrim
 {
-    /// <summary>Entries that stay; -1: <see cref="MinId"/> decides.</summary>
+    /// <summary>The number of entries to keep, or -1 to trim by <see cref="MinId"/>.</summary>
     public long MaxLength { get; private init; }
 
-    /// <summary>The first entry that stays.</summary>
+    /// <summary>The lowest id to keep.</summary>
     public StreamId MinId { get; private init; }
 
-    /// <summary>~: only whole nodes go.</summary>
+    /// <summary>Whether only whole nodes are removed (~).</summary>
     public bool IsApproximate { get; private init; }
 
-    /// <summary>The most entries that go; 0: no limit.</summary>
+    /// <summary>The most entries to remove, or 0 for no limit.</summary>
     public long Limit { get; private init; }
 
-    /// <summary>Which entries may go, and what becomes of them in the groups.</summary>
+    /// <summary>How trimming treats the groups' pending references.</summary>
     public StreamReferences References { get; init; }
 
     public static StreamTrim ByLength(long maxLength, bool isApproximate = false, long limit = 0) =>

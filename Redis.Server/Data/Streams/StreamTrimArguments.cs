@@ -20,8 +20,8 @@ internal struct StreamTrimArguments
     public bool IsGiven { get; private set; }
 
     /// <summary>
-    /// Reads the option at <paramref name="index"/>, and goes behind it. False where it is none of these, and after an
-    /// error reply (<paramref name="isRefused"/>).
+    /// Parses the option at <paramref name="index"/> and advances past it. Returns false for any other argument, or
+    /// after replying with an error (<paramref name="isRefused"/>).
     /// </summary>
     public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool isRefused)
     {
@@ -45,7 +45,9 @@ internal struct StreamTrimArguments
         return !isRefused;
     }
 
-    /// <summary>What the options say together. False after an error reply.</summary>
+    /// <summary>
+    /// Validates the options and combines them into a rule. Returns false after replying with an error.
+    /// </summary>
     public readonly bool TryFinish(CommandContext context, out StreamTrim rule, bool isNeeded = false)
     {
         rule = default;
@@ -57,7 +59,7 @@ internal struct StreamTrimArguments
             return false;
         }
 
-        // A master says "=" and what is left; the limit has done its work there.
+        // A Redis master propagates an exact trim ("=") whose threshold already reflects the limit.
         bool isDone = context.IsFromSource && !_isApproximate;
         if (_hasLimit && !_isApproximate && !isDone)
         {
@@ -72,7 +74,7 @@ internal struct StreamTrimArguments
         return true;
     }
 
-    /// <summary>A hundred nodes: trimming takes a short time.</summary>
+    /// <summary>The default limit is a hundred nodes, which keeps one trim short.</summary>
     private static long DefaultLimit(DataOptions options) =>
         options.StreamNodeMaxEntries <= 0
             ? 10_000 : Math.Min(options.StreamNodeMaxEntries, MaxDefaultLimit / 100) * 100;

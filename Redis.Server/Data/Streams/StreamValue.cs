@@ -8,7 +8,7 @@ namespace Redis.Server.Data;
 /// </summary>
 internal sealed class StreamValue : RedisObject
 {
-    /// <summary>Fields and values of an entry together are no longer than this.</summary>
+    /// <summary>The maximum total size of an entry's fields and values.</summary>
     public const long MaxEntryBytes = 1 << 30;
 
     private const int OwnBytes = 200;
@@ -63,23 +63,22 @@ internal sealed class StreamValue : RedisObject
     /// <summary>How many entries were ever added.</summary>
     public long EntriesAdded { get; set; }
 
-    /// <summary>What its producers have added lately; null: none of them has said who it is.</summary>
+    /// <summary>The state of idempotent producers, or null if there is none.</summary>
     public StreamProducers? Producers { get; private set; }
 
     /// <summary>Nodes in which the entries are packed.</summary>
     public int NodeCount => _nodes.Count;
 
-    /// <summary>In the order of their names.</summary>
+    /// <summary>The consumer groups, sorted by name.</summary>
     public IReadOnlyList<StreamGroup> Groups => _groups;
 
     /// <summary>The nodes, for RDB files.</summary>
     public IdTable<StreamNode> Nodes => _nodes;
 
     /// <summary>Adds an entry. Its id has to be higher than <see cref="LastId"/>.</summary>
-    /// <param name="id">Its id.</param>
-    /// <param name="pairs">Its fields, each with its value behind it, together no longer than
-    /// <see cref="MaxEntryBytes"/>.</param>
-    /// <param name="options">How large nodes become.</param>
+    /// <param name="id">The new entry's id.</param>
+    /// <param name="pairs">Alternating fields and values, at most <see cref="MaxEntryBytes"/> in total.</param>
+    /// <param name="options">The node size limits.</param>
     public void Append(StreamId id, CommandArgs pairs, DataOptions options)
     {
         if (_nodes.Count == 0 || _nodes.ValueAt(_nodes.Last).IsFull(pairs.TotalLength, options))
@@ -96,7 +95,7 @@ internal sealed class StreamValue : RedisObject
         EntriesAdded++;
     }
 
-    /// <summary>The same, from here on there.</summary>
+    /// <summary>Returns <see cref="Producers"/>, creating it if needed.</summary>
     public StreamProducers MakeProducers() => Producers ??= new StreamProducers(_tally);
 
     /// <summary>An empty stream with the configured limits for producers.</summary>
@@ -108,7 +107,7 @@ internal sealed class StreamValue : RedisObject
         return stream;
     }
 
-    /// <summary>Whether they have never added anything, and are remembered as usual: that need not be said.</summary>
+    /// <summary>Discards the producer state if it holds only defaults.</summary>
     public void DropIdleProducers() => Producers = Producers is { IsIdle: true } ? null : Producers;
 
     /// <summary>Deletes an entry; false when there is none.</summary>
@@ -121,7 +120,7 @@ internal sealed class StreamValue : RedisObject
         return true;
     }
 
-    /// <summary>Whether all groups have got an entry and are done with it.</summary>
+    /// <summary>Whether all groups have read and acknowledged an entry.</summary>
     public bool IsAcknowledged(StreamId id)
     {
         foreach (StreamGroup group in _groups)
@@ -148,7 +147,7 @@ internal sealed class StreamValue : RedisObject
         return true;
     }
 
-    /// <summary>Removes entries at the beginning; answers how many, and adds them to a list.</summary>
+    /// <summary>Trims the oldest entries, adds their ids to the optional list, and returns their number.</summary>
     public long Trim(in StreamTrim rule, List<StreamId>? removed = null)
     {
         int before = _count;
@@ -177,10 +176,10 @@ internal sealed class StreamValue : RedisObject
             ? new StreamCursor(_nodes, first, reached) : Range(first, StreamId.Max);
     }
 
-    /// <summary>Marks the entry that a cursor is at, whose fields are done with.</summary>
+    /// <summary>Skips the fields of a cursor's current entry and returns a mark for it.</summary>
     public StreamMark Mark(ref StreamCursor at) => at.Mark(_removals);
 
-    /// <summary>The same entries, last first.</summary>
+    /// <summary>The entries between two ids, inclusive, newest first.</summary>
     public StreamCursor ReverseRange(StreamId from, StreamId to) => new(_nodes, from, to, isReverse: true);
 
     public StreamGroup? FindGroup(ReadOnlySpan<byte> name) => _groups.Find(name);
@@ -203,8 +202,8 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>
-    /// Whether an entry from <paramref name="id"/> on may have been deleted among those that are there, so that
-    /// counting by ids goes wrong.
+    /// Whether an entry at or after <paramref name="id"/> may have been deleted from the middle of the stream, which
+    /// makes read counts unreliable.
     /// </summary>
     public bool HasDeletedFrom(StreamId id) => _count > 0 && FirstId <= MaxDeletedId && id <= MaxDeletedId;
 
@@ -250,7 +249,7 @@ internal sealed class StreamValue : RedisObject
         return _nodes.TryAdd(id, node);
     }
 
-    /// <summary>Finds the first entry anew.</summary>
+    /// <summary>Recomputes <see cref="FirstId"/>.</summary>
     public void FindFirst()
     {
         StreamCursor first = Range(StreamId.Min, StreamId.Max);
@@ -325,7 +324,7 @@ internal sealed class StreamValue : RedisObject
         digest.Add(unchecked((long)id.Sequence));
     }
 
-    /// <summary>The node, to be changed; afterwards its bytes are to be counted again.</summary>
+    /// <summary>Returns a node for modification and subtracts its memory, which the caller must add back.</summary>
     private ref StreamNode Change(IdPlace place)
     {
         ref StreamNode node = ref _nodes.ForChange(place);
@@ -360,7 +359,7 @@ internal sealed class StreamValue : RedisObject
         _removals++;
     }
 
-    /// <summary>The id of the node's last entry, deleted or not, which decides in Redis, too.</summary>
+    /// <summary>The id of a node's last entry, deleted or not, which Redis also uses to trim by MINID.</summary>
     private StreamId LastIdOf(IdPlace place) => _nodes.ValueAt(place).LastIdFrom(_nodes.IdAt(place));
 
     private void DeleteWithin(IdPlace place, int position)
@@ -392,18 +391,18 @@ internal sealed class StreamValue : RedisObject
                 continue;
             }
 
-            // Redis looks at each entry where groups matter, whatever ~ says.
+            // With a reference policy other than KEEPREF, Redis trims entry by entry even with ~.
             if (!rule.IsApproximate || rule.References != StreamReferences.Keep)
                 TrimWithin(rule, removed);
             break;
         }
     }
 
-    /// <summary>Whether a node of so many entries may go as a whole.</summary>
+    /// <summary>Whether the rule allows removing a whole node with this many entries.</summary>
     private bool MayGo(IdPlace node, int entries, in StreamTrim rule) =>
         rule.MaxLength >= 0 ? _count - entries >= rule.MaxLength : LastIdOf(node) < rule.MinId;
 
-    /// <summary>Goes on behind entries that a group still needs.</summary>
+    /// <summary>Trims with ACKED, skipping the entries that a group still needs.</summary>
     private void TrimAcknowledged(in StreamTrim rule, List<StreamId> removed)
     {
         StreamId next = StreamId.Min;
@@ -430,7 +429,7 @@ internal sealed class StreamValue : RedisObject
         }
     }
 
-    /// <summary>Deletes the entries of the first node that have to go.</summary>
+    /// <summary>Deletes the entries of the first node that the rule selects.</summary>
     private void TrimWithin(in StreamTrim rule, List<StreamId>? removed)
     {
         IdPlace first = _nodes.First;
