@@ -66,7 +66,7 @@ internal sealed class Keyspace
     /// <summary>Hash fields removed by expiry (INFO expired_subkeys).</summary>
     public long ExpiredFields { get; private set; }
 
-    /// <summary>The part of those keys and fields that no command met (INFO expired_keys_active).</summary>
+    /// <summary>The keys and fields removed by active expiry, not on access (INFO expired_keys_active).</summary>
     public (long Keys, long Fields) ActivelyExpired { get; private set; }
 
     /// <summary>The number of keys that clients on this node watch.</summary>
@@ -359,7 +359,7 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// Names a field for the notification about its hash that follows. Returns <paramref name="isChanged"/>.
+    /// Adds a changed field to the next hash notification. Returns <paramref name="isChanged"/>.
     /// </summary>
     public bool NoteField(ReadOnlySpan<byte> field, bool isChanged = true)
     {

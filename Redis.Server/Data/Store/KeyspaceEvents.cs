@@ -43,7 +43,7 @@ internal enum EventClass
     /// <summary>o: a key's whole value was replaced.</summary>
     Overwritten = 1 << 14,
 
-    /// <summary>c: by one of another type.</summary>
+    /// <summary>c: a key's value was replaced by one of another type.</summary>
     TypeChanged = 1 << 15,
 }
 
