@@ -25,9 +25,7 @@ internal sealed class SendWindow
     /// <summary>Whether no measurement is in progress.</summary>
     public bool CanMeasure => _round == 0;
 
-    /// <summary>
-    /// Starts a measurement with the first message of a round. Called only when more data is waiting.
-    /// </summary>
+    /// <summary>Starts a measurement with the first message that carries a new round.</summary>
     public void StartMeasurement(long round, TimeSpan now) => (_round, _sent) = (round, now);
 
     /// <summary>Completes the measurement if the peer has echoed its round, and adjusts the window.</summary>

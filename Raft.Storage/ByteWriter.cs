@@ -3,7 +3,7 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>Writes fields in sequence into a span of the exact size. Numbers are little-endian.</summary>
+/// <summary>Writes fields in sequence into a span that is large enough. Numbers are little-endian.</summary>
 internal readonly ref struct ByteWriter(Span<byte> rest)
 {
     private readonly Span<byte> _rest = rest;

@@ -220,7 +220,7 @@ internal static class SortedSetCommands
     }
 
     /// <summary>
-    /// Writes a score of a listpack. Redis 7.0 writes it as stored, so an integral score has no exponent.
+    /// Writes a score of a listpack. Redis 7.0 writes it as stored, so an integral score is an integer.
     /// </summary>
     private static void ReplyPackedScore(RespWriter reply, double score)
     {
