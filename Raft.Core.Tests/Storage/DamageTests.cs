@@ -9,8 +9,8 @@ namespace Raft.Core.Tests.Storage;
 [TestFixture]
 internal sealed class DamageTests
 {
-    private const string First = "/data/log.0000000001";
-    private const string Second = "/data/log.0000000002";
+    private static readonly string First = Path.GetFullPath("/data/log.0000000001");
+    private static readonly string Second = Path.GetFullPath("/data/log.0000000002");
 
     private static readonly Operation[] OneByOne =
     [
@@ -159,7 +159,7 @@ internal sealed class DamageTests
         }
         catch (StorageException e)
         {
-            Assert.That(e.Message, Does.Contain("/data/"));
+            Assert.That(e.Message.Replace('\\', '/'), Does.Contain("/data/"));
         }
     });
 

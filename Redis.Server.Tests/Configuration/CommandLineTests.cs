@@ -283,6 +283,7 @@ internal sealed class CommandLineTests
         Assert.That(Refusal(Write("redis.conf", lines)), Does.Contain($">>> '{lines.Split('\n')[^1]}'\n{reason}"));
 
     [Test]
+    [Platform(Exclude = "Win", Reason = "Windows has no /dev/null.")]
     public void ADevice_MayTakeSeveralFiles() =>
         Assert.That(() => Parse("--logfile", "/dev/null", "--pidfile", "/dev/null"), Throws.Nothing);
 

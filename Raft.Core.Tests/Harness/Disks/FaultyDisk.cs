@@ -32,7 +32,7 @@ internal sealed class FaultyDisk : IDisk
     /// <summary>Length up to which all files together may grow.</summary>
     public long Capacity { get; set; } = long.MaxValue;
 
-    public FaultyFile this[string path] => _names[Path.GetFullPath(path)]; // on Windows, with a drive
+    public FaultyFile this[string path] => _names[Key(path)];
 
     public IEnumerable<string> Paths => _names.Keys.Order(StringComparer.Ordinal);
 
@@ -78,32 +78,34 @@ internal sealed class FaultyDisk : IDisk
         return copy;
     }
 
-    public bool Exists(string path) => _names.ContainsKey(path);
+    public bool Exists(string path) => _names.ContainsKey(Key(path));
 
     public void CreateDirectory(string path)
     {
     }
 
     public IReadOnlyList<string> List(string directory) =>
-        [.. _names.Keys.Where(path => Path.GetDirectoryName(path) == directory)
+        [.. _names.Keys.Where(path => Key(Path.GetDirectoryName(path)!) == Key(directory))
             .Select(path => Path.GetFileName(path)!)];
 
     public IDiskFile Open(string path, DiskOpen how)
     {
+        string key = Key(path);
         if (how == DiskOpen.Create)
         {
             Step("create", path);
             FaultyFile created = new();
-            ChangeNames(names => names[path] = created);
+            ChangeNames(names => names[key] = created);
         }
 
-        return _names.TryGetValue(path, out FaultyFile? file)
+        return _names.TryGetValue(key, out FaultyFile? file)
             ? new Handle(this, path, file)
             : throw new FileNotFoundException($"No such file : '{path}'", path);
     }
 
     public void Rename(string from, string to)
     {
+        (from, to) = (Key(from), Key(to));
         Step("rename", from);
         FaultyFile file = _names.TryGetValue(from, out FaultyFile? found)
             ? found : throw new FileNotFoundException(from);
@@ -116,6 +118,7 @@ internal sealed class FaultyDisk : IDisk
 
     public void Delete(string path)
     {
+        path = Key(path);
         if (_names.ContainsKey(path))
         {
             Step("delete", path);
@@ -138,12 +141,17 @@ internal sealed class FaultyDisk : IDisk
         if (_isLocked)
             return null;
 
+        path = Key(path);
         if (!_names.ContainsKey(path))
             ChangeNames(names => names[path] = new FaultyFile());
 
         _isLocked = true;
         return new Held(this);
     }
+
+    /// <summary>Files are named "/data/x" on every system, although Windows makes "C:\data\x" of that.</summary>
+    private static string Key(string path) =>
+        OperatingSystem.IsWindows() ? path[(path.IndexOf(':') + 1)..].Replace('\\', '/') : path;
 
     private void ChangeNames(Action<Dictionary<string, FaultyFile>> change)
     {
