@@ -11,7 +11,7 @@ case $1 in
         # "ls" of an empty place prints nothing and ends with 1. Everything else that fails is an error.
         listing=$(aws s3 ls "$place/" 2>&1) || {
             status=$?
-            [ "$status" = 1 ] && [ -z "$listing" ] || { printf '%s\n' "$listing" >&2; exit "$status"; }
+            if [ "$status" != 1 ] || [ -n "$listing" ]; then printf '%s\n' "$listing" >&2; exit "$status"; fi
         }
         printf '%s\n' "$listing" | awk '{ print $4 }' ;;
     delete) exec aws s3 rm --only-show-errors "$place/$2" ;;
