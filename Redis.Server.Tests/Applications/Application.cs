@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Applications;
 

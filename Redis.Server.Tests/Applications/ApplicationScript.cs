@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Applications;
 

@@ -1,5 +1,4 @@
 using Medallion.Threading.Redis;
-using Redis.Server.Tests.Cluster;
 using StackExchange.Redis;
 
 namespace Redis.Server.Tests.Applications;

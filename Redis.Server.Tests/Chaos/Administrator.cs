@@ -1,5 +1,3 @@
-using Redis.Server.Tests.Cluster;
-
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>Makes, changes and deletes users and libraries all the time, each time at any group.</summary>

@@ -1,6 +1,4 @@
 using System.Net.Sockets;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Chaos;
 

@@ -1,7 +1,6 @@
 using NUnit.Framework;
 using NUnit.Framework.Interfaces;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Chaos;
 

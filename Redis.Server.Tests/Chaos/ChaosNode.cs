@@ -1,7 +1,5 @@
 using System.Net.Sockets;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Crashes;
 
 namespace Redis.Server.Tests.Chaos;
 

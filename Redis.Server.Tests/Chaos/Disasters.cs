@@ -1,7 +1,6 @@
 using System.Text;
 using Redis.Server.Data;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Chaos;
 

@@ -2,8 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Redis.Server.Links;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Chaos;
 

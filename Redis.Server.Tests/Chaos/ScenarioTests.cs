@@ -3,7 +3,6 @@ using NUnit.Framework.Interfaces;
 using Redis.Server.Operations;
 using Redis.Server.Tests.Chaos.Faults;
 using Redis.Server.Tests.Chaos.Workloads;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Chaos;
 

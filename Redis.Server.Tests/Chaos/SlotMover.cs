@@ -1,6 +1,5 @@
 using Redis.Server.Data;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Chaos;
 

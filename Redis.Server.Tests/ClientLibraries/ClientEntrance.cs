@@ -1,5 +1,3 @@
-using Redis.Server.Tests.Security;
-
 namespace Redis.Server.Tests.ClientLibraries;
 
 /// <summary>

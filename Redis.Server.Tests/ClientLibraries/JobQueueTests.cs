@@ -1,7 +1,5 @@
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.ClientLibraries;
 

@@ -1,8 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 using StackExchange.Redis;
 
 namespace Redis.Server.Tests.ClientLibraries;

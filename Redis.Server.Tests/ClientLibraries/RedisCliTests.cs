@@ -2,8 +2,6 @@ using System.Diagnostics;
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Data;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.ClientLibraries;
 

@@ -1,5 +1,4 @@
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
 using StackExchange.Redis;
 
 namespace Redis.Server.Tests.ClientLibraries;

@@ -166,7 +166,8 @@ internal sealed class CommandLineTests
             Assert.That(options.ClientTimeout, Is.EqualTo(TimeSpan.FromSeconds(7)));
             Assert.That(options.Bind, Is.EqualTo(new[] { "127.0.0.1", "::1" }));
             Assert.That(() => Parse("--port 1", "--save"), Throws.Nothing, "no save points, at the end");
-            Assert.That(Refusal("--include", "/does/not/exist"), Does.Match("Reading /does/not/exist\n.*\ncan't open"));
+            Assert.That(Refusal("--include", "/does/not/exist"),
+                Does.Contain($"Reading {Path.GetFullPath("/does/not/exist")}\n").And.Match("exist\n.*\ncan't open"));
             Assert.That(Refusal("--port", "--timeout", "5"), Does.Contain("'port --timeout 5'\nwrong number"));
             Assert.That(Refusal("--requirepass \"secret"), Does.Contain("Unbalanced quotes").And.Not.Contain("secret"));
             Assert.That(Refusal("-port", "1"), Does.Contain("an option starts with '--'"));

@@ -1,8 +1,6 @@
 using System.Globalization;
 using System.Net.Sockets;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Wire;
 
 namespace Redis.Server.Tests.Configuration;
 

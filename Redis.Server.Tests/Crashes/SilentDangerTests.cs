@@ -1,6 +1,5 @@
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Crashes;
 

@@ -2,7 +2,6 @@ using System.Buffers.Binary;
 using NUnit.Framework;
 using Raft.Storage;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Crashes;
 

@@ -4,8 +4,6 @@ using FsCheck.Fluent;
 using NUnit.Framework;
 using Redis.Server.Data;
 using Redis.Server.Entries;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Member;
 

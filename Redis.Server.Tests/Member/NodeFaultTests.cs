@@ -9,7 +9,6 @@ using Redis.Server.Protocol;
 using Redis.Server.Replication;
 using Redis.Server.Scripting;
 using Redis.Server.Security;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Member;
 

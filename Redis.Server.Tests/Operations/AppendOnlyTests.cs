@@ -2,9 +2,6 @@ using System.Text;
 using NUnit.Framework;
 using Redis.Server.Data;
 using Redis.Server.Links;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
-using Redis.Server.Tests.Replication;
 
 namespace Redis.Server.Tests.Operations;
 

@@ -2,9 +2,6 @@ using System.Diagnostics;
 using System.Net.Sockets;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Documents;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Operations;
 

@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Redis.Server.Data;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Operations;
 

@@ -4,7 +4,6 @@ using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Redis.Server.Links;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Operations;
 

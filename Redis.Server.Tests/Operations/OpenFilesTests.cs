@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using NUnit.Framework;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Operations;
 

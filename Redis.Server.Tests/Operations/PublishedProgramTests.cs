@@ -2,9 +2,6 @@ using System.Diagnostics;
 using NUnit.Framework;
 using Redis.Server.Configuration;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Documents;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Operations;
 

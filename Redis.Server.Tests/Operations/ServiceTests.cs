@@ -4,10 +4,7 @@ using System.Runtime.Versioning;
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Documents;
 using Redis.Server.Tests.Documents.Walks;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Operations;
 

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Globalization;
 using NUnit.Framework;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Operations;
 

@@ -1,6 +1,5 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Tests.Documents;
 using Redis.Server.Tests.Oracle.Families;
 
 namespace Redis.Server.Tests.Oracle;

@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Redis.Server.Data;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Releases;
 

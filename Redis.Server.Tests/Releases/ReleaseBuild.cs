@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using NUnit.Framework;
-using Redis.Server.Tests.Documents;
 
 namespace Redis.Server.Tests.Releases;
 

@@ -1,7 +1,6 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Releases;
 

@@ -2,9 +2,6 @@ using NUnit.Framework;
 using Redis.Server.Data;
 using Redis.Server.Entries;
 using Redis.Server.Replication;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
-using Redis.Server.Tests.Security;
 
 namespace Redis.Server.Tests.Replication;
 

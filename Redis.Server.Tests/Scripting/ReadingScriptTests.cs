@@ -2,9 +2,6 @@ using System.Text;
 using NUnit.Framework;
 using Redis.Server.Scripting;
 using Redis.Server.Scripting.Language;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
-using Redis.Server.Tests.Wire;
 
 namespace Redis.Server.Tests.Scripting;
 

@@ -2,7 +2,6 @@ using System.Text;
 using NUnit.Framework;
 using Redis.Server.Data;
 using Redis.Server.Scripting;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Scripting;
 

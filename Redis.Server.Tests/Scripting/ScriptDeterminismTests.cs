@@ -1,7 +1,6 @@
 using NUnit.Framework;
 using Raft.Core;
 using Redis.Server.Scripting;
-using Redis.Server.Tests.Oracle;
 using Digest = Redis.Server.Data.Digest;
 
 namespace Redis.Server.Tests.Scripting;

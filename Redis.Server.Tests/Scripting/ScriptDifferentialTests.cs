@@ -5,7 +5,6 @@ using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
 using Redis.Server.Data;
-using Redis.Server.Tests.Oracle;
 using Redis.Server.Tests.Oracle.Families;
 using Digest = Redis.Server.Data.Digest;
 

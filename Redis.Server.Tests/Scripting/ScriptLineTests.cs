@@ -1,7 +1,6 @@
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Data;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Scripting;
 

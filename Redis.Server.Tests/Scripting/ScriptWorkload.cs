@@ -1,6 +1,5 @@
 using FsCheck;
 using FsCheck.Fluent;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Scripting;
 

@@ -1,8 +1,5 @@
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Documents;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Security;
 

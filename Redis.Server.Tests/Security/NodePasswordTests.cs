@@ -1,5 +1,4 @@
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Security;
 

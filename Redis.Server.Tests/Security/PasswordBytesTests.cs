@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Security;
 

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Net.Sockets;
 using System.Security.Authentication;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Security;
 

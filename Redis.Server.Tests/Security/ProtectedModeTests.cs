@@ -1,6 +1,5 @@
 using System.Runtime.Versioning;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
 using Redis.Server.Tests.Documents.Walks;
 
 namespace Redis.Server.Tests.Security;

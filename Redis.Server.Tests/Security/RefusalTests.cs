@@ -6,7 +6,6 @@ using Microsoft.Extensions.Logging;
 using NUnit.Framework;
 using Redis.Server.Configuration;
 using Redis.Server.Links;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Security;
 

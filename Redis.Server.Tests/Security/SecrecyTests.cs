@@ -1,8 +1,6 @@
 using System.Globalization;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Security;
 

@@ -1,7 +1,5 @@
 using NUnit.Framework;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Security;
 

@@ -2,9 +2,6 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
-using Redis.Server.Tests.Wire;
 
 namespace Redis.Server.Tests.Server;
 

@@ -1,10 +1,5 @@
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Documents;
-using Redis.Server.Tests.Oracle;
-using Redis.Server.Tests.PubSub;
-using Redis.Server.Tests.Wire;
 
 namespace Redis.Server.Tests.Server;
 

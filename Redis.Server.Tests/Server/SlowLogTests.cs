@@ -1,7 +1,4 @@
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
-using Redis.Server.Tests.Wire;
 
 namespace Redis.Server.Tests.Server;
 

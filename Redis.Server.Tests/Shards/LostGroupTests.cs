@@ -1,8 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Operations;
 using Redis.Server.Shards;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Operations.Backups;
 
 namespace Redis.Server.Tests.Shards;
 

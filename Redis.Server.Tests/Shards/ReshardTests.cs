@@ -1,7 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Operations;
 using Redis.Server.Tests.ClientLibraries;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Shards;
 

@@ -9,8 +9,6 @@ using Redis.Server.Protocol;
 using Redis.Server.Scripting;
 using Redis.Server.Security;
 using Redis.Server.Shards;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Shards;
 

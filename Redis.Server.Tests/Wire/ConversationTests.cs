@@ -1,5 +1,4 @@
 using NUnit.Framework;
-using Redis.Server.Tests.Documents;
 
 namespace Redis.Server.Tests.Wire;
 

@@ -1,5 +1,4 @@
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Chaos.Faults;
 

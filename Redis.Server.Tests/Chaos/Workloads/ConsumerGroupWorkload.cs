@@ -1,5 +1,4 @@
 using System.Globalization;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Chaos.Workloads;
 

@@ -1,6 +1,5 @@
 using System.Globalization;
 using Raft.Core.Tests.Harness.Linearizability;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Chaos.Workloads;
 

@@ -1,6 +1,3 @@
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
-
 namespace Redis.Server.Tests.Chaos.Workloads;
 
 /// <summary>

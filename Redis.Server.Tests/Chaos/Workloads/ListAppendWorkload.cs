@@ -1,6 +1,5 @@
 using System.Globalization;
 using Redis.Server.Tests.Chaos.ListAppend;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Chaos.Workloads;
 

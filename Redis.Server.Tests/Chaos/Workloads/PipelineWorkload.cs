@@ -1,6 +1,4 @@
 using System.Collections.Concurrent;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Chaos.Workloads;
 

@@ -1,5 +1,4 @@
 using Raft.Core.Tests.Harness.Linearizability;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Chaos.Workloads;
 

@@ -1,6 +1,5 @@
 using System.Net.Sockets;
 using NUnit.Framework;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Cluster;
 

@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Cluster;
 

@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Net.Sockets;
 using NUnit.Framework;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Cluster;
 

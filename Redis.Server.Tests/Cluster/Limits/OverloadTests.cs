@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using Benchmarks.Measuring;
 using NUnit.Framework;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Cluster;
 

@@ -1,7 +1,6 @@
 using System.Globalization;
 using NUnit.Framework;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Cluster;
 

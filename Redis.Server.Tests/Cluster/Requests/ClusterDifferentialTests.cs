@@ -3,7 +3,6 @@ using System.Globalization;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Redis.Server.Tests.Oracle;
 using Redis.Server.Tests.Oracle.Families;
 
 namespace Redis.Server.Tests.Cluster;

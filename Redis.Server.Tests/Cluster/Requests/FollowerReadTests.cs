@@ -1,5 +1,4 @@
 using NUnit.Framework;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Cluster;
 

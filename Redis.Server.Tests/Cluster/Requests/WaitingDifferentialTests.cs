@@ -2,7 +2,6 @@ using System.Text;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Redis.Server.Tests.Documents;
 using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Cluster;

@@ -4,8 +4,6 @@ using NUnit.Framework;
 using Raft.Core;
 using Redis.Server.Data;
 using Redis.Server.Protocol;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Data;
 

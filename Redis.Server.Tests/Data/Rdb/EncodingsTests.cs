@@ -1,7 +1,6 @@
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Data;
-using Redis.Server.Tests.Oracle;
 using static Redis.Server.Tests.Data.ZipListBuilder;
 
 namespace Redis.Server.Tests.Data;

@@ -1,7 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Data;
 using Redis.Server.Member;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Data;
 

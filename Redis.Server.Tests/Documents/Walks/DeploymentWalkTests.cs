@@ -2,8 +2,6 @@ using System.Globalization;
 using System.Runtime.Versioning;
 using NUnit.Framework;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Documents.Walks;
 

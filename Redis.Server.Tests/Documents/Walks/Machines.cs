@@ -3,8 +3,6 @@ using System.Globalization;
 using System.Runtime.Versioning;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Documents.Walks;
 

@@ -1,7 +1,6 @@
 using System.Runtime.Versioning;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Documents.Walks;
 

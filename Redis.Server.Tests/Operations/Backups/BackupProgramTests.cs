@@ -1,8 +1,6 @@
 using System.Runtime.Versioning;
 using NUnit.Framework;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Documents;
 
 namespace Redis.Server.Tests.Operations.Backups;
 

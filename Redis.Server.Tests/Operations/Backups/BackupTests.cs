@@ -1,8 +1,6 @@
 using System.IO.Compression;
 using NUnit.Framework;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Crashes;
 
 namespace Redis.Server.Tests.Operations.Backups;
 

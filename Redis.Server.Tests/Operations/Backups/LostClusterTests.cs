@@ -2,8 +2,6 @@ using System.Text;
 using NUnit.Framework;
 using Redis.Server.Data;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Shards;
 
 namespace Redis.Server.Tests.Operations.Backups;
 

@@ -1,8 +1,5 @@
 using NUnit.Framework;
 using Redis.Server.Operations;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Oracle;
-using Redis.Server.Tests.Shards;
 
 namespace Redis.Server.Tests.Operations.Backups;
 

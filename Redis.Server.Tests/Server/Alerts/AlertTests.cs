@@ -2,10 +2,7 @@ using System.Runtime.Versioning;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
-using Redis.Server.Tests.Documents;
 using Redis.Server.Tests.Documents.Walks;
-using Redis.Server.Tests.Security;
 
 namespace Redis.Server.Tests.Server.Alerts;
 

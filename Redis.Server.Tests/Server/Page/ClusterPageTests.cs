@@ -4,7 +4,6 @@ using System.Net.Sockets;
 using System.Text;
 using System.Text.Json;
 using NUnit.Framework;
-using Redis.Server.Tests.Cluster;
 
 namespace Redis.Server.Tests.Server.Page;
 

@@ -4,7 +4,6 @@ using NUnit.Framework;
 using Redis.Server.Data;
 using Redis.Server.Member;
 using Redis.Server.Server;
-using Redis.Server.Tests.Documents;
 using Redis.Server.Tests.Server.Alerts;
 
 namespace Redis.Server.Tests.Server.Page;
