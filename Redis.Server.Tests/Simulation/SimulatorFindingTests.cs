@@ -46,6 +46,29 @@ public sealed class SimulatorFindingTests
         Assert.That(client.Read(), Is.EqualTo("nil"));
     }
 
+    [TestCase("ACL SETUSER worker -set")]
+    [TestCase("ACL DELUSER worker")]
+    public void ARevocationHoldsAtANodeThatForwardsWhileItLoadsASnapshot(string revocation)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[1].Call("ACL SETUSER worker on >pw ~* +@all");
+        SimulatedClient worker = cluster[3].Connect();
+        worker.Call("AUTH worker pw");
+        cluster.Network.Partition(3);
+        cluster[1].Call("SET other 1");
+        cluster[1].Compact();
+        cluster[3].StallSnapshotLoading();
+        cluster.Network.Reset(1, 3);
+        cluster.Network.Heal();
+        cluster.RunUntil(() => cluster[3].IsInstallingSnapshot);
+        Assert.That(worker.Call("SET k allowed"), Is.EqualTo("OK"));
+
+        cluster[1].Call(revocation);
+
+        Assert.That(worker.Call("SET k revoked"), Does.StartWith("-NOPERM"));
+        Assert.That(cluster[1].Call("GET k"), Is.EqualTo("allowed"));
+    }
+
     [Test]
     public void FailedCampaignsDoNotExtendTheWaitForALeader()
     {
