@@ -97,7 +97,7 @@ internal sealed class SimulatedGroups : IDisposable
         if (isNews)
             listener.Apply(new ShardWriter(ShardAction.Table).Table(teller.State.Table!));
 
-        if (teller.State.Common.TellTo(theirs.Items) is not { } items)
+        if (teller.State.Common.TellTo(theirs) is not { } items)
             return isNews;
 
         listener.Apply(items);

@@ -209,6 +209,7 @@ internal static class ScriptCommands
         }
 
         context.Scripts.Cache.Clear();
+        context.Common?.OnScriptsFlushed();
         context.Reply.Ok();
     }
 

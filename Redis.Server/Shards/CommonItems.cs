@@ -9,12 +9,21 @@ namespace Redis.Server.Shards;
 /// of its last change, and the latest change wins everywhere: so groups can tell each other at any time, in any order,
 /// and as often as they like. Part of the replicated state; application's turn only.
 /// </summary>
+/// <remarks>
+/// SCRIPT FLUSH concerns one group, so the others must not send the scripts back. The group replaces their versions by
+/// one flush mark, and accepts only scripts with a later version. Every SCRIPT LOAD gets a version above all known
+/// ones. A mark travels as a script without a body, which release 0.2.0 stores and forwards without effect.
+/// </remarks>
 internal sealed class CommonItems(CommandContext context, ShardState state) : ICommonItems, ISnapshotPart
 {
     private const string Field = "raft-common";
+    private const string MarkPrefix = "flushed-by-";
 
     // by their kind's number and their name
     private readonly SortedDictionary<string, Change> _changes = new(StringComparer.Ordinal);
+
+    // The highest version of a script or flush mark in _changes.
+    private long _latestScript;
 
     /// <summary>The users of the cluster; null where nobody has any.</summary>
     public SharedUsers? Users { get; set; }
@@ -33,6 +42,8 @@ internal sealed class CommonItems(CommandContext context, ShardState state) : IC
 
     private Scripts Scripts => context.Scripts;
 
+    private bool HasFlushMarks => context.Version >= GroupVersion.ScriptFlushMarks;
+
     /// <summary>
     /// There are other groups from now on, or a backup was restored: all that is here is news, and so is what is gone.
     /// </summary>
@@ -42,7 +53,11 @@ internal sealed class CommonItems(CommandContext context, ShardState state) : IC
         foreach ((CommonKind kind, string name) in All().Union(_changes.Keys.Select(key => (KindOf(key), key[1..])))
             .ToArray())
         {
-            Note(kind, name, isFirst ? context.Now : 0);
+            // Scripts never conflict, so those of a joining group need not yield.
+            if (kind != CommonKind.Script || !HasFlushMarks)
+                Note(kind, name, isFirst ? context.Now : 0);
+            else if (Scripts.Cache.Find(name) is not null)
+                Note(kind, name, context.Now);
         }
     }
 
@@ -52,11 +67,24 @@ internal sealed class CommonItems(CommandContext context, ShardState state) : IC
         if (!state.HasOthers)
             return;
 
-        // a script never changes: to load it again is no news
-        if (kind != CommonKind.Script || !_changes.ContainsKey(KeyOf(kind, name)))
+        // A script never changes, but another group may have flushed it since it was last loaded.
+        if (kind != CommonKind.Script || HasFlushMarks || !_changes.ContainsKey(KeyOf(kind, name)))
             Note(kind, name, context.Now);
 
         Awaited = Math.Max(Awaited, _changes[KeyOf(kind, name)].Number);
+    }
+
+    public void OnScriptsFlushed()
+    {
+        string[] scripts = [.. _changes.Keys.Where(IsScript)];
+        if (!HasFlushMarks || scripts.Length == 0)
+            return;
+
+        foreach (string key in scripts)
+            _changes.Remove(key);
+
+        Put(MarkOf(state.Table!.Own.Id), new Change(_latestScript, ++Latest, IsForeign: false));
+        Added();
     }
 
     /// <summary>
@@ -74,13 +102,18 @@ internal sealed class CommonItems(CommandContext context, ShardState state) : IC
     }
 
     /// <summary>The entry that gives another group what it does not have, or not as it is here; null: it has all.</summary>
-    /// <param name="theirs">What it has: the times of <see cref="Times"/>; then as if it had been told all.</param>
-    public ShardWriter? TellTo(Dictionary<string, long> theirs)
+    /// <param name="knowledge">What it has; updated as if the entry had arrived.</param>
+    public ShardWriter? TellTo(Knowledge knowledge)
     {
+        Dictionary<string, long> theirs = knowledge.Items;
+        long flushed = theirs.GetValueOrDefault(MarkOf(knowledge.Group), -1);
         List<CommonItem> missing = [];
         foreach ((string key, Change change) in _changes)
         {
             if (theirs.TryGetValue(key, out long known) && known >= change.Time)
+                continue;
+
+            if (IsScript(key) && (change.Time <= flushed || Scripts.Cache.Find(key[1..]) is null))
                 continue;
 
             missing.Add(new CommonItem(KindOf(key), key[1..], change.Time, ValueOf(KindOf(key), key[1..])));
@@ -106,21 +139,40 @@ internal sealed class CommonItems(CommandContext context, ShardState state) : IC
         for (int left = reader.Count(); left > 0; left--)
         {
             CommonItem item = reader.Item();
-            string key = KeyOf(item.Kind, item.Name);
-            if (_changes.TryGetValue(key, out Change known) && item.Time <= known.Time)
+            if (!IsNew(item))
                 continue;
 
-            _changes[key] = new Change(item.Time, 0, IsForeign: true);
+            Put(KeyOf(item.Kind, item.Name), new Change(item.Time, 0, IsForeign: true));
             error = Set(item) is { Length: > 0 } objection ? objection : error;
         }
 
         return error;
     }
 
+    /// <summary>
+    /// Whether an entry from another group would change nothing, and need not be logged. Release 0.2.0 does not know
+    /// flush marks, and offers the flushed scripts at every comparison.
+    /// </summary>
+    public bool IsRedundant(ReadOnlySpan<byte> entry)
+    {
+        ShardReader reader = new(entry[1..]);
+        if (!HasFlushMarks || !state.HasOthers || (ShardAction)reader.Byte() != ShardAction.Common)
+            return false;
+
+        _ = (reader.Text(), reader.Number());
+        for (int left = reader.Count(); left > 0; left--)
+        {
+            if (IsNew(reader.Item()))
+                return false;
+        }
+
+        return true;
+    }
+
     public void Clear()
     {
         _changes.Clear();
-        Latest = 0;
+        (Latest, _latestScript) = (0, 0);
     }
 
     public void Save(RdbExtras extras)
@@ -145,13 +197,37 @@ internal sealed class CommonItems(CommandContext context, ShardState state) : IC
         {
             Latest = reader.Number();
             for (int left = reader.Count(); left > 0; left--)
-                _changes.Add(reader.Text(), new Change(reader.Number(), reader.Number(), reader.Byte() != 0));
+                Put(reader.Text(), new Change(reader.Number(), reader.Number(), reader.Byte() != 0));
         });
     }
 
     private static string KeyOf(CommonKind kind, string name) => (char)('0' + (int)kind) + name;
 
     private static CommonKind KindOf(string key) => (CommonKind)(key[0] - '0');
+
+    private static string MarkOf(string group) => KeyOf(CommonKind.Script, MarkPrefix + group);
+
+    /// <summary>Whether a key is that of a script, and not of a flush mark.</summary>
+    private static bool IsScript(string key) =>
+        KindOf(key) == CommonKind.Script && !key.AsSpan(1).StartsWith(MarkPrefix, StringComparison.Ordinal);
+
+    private bool IsNew(in CommonItem item)
+    {
+        string key = KeyOf(item.Kind, item.Name);
+        if (_changes.TryGetValue(key, out Change known) && item.Time <= known.Time)
+            return false;
+
+        // A version without a body, from a group that has flushed the script, would hide the same one with a body.
+        return !HasFlushMarks || !IsScript(key) || (item.Value is not null
+            && !(_changes.TryGetValue(MarkOf(state.Table!.Own.Id), out Change mark) && item.Time <= mark.Time));
+    }
+
+    private void Put(string key, Change change)
+    {
+        _changes[key] = change;
+        if (KindOf(key) == CommonKind.Script)
+            _latestScript = Math.Max(_latestScript, change.Time);
+    }
 
     private IEnumerable<(CommonKind Kind, string Name)> All() =>
     [
@@ -164,7 +240,10 @@ internal sealed class CommonItems(CommandContext context, ShardState state) : IC
     {
         string key = KeyOf(kind, name);
         long? before = _changes.TryGetValue(key, out Change known) ? known.Time : null;
-        _changes[key] = new Change(Stamp.Next(before, now, state.Table!.Own.Id), ++Latest, IsForeign: false);
+        string group = state.Table!.Own.Id;
+        long time = kind == CommonKind.Script && HasFlushMarks
+            ? Math.Max(Stamp.Next(null, now, group), _latestScript + 1) : Stamp.Next(before, now, group);
+        Put(key, new Change(time, ++Latest, IsForeign: false));
         Added();
     }
 

@@ -96,6 +96,9 @@ internal static class GroupVersion
     /// <summary>Groups compare what they know of each other (<see cref="Shards.ShardAgreement"/>).</summary>
     public const int ShardAgreement = 3;
 
+    /// <summary>Every SCRIPT LOAD goes to the other groups, and SCRIPT FLUSH drops the scripts' versions.</summary>
+    public const int ScriptFlushMarks = 4;
+
     /// <summary>Several voters are replaced in one step: an older node cannot read that configuration.</summary>
     public const int JointMembers = 3;
 

@@ -6,6 +6,9 @@ internal interface ICommonItems
     /// <summary>An item was changed or removed here.</summary>
     void Changed(CommonKind kind, string name);
 
+    /// <summary>SCRIPT FLUSH has removed all scripts, in this group only.</summary>
+    void OnScriptsFlushed();
+
     /// <summary>Whether what the entry is about has come from another group before.</summary>
     bool IsDoneAlready(CommonKind kind, string name);
 

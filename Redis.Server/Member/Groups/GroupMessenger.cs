@@ -195,7 +195,7 @@ internal sealed class GroupMessenger : IDisposable
             return null;
 
         _isFresh = false;
-        if (_state.Common.TellTo(_theirs.Items) is { } common)
+        if (_state.Common.TellTo(_theirs) is { } common)
             return new News(NewsRequest.Tell(common), null, latest);
 
         Hear(latest, null);

@@ -51,10 +51,13 @@ internal static class NewsCommand
             return true;
         }
 
-        if (client.Services.Shards.Table?.Find(group) is not null)
+        if (client.Services.Shards.Table?.Find(group) is null)
+            reply.Error($"TRYAGAIN shard group {group} is not known here"); // a copy of one, say
+        else if (client.Services.Shards.Common.IsRedundant(args[2]))
+            reply.Ok();
+        else
             return ShardCommands.Propose(client, new ShardWriter(args[2]));
 
-        reply.Error($"TRYAGAIN shard group {group} is not known here"); // a copy of one, say
         return true;
     }
 }
