@@ -78,6 +78,17 @@ internal sealed class PayloadCommands(CommandTable table)
         return false;
     }
 
+    /// <summary>Visits each command, without its token.</summary>
+    public void ForEach(ReadOnlySpan<byte> payload, Action<Command, CommandArgs> visit)
+    {
+        payload = FramesIn(payload);
+        while (TryTake(ref payload, out Command? command, out CommandArgs args))
+        {
+            if (command is not null)
+                visit(command, args);
+        }
+    }
+
     /// <summary>Whether it has a token: then it may have run before, and only its answer is wanted.</summary>
     public bool HasToken(ReadOnlySpan<byte> payload)
     {

@@ -1,8 +1,11 @@
 using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Data;
+using Redis.Server.Entries;
 using Redis.Server.Protocol;
+using Redis.Server.Scripting;
 using Redis.Server.Shards;
+using Redis.Server.Tracking;
 
 namespace Redis.Server.Member;
 
@@ -22,6 +25,7 @@ internal sealed class RequestAnswers
     private readonly IApplicationHost _host;
     private readonly RepeatedReads _repeated;
     private readonly UnreadReplies _unread;
+    private readonly PayloadCommands _commands;
 
     // One reading of the clock for several reads of a pipeline, all of which had come by then.
     private long _now;
@@ -39,6 +43,7 @@ internal sealed class RequestAnswers
         _host = host;
         _repeated = new RepeatedReads(host, this);
         _unread = new UnreadReplies(application);
+        _commands = new PayloadCommands(runner.Context.Table);
     }
 
     /// <summary>
@@ -150,8 +155,25 @@ internal sealed class RequestAnswers
                 return false;
         }
 
+        if (stream.RemoteRequests is { } remote && remote.Remove(stream.Taken + 1, out byte[]? payload)
+            && stream.Tracking is { } session)
+        {
+            InvalidateRemoteReads(session, payload);
+        }
+
         _application.EndReply(stream, request.Bytes);
         return true;
+    }
+
+    /// <summary>Keeps a tracking client from caching what another group has read for it.</summary>
+    private void InvalidateRemoteReads(TrackingSession session, byte[] payload)
+    {
+        session.IsCachingGiven = false; // CLIENT CACHING was meant for this request, not for the next local one
+        _commands.ForEach(payload, (command, args) =>
+        {
+            if (command is ScriptCommand || (command.Has(CommandFlags.ReadOnly) && !command.Has(CommandFlags.PubSub)))
+                _runner.Context.Invalidations.OnRemoteCommand(session, command, args);
+        });
     }
 
     /// <summary>Runs a confirmed read; false if it is to run later: after an entry, or on the dedicated thread.</summary>

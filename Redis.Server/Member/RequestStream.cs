@@ -76,6 +76,18 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : IClie
     /// <summary>CLIENT TRACKING; null while it is off. Application only.</summary>
     public TrackingSession? Tracking { get; set; }
 
+    /// <summary>
+    /// Whether CLIENT TRACKING has been parsed: requests pipelined after it may be answered by another group before it
+    /// has run. Set by the network thread before it submits them.
+    /// </summary>
+    public bool MayTrack { get; set; }
+
+    /// <summary>
+    /// By their number, the requests of a tracking client that another group has answered, until the reply is sent.
+    /// Application only.
+    /// </summary>
+    public Dictionary<long, byte[]>? RemoteRequests { get; private set; }
+
     /// <summary>The client sends no more: a command of it that would wait gives up at once. Any thread.</summary>
     public bool HasEnded
     {
@@ -320,6 +332,9 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : IClie
             }
             else if (request.Kind == RequestKind.Proxied)
             {
+                if ((MayTrack || Tracking is not null) && !asked.IsEmpty)
+                    (RemoteRequests ??= [])[number] = asked.ToArray();
+
                 PayloadBlock.Release(asked);
                 if (request.Command?.Has(CommandTraits.Watches) == true && reply.Span is [(byte)'+', ..])
                     Watches?.OnWatchConfirmed();

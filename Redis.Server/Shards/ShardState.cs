@@ -3,6 +3,7 @@ using Raft.Storage;
 using Redis.Server.Data;
 using Redis.Server.PubSub;
 using Redis.Server.Replication;
+using Redis.Server.Tracking;
 
 namespace Redis.Server.Shards;
 
@@ -336,9 +337,17 @@ internal sealed class ShardState : ISnapshotPart
                 next.PlaceOf(slot) == SlotPlace.Arriving && before.PlaceOf(slot) == SlotPlace.Elsewhere);
         }
 
+        // This node will not see changes to a slot that leaves, and clients also cache that a key does not exist.
+        if (_context.Invalidations.IsActive && Enumerable.Range(0, KeySlot.Count).Any(Departs))
+            _context.Invalidations.InvalidateAll();
+
         RedirectWaiting();
         _context.Channels.EndShardChannels(channel => next.PlaceOf(KeySlot.Of(channel)) == SlotPlace.Elsewhere);
         return "";
+
+        bool Departs(int slot) => (before?.PlaceOf(slot) ?? SlotPlace.Here, next.PlaceOf(slot))
+            is (not SlotPlace.Elsewhere, SlotPlace.Elsewhere) or (SlotPlace.Here, SlotPlace.Leaving)
+            or (SlotPlace.Here or SlotPlace.Leaving, SlotPlace.Arriving);
     }
 
     /// <summary>A restored group has the edition of its snapshot, and a log whose indexes begin anew.</summary>

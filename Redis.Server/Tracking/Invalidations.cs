@@ -98,6 +98,18 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         KeepWithin(_maxKeys);
     }
 
+    /// <summary>
+    /// Another group has run a client's command. This node will not see the keys change, so what the command may have
+    /// read is invalidated right after its reply.
+    /// </summary>
+    public void OnRemoteCommand(TrackingSession session, Command command, CommandArgs args)
+    {
+        _positions.Clear();
+        KeyFinder.TryFind(command, args, _positions);
+        foreach (KeyPosition position in _positions)
+            _ownChanges.Add((session, args[position.Position].ToArray()));
+    }
+
     /// <summary>What does not fit any more is as good as changed: nobody could tell of its next change.</summary>
     /// <param name="maxKeys">tracking-table-max-keys, from now on; 0: no limit.</param>
     public void KeepWithin(long maxKeys)

@@ -42,6 +42,12 @@ internal static class TrackingCommands
         {
             reply.Error("ERR this node forwards reads to the leader and cannot track them: use BCAST, or connect to the leader"u8);
         }
+        else if ((modes & TrackingModes.Broadcast) != 0 && client.Services.Shards.HasOthers
+            && client.Services.Options.Raft.FollowerProxy)
+        {
+            reply.Error("ERR BCAST would miss the keys of other shard groups: track without BCAST, "u8
+                + "or use a cluster client and raft.follower-proxy no"u8);
+        }
         else
         {
             TrackingSession session = client.Requests.Tracking ??= new TrackingSession(client.Local);
