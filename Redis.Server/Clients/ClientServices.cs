@@ -37,8 +37,10 @@ internal sealed class ClientServices
 
     public ReportedRole Role => field ??= new ReportedRole(this);
 
-    public KeyMigration Migration => field ??=
-        new KeyMigration(Host.Application, Host.NodeClient, Host.ShardProposals, Shards, Databases[0], Options, Logger);
+    public KeyMigration Migration => field ??= new KeyMigration(
+        Host.Application, Host.NodeClient, Host.ShardProposals, Shards, Databases[0], GroupClocks, Options, Logger);
+
+    public GroupClocks GroupClocks => field ??= new GroupClocks(() => Host.NextEntryTime, Options.Raft, Logger);
 
     /// <summary>The keys that clients cache (CLIENT TRACKING).</summary>
     public required Invalidations Invalidations { get; init; }

@@ -64,6 +64,7 @@ internal readonly ref struct Envelope
     {
         WatchedPayload.Take(ref payload);
         UserPayload.Take(ref payload, out _);
+        ResumedPayload.Take(ref payload); // its deadline is in this group's time, and ASKING may not precede it
         return payload;
     }
 

@@ -172,6 +172,9 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     /// <summary>What a leader would stamp an entry with. Any thread.</summary>
     public long Time => _time.Now;
 
+    /// <summary>On a leader, the cluster time of an entry that would be appended now. Any thread.</summary>
+    public long NextEntryTime => Math.Max(_time.Now, Application.ClusterTime);
+
     public SnapshotTaking Snapshots { get; }
 
     public SnapshotOrders SnapshotOrders { get; }

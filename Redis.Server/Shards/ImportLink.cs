@@ -13,6 +13,9 @@ internal readonly record struct ImportOutcome(bool HasArrived, bool IsInDoubt, s
     /// <summary>Whether nobody has answered in time: it may go better next time.</summary>
     public bool IsLate { get; init; }
 
+    /// <summary>The other group's reply, unless that was an error.</summary>
+    public RespReply? Reply { get; init; }
+
     public static ImportOutcome Refused(string reason) => new(false, false, reason);
 }
 
@@ -72,7 +75,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
             }
 
             if (!reply.IsError)
-                return ImportOutcome.Arrived;
+                return ImportOutcome.Arrived with { Reply = reply };
 
             // A node that has taken the place of a member may not have joined yet.
             reason = $"ERR RAFT.IMPORT failed: {reply}";

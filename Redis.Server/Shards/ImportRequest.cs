@@ -21,7 +21,9 @@ internal static class ImportRequest
     /// <param name="keyspace">Where the keys are.</param>
     /// <param name="number">The entry that locked them.</param>
     /// <param name="keys">Their names, of one slot.</param>
-    public static byte[] Build(ShardState state, Keyspace keyspace, EntryId number, IReadOnlyList<byte[]> keys)
+    /// <param name="shift">Converts expiry times to the other group's cluster time.</param>
+    public static byte[] Build(ShardState state, Keyspace keyspace, EntryId number, IReadOnlyList<byte[]> keys,
+        TimeShift shift = default)
     {
         using DumpPayload dump = new();
         using RespWriter request = Begin(state, keys[0], keys.Count,
@@ -30,7 +32,8 @@ internal static class ImportRequest
         {
             RedisValue value = keyspace.Peek(key);
             request.BulkString(key);
-            request.BulkString(value.IsNone ? Imports.Nothing : Imports.Pack(dump, value, keyspace.ExpiryOf(key)));
+            request.BulkString(value.IsNone ? Imports.Nothing
+                : Imports.Pack(dump, WithShiftedFields(value, shift), shift.Apply(keyspace.ExpiryOf(key))));
         }
 
         return request.Written.ToArray();
@@ -70,6 +73,19 @@ internal static class ImportRequest
             entry.Bytes(args[i]);
 
         return entry;
+    }
+
+    /// <summary>The value, or a copy if it has expiring fields: the original is replicated state.</summary>
+    private static RedisValue WithShiftedFields(in RedisValue value, TimeShift shift)
+    {
+        if (shift == default || value.Object is not HashValue { Expiry: { } times } hash)
+            return value;
+
+        HashValue copy = (HashValue)hash.Clone();
+        for (int i = 0; i < times.Count; i++)
+            copy.SetExpiry(times.NameAt(i), shift.Apply(times.TimeAt(i), HashExpiryCommands.LatestTime));
+
+        return new RedisValue(copy);
     }
 
     private static RespWriter Begin(ShardState state, byte[] key, int keys, string number)

@@ -70,7 +70,7 @@ internal sealed class LiveCopy : IDisposable
     }
 
     /// <summary>The rest: the key is locked by now. Only from here on it may expire there.</summary>
-    public byte[] Last()
+    public byte[] Last(TimeShift shift = default)
     {
         _output.Clear();
         while (_changes.TryDequeue(out byte[]? change))
@@ -81,7 +81,7 @@ internal sealed class LiveCopy : IDisposable
             _output.ArrayHeader(3);
             _output.BulkString("PEXPIREAT"u8);
             _output.BulkString(_key);
-            _output.BulkInteger(expiry);
+            _output.BulkInteger(shift.Apply(expiry));
         }
 
         return _output.Written.ToArray();

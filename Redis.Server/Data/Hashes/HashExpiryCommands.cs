@@ -8,7 +8,7 @@ namespace Redis.Server.Data;
 internal static class HashExpiryCommands
 {
     /// <summary>The latest time a field may expire, in milliseconds (Redis's HFE_MAX_ABS_TIME_MSEC).</summary>
-    private const long LatestTime = 0xFFFF_FFFF_FFFE >> 2;
+    public const long LatestTime = 0xFFFF_FFFF_FFFE >> 2;
 
     private const long NoField = -2;
     private const long NoExpiry = -1;

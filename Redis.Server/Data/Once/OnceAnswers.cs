@@ -192,6 +192,13 @@ internal sealed class OnceAnswers
         return true;
     }
 
+    /// <summary>Rewrites the expiry times in a copy of some records.</summary>
+    public static void ChangeExpiry(Span<byte> records, Func<long, long> change)
+    {
+        for (; !records.IsEmpty; records = records[First(records).Length..])
+            BinaryPrimitives.WriteInt64LittleEndian(records, change(First(records).Until));
+    }
+
     /// <summary>The first of some records; one of length 0 where there is none.</summary>
     public static OnceAnswer First(ReadOnlySpan<byte> records)
     {

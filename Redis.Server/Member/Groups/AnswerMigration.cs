@@ -11,7 +11,7 @@ namespace Redis.Server.Member;
 /// gone, when this group gives no new answers. It keeps its own: clients may ask it until they know better.
 /// </summary>
 internal sealed class AnswerMigration(
-    Application application, NodeClient nodeClient, OnceAnswers answers, ServerOptions options)
+    Application application, NodeClient nodeClient, OnceAnswers answers, GroupClocks clocks, ServerOptions options)
 {
     private const int MostBytes = 256 * 1024;
 
@@ -57,6 +57,11 @@ internal sealed class AnswerMigration(
         if (await link.ConnectAsync(target).ConfigureAwait(false) is { } reason)
             return $"ERR failed to connect to cluster for migrate: {reason}";
 
+        (TimeShift shift, string? failure) = await clocks.CompareAsync(link, target).ConfigureAwait(false);
+        if (failure is not null)
+            return failure;
+
+        OnceAnswers.ChangeExpiry(found.GetBuffer().AsSpan(0, (int)found.Length), until => shift.Apply(until));
         using RespWriter request = new();
         request.ArrayHeader(2);
         request.BulkString(AnswersCommand.Row.OwnName);

@@ -21,7 +21,7 @@ internal readonly record struct KeyPortion(List<byte[]> Keys, bool IsLarge);
 /// </summary>
 internal sealed class KeyMigration(
     Application application, NodeClient nodeClient, ShardProposals proposals, ShardState state, Keyspace keyspace,
-    ServerOptions options, ILogger logger)
+    GroupClocks clocks, ServerOptions options, ILogger logger)
 {
     public const string Busy = "ERR RedisRaft only supports one concurrent migration currently";
 
@@ -183,10 +183,14 @@ internal sealed class KeyMigration(
                     return outcome.IsLate || outcome.IsInDoubt ? outcome : null;
             }
 
+            (TimeShift shift, string? failure) = await clocks.CompareAsync(link, target).ConfigureAwait(false);
+            if (failure is not null)
+                return ImportOutcome.Refused(failure);
+
             // The last piece goes also where it is empty: the other group says whether it still has the others.
             return await TryMoveAsync(link, target, [key], entry => copy.IsBroken ? null
-                : ImportRequest.BuildPiece(state, new ImportNumber(entry, 1), key, copy.Last())).ConfigureAwait(false)
-                is { HasArrived: true } arrived ? arrived : null;
+                : ImportRequest.BuildPiece(state, new ImportNumber(entry, 1), key, copy.Last(shift)))
+                .ConfigureAwait(false) is { HasArrived: true } arrived ? arrived : null;
         }
         finally
         {
@@ -203,12 +207,16 @@ internal sealed class KeyMigration(
     /// <summary>Takes keys away, some of them at a time if they are too many to be locked for a short time.</summary>
     private async Task<ImportOutcome> MoveAsync(ImportLink link, ShardGroup target, List<byte[]> all)
     {
+        (TimeShift shift, string? failure) = await clocks.CompareAsync(link, target).ConfigureAwait(false);
+        if (failure is not null)
+            return ImportOutcome.Refused(failure);
+
         Stack<List<byte[]>> left = new([all]);
         int late = 0;
         while (left.TryPop(out List<byte[]>? keys))
         {
             ImportOutcome outcome = await TryMoveAsync(link, target, keys,
-                entry => ImportRequest.Build(state, keyspace, entry, keys)).ConfigureAwait(false);
+                entry => ImportRequest.Build(state, keyspace, entry, keys, shift)).ConfigureAwait(false);
             if (outcome.HasArrived)
             {
                 late = 0;

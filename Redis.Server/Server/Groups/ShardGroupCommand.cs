@@ -64,6 +64,9 @@ internal static class ShardGroupCommand
                     answer.Integer(client.Services.Shards.Table?.Latest ?? 0);
                     answer.Integer(client.Services.Shards.IsReturning ? 1 : 0);
                 });
+            case "TIME":
+                return client.Services.SlotQuestions.Answer(client, reply,
+                    answer => answer.Integer(client.Services.Host.NextEntryTime));
             case "HOLD":
                 return Hold(client, reply);
             case "NEWS":

@@ -70,9 +70,8 @@ internal static class SlotMigration
     {
         List<(int First, int Last)> leaving = Leaving(services.Shards.Table, ranges);
         return leaving.Count > 0 && services.Shards.Table?.Owner(leaving[0].First, SlotRole.Importing) is { } target
-            ? await new AnswerMigration(
-                services.Host.Application, services.Host.NodeClient, services.Databases.Answers, services.Options)
-                .RunAsync(target, leaving).ConfigureAwait(false)
+            ? await new AnswerMigration(services.Host.Application, services.Host.NodeClient, services.Databases.Answers,
+                services.GroupClocks, services.Options).RunAsync(target, leaving).ConfigureAwait(false)
             : null;
     }
 
