@@ -22,7 +22,11 @@ internal sealed class RightsInLogOrderTests(int lagging)
     }
 
     [TearDown]
-    public void Stop() => _cluster.Dispose();
+    public void Stop()
+    {
+        _ann.Dispose();
+        _cluster.Dispose();
+    }
 
     [TestCase("-set", "SET k after", "-NOPERM User ann has no permissions to run the 'set' command")]
     [TestCase("resetkeys", "GET k", "-NOPERM No permissions to access a key")]

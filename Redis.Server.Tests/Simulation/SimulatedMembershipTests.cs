@@ -1,0 +1,101 @@
+using NUnit.Framework;
+using Redis.Server.Data;
+using Redis.Server.Entries;
+using Redis.Server.Shards;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>Changes of members and of the group's version, on simulated nodes.</summary>
+public sealed class SimulatedMembershipTests
+{
+    [Test]
+    public void AVoterIsNotRemovedIfTheRestWouldBeNoMajority()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[3].Crash();
+
+        Assert.That(cluster[1].Call("RAFT.NODE REMOVE 2"), Does.StartWith("-").And.Contain("no majority"));
+        Assert.That(cluster[1].Call("RAFT.NODE REMOVE 3"), Is.EqualTo("OK"));
+    }
+
+    [TestCase(0, 4)]
+    [TestCase(20_000, 3)]
+    public void AReplacedMemberIsRemovedOnlyAfterTheConfiguredTime(int removeAfter, int votersInTheEnd)
+    {
+        using SimulatedCluster cluster =
+            SimulatedCluster.Start(new ClusterSettings { Options = $"--raft.remove-dead-after {removeAfter}" });
+        cluster[3].Crash();
+        cluster.RunFor(2000);
+        cluster.AddNode().Start();
+        cluster.RunFor(10_000);
+        Assert.That(cluster[1].Voters, Is.EqualTo(4));
+
+        cluster.RunFor(15_000);
+
+        Assert.That(cluster[1].Voters, Is.EqualTo(votersInTheEnd));
+    }
+
+    [Test]
+    public void AMemberDoesNotShutDownAsRemoved()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+
+        Assert.That(cluster[2].Call("RAFT.NODESHUTDOWN 2"), Does.StartWith("-").And.Contain("is a member"));
+    }
+
+    [Test]
+    public void TheGroupVersionRisesOnlyOnceEveryMemberHasNamedItsOwn()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        Assert.That(cluster[1].Call("RAFT.NODE ADD 9 10.0.0.4:6379"), Does.Not.StartWith("-"));
+        cluster.AddNode(); // never started
+        SetVersion(cluster, GroupVersion.Names);
+        cluster[2].Call("RAFT.TIMEOUT_NOW");
+        cluster.RunFor(3000);
+        Assert.That(cluster.Leader.Server.Context.Version, Is.EqualTo(GroupVersion.Names));
+
+        Assert.That(cluster.Leader.Call("RAFT.NODE REMOVE 9"), Is.EqualTo("OK"));
+
+        cluster.RunUntil(() => cluster[3].Server.Context.Version == GroupVersion.Newest);
+    }
+
+    /// <summary>A node that has started from a snapshot of release 0.2.0 has not counted earlier changes.</summary>
+    [Test]
+    public void AllNodesCountChangesOfUsersFromTheRiseOfTheVersion()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[1].Call("ACL SETUSER ann on");
+        cluster.Converge();
+        cluster[2].Server.Context.Shards.Common.Users!.Revision = 0;
+        SetVersion(cluster, GroupVersion.Names);
+
+        cluster[1].Post(() => cluster[1].Server.Host.Consensus.ProposePayload(
+            [EntryPayload.Version, GroupVersion.OrderedRights], _ => { }));
+        cluster.RunFor(500);
+
+        Assert.That(cluster.Nodes.Select(node => node.Server.Context.Shards.Common.Users!.Revision), Has.All.Zero);
+    }
+
+    [Test]
+    public void ASnapshotOfANewerGroupVersionIsRefused()
+    {
+        RdbExtras extras = [];
+        GroupVersionPart part = new(new CommandContext
+        {
+            Databases = new Databases(),
+            Table = new CommandTable(ReplicatedCommands.Rows),
+            Version = GroupVersion.Newest + 1,
+        });
+        part.Save(extras);
+
+        Assert.That(() => part.Restore(extras), Throws.TypeOf<FormatException>().With.Message.Contains("newer"));
+    }
+
+    /// <summary>Puts the running nodes back into the state before the rise of the version.</summary>
+    private static void SetVersion(SimulatedCluster cluster, int version)
+    {
+        cluster.Converge();
+        foreach (SimulatedNode node in cluster.Nodes.Where(node => node.IsUp))
+            node.Server.Context.Version = version;
+    }
+}
