@@ -12,27 +12,37 @@ internal sealed class PlantedBugRunner
 
     private static readonly string Tests = Path.Combine(Work, "tests", "Raft.Core.Tests.dll");
 
+    private static readonly string ServerFolder = Path.Combine(Work, "server-tests");
+
+    private static readonly string ServerTests = Path.Combine(ServerFolder, "Redis.Server.Tests.dll");
+
     private readonly LibraryCompiler _core = new(Path.Combine(Work, "source"), "Raft.Core",
         Path.Combine(Work, "tests"));
 
     private readonly LibraryCompiler _storage = new(Path.Combine(Work, "source"), "Raft.Storage",
         Path.Combine(Work, "tests"));
 
+    private readonly LibraryCompiler _storageOfServer = new(Path.Combine(Work, "source"), "Raft.Storage", ServerFolder);
+
+    private readonly LibraryCompiler _server = new(Path.Combine(Work, "source"), "Redis.Server", ServerFolder);
+
     private readonly List<string> _table = [];
 
     /// <param name="numbers">The bugs to plant; none for all.</param>
     public static int Run(IReadOnlyList<string> numbers)
     {
+        bool IsChosen(PlantedBug bug) => numbers.Count == 0 || numbers.Contains(bug.Number);
+
         PlantedBugRunner runner = new();
         if (numbers.Count == 0 && !runner.HoldsWithoutABug())
             return 1;
 
         int survivors = 0;
-        foreach (PlantedBug bug in PlantedBug.ReadAll(ListFile)
-            .Where(b => numbers.Count == 0 || numbers.Contains(b.Number)))
-        {
+        foreach (PlantedBug bug in PlantedBug.ReadAll(ListFile).Where(IsChosen))
             survivors += runner.Plant(bug) ? 0 : 1;
-        }
+
+        foreach (PlantedBug bug in PlantedBug.ReadAll(ServerListFile).Where(IsChosen))
+            survivors += runner.PlantInServer(bug) ? 0 : 1;
 
         Console.WriteLine();
         runner._table.ForEach(Console.WriteLine);
@@ -49,7 +59,7 @@ internal sealed class PlantedBugRunner
     {
         int bugs = 0;
         int misfits = 0;
-        foreach (PlantedBug bug in PlantedBug.ReadAll(ListFile))
+        foreach (PlantedBug bug in PlantedBug.ReadAll(ListFile).Concat(PlantedBug.ReadAll(ServerListFile)))
         {
             bugs++;
             foreach (SourceChange change in bug.Changes.Where(c => !c.Fits(SourceTree.Root)))
@@ -60,11 +70,13 @@ internal sealed class PlantedBugRunner
         }
 
         Console.WriteLine(misfits == 0
-            ? $"All {bugs} bugs of the list can be planted." : $"{misfits} passages of {ListFile} have to be changed.");
+            ? $"All {bugs} bugs of the list can be planted." : $"{misfits} passages of the lists have to be changed.");
         return misfits == 0 ? 0 : 1;
     }
 
     private static string ListFile => Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Planted", "planted-bugs.txt");
+
+    private static string ServerListFile => Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Planted", "server-bugs.txt");
 
     /// <summary>The control: what fails without a bug would seem to catch every one.</summary>
     private bool HoldsWithoutABug()
@@ -72,6 +84,7 @@ internal sealed class PlantedBugRunner
         PlantedBug none = new("0", "No bug", null, []);
         string? failure = !PrepareSource(none) || !Build(none, _core, _storage)
             ? "does not build" : HuntInCore() ?? HuntInNodes() ?? HuntInStorage();
+        failure ??= BuildServer(none) ? HuntInServer() : "the server does not build";
         Console.WriteLine(failure is null ? "Without a bug everything holds."
             : $"Without a bug something fails, so the hunt would prove nothing: {failure}");
         return failure is null;
@@ -94,9 +107,49 @@ internal sealed class PlantedBugRunner
         return Tell(bug, how is not null, how ?? "SURVIVED");
     }
 
+    private bool PlantInServer(PlantedBug bug)
+    {
+        if (!PrepareSource(bug))
+            return Tell(bug, false, "the list no longer fits the source");
+
+        if (!BuildServer(bug))
+            return Tell(bug, false, "does not build");
+
+        string? how = HuntInServer();
+        return Tell(bug, how is not null, how ?? "SURVIVED");
+    }
+
+    private bool BuildServer(PlantedBug bug)
+    {
+        string built = Path.Combine(SourceTree.Root, "Redis.Server.Tests", "bin", "Release", "net10.0");
+        foreach (string folder in Directory.EnumerateDirectories(built, "*", SearchOption.AllDirectories).Append(built))
+            CopyFolder(folder, Path.Combine(ServerFolder, Path.GetRelativePath(built, folder)));
+
+        return Compile(bug, [_storageOfServer, _server]);
+    }
+
+    /// <summary>A minute of generated schedules, then the tests that run in process, then all that are not long.</summary>
+    private static string? HuntInServer()
+    {
+        (int simulated, string found) = ChildProcess.Run("dotnet", [ServerTests, "simulate", "60", "0"], SourceTree.Root);
+        if (simulated != 0)
+        {
+            return "simulation: " + (found.Split('\n').FirstOrDefault(l => l.StartsWith("seed ", StringComparison.Ordinal))
+                ?? "it crashed or hung");
+        }
+
+        return HuntByTests("FullyQualifiedName~Tests.Requests|FullyQualifiedName~Simulated", ServerTests)
+            ?? HuntByTests("TestCategory!=Long", ServerTests);
+    }
+
     private static bool Build(PlantedBug bug, params IReadOnlyList<LibraryCompiler> libraries)
     {
         CopyFolder(AppContext.BaseDirectory, Path.Combine(Work, "tests"));
+        return Compile(bug, libraries);
+    }
+
+    private static bool Compile(PlantedBug bug, IReadOnlyList<LibraryCompiler> libraries)
+    {
         foreach (LibraryCompiler library in libraries)
         {
             if (library.Compile() is not { } failure)
@@ -144,11 +197,11 @@ internal sealed class PlantedBugRunner
     private static string? HuntInStorage() => HuntByTests($"FullyQualifiedName~{nameof(Storage.Node.RaftDriverTests)}")
         ?? HuntByTests("FullyQualifiedName~Tests.Storage");
 
-    private static string? HuntByTests(string filter)
+    private static string? HuntByTests(string filter, string? tests = null)
     {
         Stopwatch watch = Stopwatch.StartNew();
         (int tested, string failures) = ChildProcess.Run("dotnet",
-            ["test", Tests, "--filter", filter, "--", "NUnit.StopOnError=true"], SourceTree.Root);
+            ["test", tests ?? Tests, "--filter", filter, "--", "NUnit.StopOnError=true"], SourceTree.Root);
         if (tested == 0)
             return null;
 
@@ -169,7 +222,8 @@ internal sealed class PlantedBugRunner
             File.Copy(file, Path.Combine(source, Path.GetFileName(file)), overwrite: true);
         }
 
-        foreach (string project in (string[])["Raft.Core", "Raft.Storage"])
+        // The server embeds files of docs.
+        foreach (string project in (string[])["Raft.Core", "Raft.Storage", "Redis.Server", "docs"])
             CopySources(Path.Combine(SourceTree.Root, project), Path.Combine(source, project));
 
         foreach (SourceChange change in bug.Changes)
