@@ -12,6 +12,7 @@ internal sealed class ServerScheduleGenerator
 
     private readonly Random _random;
     private readonly Workload _workload;
+    private readonly Races _races;
     private readonly List<ServerStep> _steps = [];
     private readonly List<string> _clients;
 
@@ -26,6 +27,7 @@ internal sealed class ServerScheduleGenerator
         _random = new Random(~seed);
         _nodes = GeneratedRun.SettingsOf(seed).Nodes;
         _workload = new Workload(seed, _random);
+        _races = new Races(_random, GeneratedRun.SettingsOf(seed), Add);
         _pipeline = Pick(1, 4, 8, 16);
         _clients = [.. Enumerable.Range(1, _random.Next(3, 12)).Select(number => $"{Workload.General}{number}")];
         if (_random.Next(3) == 0)
@@ -50,6 +52,7 @@ internal sealed class ServerScheduleGenerator
         [
             LoseLeader, LoseLeader, InstallSnapshot, InstallSnapshot, LateFrames, Lag, LoseMajority, Disks, Restart,
             Links, Settings, ReplaceNode, () => Add($"transfer {Follower()}"),
+            _races.SnapshotUnderClient, _races.ReadThatNeedsAnEntry, _races.WaitWithoutMajority, _races.NearMisses,
         ];
         Action[] chosen = [.. Enumerable.Range(0, _random.Next(1, 5)).Select(_ => Pick(episodes))];
         for (int count = _random.Next(4, 10); count > 0; count--)

@@ -1,0 +1,119 @@
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// Episodes of a schedule in which one client's requests span a fault. Independent traffic and faults rarely meet so
+/// closely. Nodes, requests and timing are still drawn from the seed.
+/// </summary>
+/// <param name="random">Of the schedule.</param>
+/// <param name="settings">Of its cluster.</param>
+/// <param name="add">Appends a step, given as text.</param>
+internal sealed class Races(Random random, ClusterSettings settings, Action<string> add)
+{
+    private const int Millisecond = 1000;
+    private const string Client = "g0", Other = "g00";
+
+    // Values and markers differ from those of the workload.
+    private int _counter = 1_000_000;
+
+    private int RoundTrip => (int)(2 * settings.NetworkLatency + settings.SyncLatency).TotalMicroseconds;
+
+    private int Election => (int)settings.ElectionTimeout.TotalMicroseconds;
+
+    /// <summary>
+    /// A follower's requests reach the leader, but what the leader sends arrives only as a snapshot. Meanwhile its client
+    /// watches a key, pipelines reads between writes, or leaves more replies unread than the node buffers.
+    /// </summary>
+    public void SnapshotUnderClient()
+    {
+        string follower = $"f{random.Next(settings.Nodes - 1) + 1}", key = $"p{++_counter}";
+        bool readsSlowly = settings.WindowBytes > 64 * 1024 && random.Next(4) == 0;
+        Connect(follower);
+        add($"connect {Other} leader");
+        Send(Client, $"WATCH {key}");
+        if (readsSlowly)
+        {
+            Send(Client, "SETRANGE big 900000 v");
+            add($"run {10 * RoundTrip}");
+            add($"stop-reading {Client}");
+            Send(Client, [.. Enumerable.Repeat("GET big", 42)]);
+            add($"stall-loading {follower}");
+        }
+
+        add($"run {10 * RoundTrip}");
+        add($"hold leader {follower}");
+        if (random.Next(2) == 0)
+            Send(Client, Write(), "GET w1", Write());
+
+        Send(Other, $"SET {key} v", random.Next(4) > 0 ? $"DEL {key}" : Write());
+        add($"run {5 * RoundTrip}");
+        add("compact leader");
+        add($"run {Election / 4}");
+        add($"reset leader {follower}");
+        add($"reconnect {follower}");
+        add($"run {Election}");
+        add($"resume-reading {Client}");
+        Send(Client, Transaction(Write()));
+        add($"run {(readsSlowly ? 5 : 1) * Election}");
+        Send(Other, "DEL big");
+    }
+
+    /// <summary>The leader is cut off while a read waits for an entry of its own, with writes after it.</summary>
+    public void ReadThatNeedsAnEntry()
+    {
+        Connect("leader");
+        Send(Client, $"PFADD hl e{++_counter}", $"SET x1 v{_counter} PX {(3 * RoundTrip / Millisecond) + 1}");
+        add($"run {3 * RoundTrip}");
+        string read = random.Next(3) > 0 ? "PFCOUNT hl" : "GET x1";
+        Send(Client, random.Next(2) == 0 ? [read] : [read, Write()]);
+        add($"run {random.Next(2 * RoundTrip)}");
+        add("isolate leader");
+        Send(Client, $"INCRBY n1 {++_counter}", $"INCRBY n2 {_counter}");
+        add($"run {3 * Election}");
+    }
+
+    /// <summary>A client blocks, and then leaves or runs into its deadline while there is no majority.</summary>
+    public void WaitWithoutMajority()
+    {
+        Connect($"{random.Next(settings.Nodes) + 1}");
+        Send(Client, $"BLPOP idle{++_counter} 0");
+        add($"run {random.Next(4 * RoundTrip)}");
+        for (int node = 1; node <= settings.Nodes; node++)
+            add($"isolate {node}");
+
+        add($"run {random.Next(2, 10) * Election}");
+        if (random.Next(2) == 0)
+            add($"close {Client}");
+    }
+
+    /// <summary>Requests that differ little from an earlier one with the same token, or that fail in a transaction.</summary>
+    public void NearMisses()
+    {
+        const string script = "\"return 'unique' .. redis.call('incr', KEYS[1])\" 1 unique";
+        string token = $"RAFT.ONCE k{++_counter}", padding = new('x', random.Next(2) * 20_000);
+        bool isOtherUser = random.Next(2) == 0;
+        string second = isOtherUser ? $"{Workload.Restricted}0" : Other;
+        Connect("leader");
+        add($"connect {second} {random.Next(settings.Nodes) + 1}");
+        Send(Client, $"{token} EVAL {script} {padding}a{padding}");
+        add($"run {20 * RoundTrip}");
+        Send(second, $"{token} EVAL {script} {padding}{(isOtherUser ? 'a' : 'b')}{padding}");
+        Send(Client, random.Next(2) == 0
+            ? Transaction($"EVAL_RO \"retur {_counter}\" 0")
+            : Transaction($"RAFT.ONCE k{++_counter}", $"ACL SETUSER {Workload.RestrictedUser} <unknown{_counter}"));
+        add($"run {20 * RoundTrip}");
+    }
+
+    private void Connect(string node)
+    {
+        add("heal");
+        add($"run {2 * Election}");
+        add($"connect {Client} {node}");
+    }
+
+    private string Write() => $"SET w1 v{++_counter}";
+
+    private string[] Transaction(params string[] queued) =>
+        ["MULTI", $"EXISTS {EntryKeys.MarkerPrefix}{++_counter}", .. queued, "EXEC"];
+
+    private void Send(string client, params string[] requests) => add(string.Join('\t', [$"send {client}", .. requests]));
+}
