@@ -160,6 +160,8 @@ internal sealed class UserDirectory
             AclUser? user = _users.GetValueOrDefault(name);
             if (rights is null)
             {
+                // Its connections end only after the entries that are queued, and may do nothing until then.
+                user?.Rights = Rules.NewUser();
                 deleted = user;
                 user?.IsDeleted = true;
                 _users.Remove(name);
