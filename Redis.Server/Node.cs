@@ -166,17 +166,17 @@ internal sealed class Node : INode
 
     /// <summary>
     /// Ends the connections of subscribers whose user may no longer use their channels: messages are not checked one by
-    /// one.
+    /// one. Likewise of subscribers and monitors that were let in without a password after it had been set.
     /// </summary>
     private static void EndSubscribersOf(AclUser user, ClientServices services)
     {
         foreach (ClientConnection client in services.Clients.All.Where(
-            client => client.Session.User == user && client.Local.Subscriptions.Total > 0))
+            client => client.Session.User == user && client.Local.Listens))
         {
             bool hearsTooMuch = Enum.GetValues<SubscriptionKind>().Any(kind =>
                 client.Local.Subscriptions.NamesOf(kind)
                     .Any(name => !user.Rights.AllowsChannel(name, isPattern: kind == SubscriptionKind.Pattern)));
-            if (hearsTooMuch)
+            if (hearsTooMuch || services.Users.Shared.LocksOut(client.Session.AdmittedAt))
                 client.Kill();
         }
     }
@@ -345,6 +345,7 @@ internal sealed class Node : INode
                     [.. table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows, UnblockEntry.Row]),
             };
             SnapshotContents.Register(context);
+            users.Shared.EntryTime = () => context.Now;
             context.SnapshotParts.Add(users.Shared);
             context.Shards.Common.Users = users.Shared;
             return new State(table, users, userEntries, context);

@@ -453,12 +453,22 @@ internal sealed class ClientConnection : IGroupClient
         }
     }
 
+    /// <summary>Names the user of the next requests, and ends a login that a stale view of the users allowed.</summary>
+    private void IdentifyUser()
+    {
+        // The header comes first: a change that it counts as applied must be seen below.
+        Requests.UserHeader = Session.Node is not null ? null
+            : _userHeaders.Of(Session.User.Name, Session.IsAuthenticated ? Session.AdmittedAt : long.MaxValue);
+        if (_services.Users.Shared.LocksOut(Session.AdmittedAt))
+            (Session.IsAuthenticated, Session.AdmittedAt) = (false, 0);
+    }
+
     /// <summary>Parses what is in the buffer; false if a complete request may be left in it.</summary>
     private bool StageRequests()
     {
+        IdentifyUser();
         _parser.IsAuthenticated = Session.IsAuthenticated || _services.Users.LetsAnyoneIn;
         _isRouted = _services.Host.Proxy.Groups.IsOn && _services.Host.Admission.State == NodeState.Up;
-        Requests.UserHeader = Session.Node is null ? _userHeaders.Of(Session.User.Name) : null;
         while (_staged.Count < _window.Batch)
         {
             // The rest of its pipeline would run with the deleted user's rights, and after LoseUser as the default user.
@@ -577,12 +587,17 @@ internal sealed class ClientConnection : IGroupClient
     /// </summary>
     private async ValueTask ReceiveUntilAsync(Task ended)
     {
+        long began = Platform.TickCount;
         while (!ended.IsCompleted)
         {
             bool isBlocked = Requests.LastUnderWay.MayWait;
             if (!await _input.ReceiveBesideAsync(ended, _parser.Needed, isBlocked).ConfigureAwait(false))
                 End();
         }
+
+        // After a short wait it may be a client that has only closed its sending side, and wants its replies.
+        _hasLeftWhileHeld |= Requests.IsGone
+            && Platform.TickCount - began >= _services.Options.Raft.ElectionTimeout.TotalMilliseconds;
     }
 
     private Task DrainedAsync(bool continuesInline = true)

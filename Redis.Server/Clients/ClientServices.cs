@@ -122,6 +122,13 @@ internal sealed class ClientServices
     public bool HasPeers =>
         Host.Mesh.Links.Count > 0 || (Host.Admission.State == NodeState.Loading && !Host.Consensus.IsStarted);
 
+    /// <summary>Logs a new or reset connection in if, as far as this node knows, that needs no password.</summary>
+    public void Admit(ClientSession session)
+    {
+        session.IsAuthenticated = Users.LetsAnyoneIn;
+        session.AdmittedAt = session.IsAuthenticated && SharesUsers ? Host.ReadTime() : 0;
+    }
+
     public AclLog AclLog => field ??= new AclLog(() => Options.Security.AclLogMaxLength);
 
     public CrossProtocolScripting CrossProtocol => field ??= new CrossProtocolScripting(Logger);

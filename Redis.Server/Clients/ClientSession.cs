@@ -47,6 +47,11 @@ internal sealed class ClientSession
     public bool IsAuthenticated { get; set; }
 
     /// <summary>
+    /// When it was logged in without a password, by the leader's clock (<see cref="SharedUsers.LocksOut"/>); else 0.
+    /// </summary>
+    public long AdmittedAt { get; set; }
+
+    /// <summary>
     /// ACL rules with the hash of a password, as they stand in the log, and as its last ACL SETUSER had them.
     /// </summary>
     public Dictionary<string, string> HiddenRules { get; set; } = [];

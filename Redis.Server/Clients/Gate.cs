@@ -67,7 +67,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
         client.Session.LastCommand = command.FullName;
         bool needsAuth = NeedsAuth(command);
         bool isDenied = !needsAuth && _access.IsDenied(command, args);
-        if (NeedsCurrentUsers(command, args, needsAuth, isDenied) && Barrier.TryRequest())
+        bool needsCurrentState = (NeedsCurrentUsers(command, args, needsAuth, isDenied) && services.SharesUsers)
+            || (!needsAuth && MayLackMemory(command));
+        if (needsCurrentState && Barrier.TryRequest())
             return;
 
         if (needsAuth)
@@ -122,6 +124,12 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
             ? command != ConnectionCommands.Peer
                 && (isDenied || services.Users.Shared.TryFind(UserDirectory.DefaultName, out _))
             : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
+
+    /// <summary>Whether this node's memory would refuse the request, now or by what its entry says.</summary>
+    private bool MayLackMemory(Command command) =>
+        (TakesMemory(command) || (command is ScriptCommand && command.MayWrite)
+            || (TransactionControl.IsExec(command) && client.Transaction.HasScript))
+        && services.IsOutOfMemory && !client.IsElsewhere;
 
     /// <summary>Why the command cannot run here or now, whatever the client's rights; null if it can.</summary>
     private byte[]? RefusalOf(Command command) =>

@@ -298,11 +298,11 @@ internal sealed class Listener : IDisposable
             Address = isTcp ? $"{transport.Remote}" : $"{_services.Options.UnixSocket}:0",
             LocalAddress = isTcp ? $"{transport.Local}" : $"{_services.Options.UnixSocket}:0",
             Login = _services.Users.Anonymous,
-            IsAuthenticated = _services.Users.LetsAnyoneIn,
             IsOnUnixSocket = !isTcp,
             IsOnSentinelPort = transport.Local is IPEndPoint { Port: var port }
                 && port == _services.Options.SentinelPort,
         });
+        _services.Admit(client.Session);
         _services.Clients.Add(client);
         _ = client.RunAsync(handshake);
     }

@@ -9,7 +9,8 @@ namespace Redis.Server.Clients;
 /// <summary>
 /// Makes a request wait until this node has applied every acknowledged change of users, where the decision about it is
 /// final on arrival: a login, a refusal, an administrative command, a subscription. Reads and writes that are accepted
-/// need no wait, because they are checked again in log order (<see cref="OrderedRights"/>). Network thread only.
+/// need no wait, because they are checked again in log order (<see cref="OrderedRights"/>). A refusal for
+/// lack of memory waits in the same way, for acknowledged deletions. Network thread only.
 /// </summary>
 /// <remarks>
 /// Without a leader the node decides by what it knows: operators and other nodes must be able to log in then.
@@ -40,7 +41,7 @@ internal sealed class UserBarrier(ClientServices services)
     public bool TryRequest()
     {
         Consensus consensus = services.Host.Consensus;
-        return IsRequested = _position > _coveredBytes && services.SharesUsers
+        return IsRequested = _position > _coveredBytes
             && services.Host.Admission.State == NodeState.Up && consensus.State.Leader != 0
             && services.Scripts.Watch.BusyError is null;
     }

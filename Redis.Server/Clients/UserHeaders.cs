@@ -7,22 +7,32 @@ namespace Redis.Server.Clients;
 /// <summary>Makes the <see cref="UserPayload"/> header of a connection, and keeps it until users change.</summary>
 internal sealed class UserHeaders(ClientServices services)
 {
-    private (string? User, long Revision) _key;
+    private (string? User, long Revision, long AdmittedAt) _key;
     private byte[]? _header;
 
     /// <summary>
     /// The header for requests that are checked from now on; null where users are not replicated, or the group does not
     /// know the header yet.
     /// </summary>
-    public byte[]? Of(string user)
+    /// <param name="user">Whose requests.</param>
+    /// <param name="admittedAt">See <see cref="ClientSession.AdmittedAt"/>.</param>
+    public byte[]? Of(string user, long admittedAt = 0)
     {
         if (services.Host.AppliedGroupVersion < GroupVersion.OrderedRights || !services.SharesUsers)
             return null;
 
+        // Cluster time never decreases, so no entry that is still to be applied can lock such a connection out.
+        if (admittedAt <= services.Host.Application.ClusterTime)
+            admittedAt = 0;
+
         SharedUsers users = services.Users.Shared;
         long revision = users.Revision;
-        if (_key != (user, revision))
-            (_key, _header) = ((user, revision), UserPayload.Header(user, revision, users.TryFind(user, out _)));
+        if (_key != (user, revision, admittedAt))
+        {
+            _key = (user, revision, admittedAt);
+            _header = admittedAt > 0 ? UserPayload.AnonymousHeader(revision, admittedAt)
+                : UserPayload.Header(user, revision, users.TryFind(user, out _));
+        }
 
         return _header;
     }

@@ -73,6 +73,12 @@ internal static class EntryPayload
     /// <summary>Another payload, and the user who sent it (<see cref="UserPayload"/>).</summary>
     public const byte User = 31;
 
+    /// <summary>Another payload, of a new connection that has given no password (<see cref="UserPayload"/>).</summary>
+    public const byte Anonymous = 32;
+
+    /// <summary>A command with a token that waited before (<see cref="ResumedPayload"/>).</summary>
+    public const byte ResumedWithToken = 33;
+
     public static readonly byte[] TickBytes = [Tick];
 
     /// <summary>

@@ -20,6 +20,9 @@ internal readonly ref struct Envelope
     /// <summary>Until when a command that has waited before goes on waiting; 0: it has not.</summary>
     public readonly long ResumedDeadline;
 
+    /// <summary>The fingerprint that such a command had when it first came with its token, if known.</summary>
+    public readonly ulong? ResumedSum;
+
     public readonly int Database;
 
     /// <summary>Whether its client has sent ASKING before.</summary>
@@ -46,7 +49,7 @@ internal readonly ref struct Envelope
     {
         Watched = WatchedPayload.Take(ref payload);
         HasUser = UserPayload.Take(ref payload, out User);
-        ResumedDeadline = ResumedPayload.Take(ref payload);
+        ResumedDeadline = ResumedPayload.Take(ref payload, out ResumedSum);
         Database = DatabasePayload.Take(ref payload);
         IsAsking = AskingPayload.Take(ref payload);
         Limits = LimitsPayload.Take(ref payload);
@@ -64,7 +67,7 @@ internal readonly ref struct Envelope
     {
         WatchedPayload.Take(ref payload);
         UserPayload.Take(ref payload, out _);
-        ResumedPayload.Take(ref payload); // its deadline is in this group's time, and ASKING may not precede it
+        ResumedPayload.Take(ref payload, out _); // its deadline is in this group's time, and ASKING may not precede it
         return payload;
     }
 

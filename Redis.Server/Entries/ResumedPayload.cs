@@ -6,14 +6,16 @@ namespace Redis.Server.Entries;
 
 /// <summary>
 /// A command that goes on waiting after its wait was ended without need, until the time that it was to wait for first:
-/// kind, that time (8 bytes), the payload. Behind the name.
+/// kind, that time (8 bytes), the payload. Behind the name and the user. From <see cref="GroupVersion.StrictTokens"/>
+/// on, a command with a token has the fingerprint of the original request (8 bytes) after the time, because a waiter's
+/// arguments may have been rewritten (the <c>$</c> of XREAD).
 /// </summary>
 internal static class ResumedPayload
 {
     private const int HeaderSize = 1 + sizeof(long);
 
     /// <summary>What the waiter's client asked, as it entered the log: with its token, and how that is answered.</summary>
-    public static byte[] Build(BlockedClient waiter)
+    public static byte[] Build(BlockedClient waiter, int groupVersion = GroupVersion.Newest)
     {
         ReadOnlyMemory<byte> payload = waiter.Frame;
         if (waiter.Once is { } once)
@@ -25,19 +27,30 @@ internal static class ResumedPayload
         }
 
         payload = DatabasePayload.Wrap(waiter.Database, payload);
+        if (waiter.Once is { Sum: var sum } && groupVersion >= GroupVersion.StrictTokens)
+        {
+            byte[] withSum = new byte[HeaderSize + sizeof(long) + payload.Length];
+            new ByteWriter(withSum).Put(EntryPayload.ResumedWithToken).Put(waiter.Deadline).Put((long)sum)
+                .Put(payload.Span);
+            return withSum;
+        }
+
         byte[] resumed = new byte[HeaderSize + payload.Length];
         new ByteWriter(resumed).Put(EntryPayload.Resumed).Put(waiter.Deadline).Put(payload.Span);
         return resumed;
     }
 
-    /// <summary>Removes the time and returns it; 0: there is none.</summary>
-    public static long Take(ref ReadOnlySpan<byte> payload)
+    /// <summary>Removes the header and returns its time; 0: there is none.</summary>
+    public static long Take(ref ReadOnlySpan<byte> payload, out ulong? sum)
     {
-        if (payload[0] != EntryPayload.Resumed)
+        sum = null;
+        if (payload[0] is not (EntryPayload.Resumed or EntryPayload.ResumedWithToken))
             return 0;
 
-        long deadline = new ByteReader(payload, 1).Long();
-        payload = payload[HeaderSize..];
+        ByteReader reader = new(payload, 1);
+        long deadline = reader.Long();
+        sum = payload[0] == EntryPayload.ResumedWithToken ? (ulong)reader.Long() : null;
+        payload = payload[(sum is null ? HeaderSize : HeaderSize + sizeof(long))..];
         return deadline;
     }
 }

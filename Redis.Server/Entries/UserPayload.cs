@@ -15,16 +15,22 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
     public bool IsShared { get; } = isShared;
 
     public ReadOnlySpan<byte> Name { get; } = name;
+
+    /// <summary>When it was let in without a password (<see cref="SharedUsers.LocksOut"/>); 0: irrelevant.</summary>
+    public long AdmittedAt { get; init; }
 }
 
 /// <summary>
 /// The header that names a request's user (<see cref="RequestUser"/>), from <see cref="GroupVersion.OrderedRights"/> on:
 /// kind, revision (8 bytes), whether shared (1 byte), length of the name (4 bytes), the name. For the default user of a
-/// cluster whose users have never changed, it is a single byte. The payload follows.
+/// cluster whose users have never changed, it is a single byte. For a connection that was let in without a password
+/// after the last entry that its node has applied, it is: kind, revision, that time (8 bytes each).
+/// The payload follows.
 /// </summary>
 internal static class UserPayload
 {
     private const int NameAt = 1 + 8 + 1 + 4;
+    private const int AnonymousSize = 1 + 8 + 8;
 
     private static readonly byte[] OfDefault = [EntryPayload.DefaultUser];
 
@@ -40,6 +46,17 @@ internal static class UserPayload
         return header;
     }
 
+    public static byte[] AnonymousHeader(long revision, long admittedAt)
+    {
+        byte[] header = new byte[AnonymousSize];
+        new ByteWriter(header).Put(EntryPayload.Anonymous).Put(revision).Put(admittedAt);
+        return header;
+    }
+
+    /// <summary>The length of a header that can only name the default user; otherwise 0.</summary>
+    public static int LengthIfDefault(byte kind) =>
+        kind == EntryPayload.DefaultUser ? 1 : kind == EntryPayload.Anonymous ? AnonymousSize : 0;
+
     /// <summary>Removes the header from the payload, and returns whether there was one.</summary>
     public static bool Take(scoped ref ReadOnlySpan<byte> payload, out RequestUser user)
     {
@@ -48,6 +65,14 @@ internal static class UserPayload
         {
             user = new RequestUser(revision: 0, isShared: false, "default"u8);
             payload = payload[1..];
+            return true;
+        }
+
+        if (payload[0] == EntryPayload.Anonymous)
+        {
+            ByteReader fields = new(payload, 1);
+            user = new RequestUser(fields.Long(), isShared: false, "default"u8) { AdmittedAt = fields.Long() };
+            payload = payload[AnonymousSize..];
             return true;
         }
 

@@ -107,8 +107,8 @@ internal sealed class Application : IScriptHost, IDisposable
     /// <summary>Id of the last applied entry. Application's turn only.</summary>
     public EntryId LastApplied { get; private set; }
 
-    /// <summary>Cluster time: that of the last applied entry. Application's turn only.</summary>
-    public long ClusterTime { get; private set; }
+    /// <summary>Cluster time: that of the last applied entry. Any thread.</summary>
+    public long ClusterTime { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>
     /// Rises with every entry applied and every command run: tells whether there was anything to do. Application's turn
@@ -141,6 +141,15 @@ internal sealed class Application : IScriptHost, IDisposable
         Add(Work.Run(action));
         Signal();
     }
+
+    /// <summary>
+    /// Runs an action once the replies have been sent that the running work writes, or posts (<see cref="Complete"/>).
+    /// </summary>
+    public void AfterReplies(Action action) => Post(() => Post(() =>
+    {
+        _flushes.FlushAll();
+        action();
+    }));
 
     /// <summary>Gives back a little of the memory that removed keys left.</summary>
     public void GiveBackMemory()
@@ -504,7 +513,7 @@ internal sealed class Application : IScriptHost, IDisposable
         stream.TryPeek(out InFlightRequest head);
         stream.ChangeHead(RequestKind.Write, head.Bytes);
         stream.ForgetEntry(stream.Taken + 1);
-        _host.Resume(stream, ResumedPayload.Build(waiter));
+        _host.Resume(stream, [.. stream.UserHeader ?? [], .. ResumedPayload.Build(waiter, _runner.Context.Version)]);
     }
 
     /// <summary>No request runs any more: its client gets what was held back until then.</summary>

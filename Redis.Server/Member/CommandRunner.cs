@@ -33,6 +33,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
     private Command? _command;
     private bool _hasToken;
     private int _answerVersion;
+    private ulong? _resumedSum;
     private ReadOnlyMemory<byte> _token;
     private ReadOnlyMemory<byte> _watched;
     private readonly OrderedRights _rights = new(context);
@@ -76,15 +77,16 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
         context.RepliesToScript = false;
         context.Waiting.ResumedDeadline = 0;
         _answerVersion = 0;
+        _resumedSum = null;
         _watched = default;
         _rights.Reset();
         IsUndecided = false;
         int database = 0;
         ReadOnlySpan<byte> bytes = payload.Span;
-        if (bytes[0] == EntryPayload.DefaultUser && _rights.Users.Revision == 0)
+        if (UserPayload.LengthIfDefault(bytes[0]) is > 0 and int header && _rights.Users.Revision == 0)
         {
-            payload = payload[1..]; // the usual case: no user has ever changed, so there is nothing to check
-            bytes = bytes[1..];
+            payload = payload[header..]; // the usual case: no user has ever changed, so there is nothing to check
+            bytes = bytes[header..];
         }
 
         if (!Envelope.IsBareCommand(bytes))
@@ -125,6 +127,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
     {
         Envelope envelope = new(payload.Span);
         context.Waiting.ResumedDeadline = envelope.ResumedDeadline;
+        _resumedSum = envelope.ResumedSum;
         database = envelope.Database;
         if (database < 0)
         {
@@ -319,7 +322,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
                     break;
                 case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
                     if (context.Version < GroupVersion.OrderedRights)
-                        _rights.Users.Revision = 0; // members of earlier releases have not counted
+                        _rights.Users.BeginCounting(); // members of earlier releases have not counted
 
                     context.Version = Math.Max(context.Version, payload[1]);
                     context.ReplicaFeed.Upgraded();
@@ -396,6 +399,7 @@ internal sealed class CommandRunner(CommandContext context, CommandMeter meter, 
             int slot = _command.OnlyKeyAt > 0 ? KeySlot.Of(inside[_command.OnlyKeyAt])
                 : _commands.FirstSlot(_command, inside) ?? -1;
             OnceSum sum = OnceCommand.SumOf(context, _command, inside);
+            sum = _resumedSum is { } original ? new OnceSum(original, original) : sum;
             ReadOnlySpan<byte> token = _parser.Args(payload)[1];
             return new OnceRequest(token, Lookahead.HashOf(token, context.Entry), sum, slot, version);
         }

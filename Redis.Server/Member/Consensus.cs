@@ -278,8 +278,11 @@ internal sealed class Consensus : IPeerReceiver, IDriverHost<Proposer>, IDisposa
     }
 
     /// <inheritdoc cref="IApplicationHost.ProposeAgain"/>
-    public void ProposeAgain(RequestStream stream, byte[] payload) =>
-        _driver.Forward(payload, new Proposer(stream, stream.Taken + 1, null), needsLeader: false);
+    public void ProposeAgain(RequestStream stream, byte[] payload)
+    {
+        stream.TryPeek(out InFlightRequest head);
+        _driver.Forward(payload, new Proposer(stream, stream.Taken + 1, null, head.Command), needsLeader: false);
+    }
 
     /// <summary>
     /// Runs an action on the application's turn once all is applied here that was committed by now, or with false when

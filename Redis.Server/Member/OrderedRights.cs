@@ -15,6 +15,7 @@ internal sealed class OrderedRights(CommandContext context)
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private string? _user;
     private AclRights? _rights;
+    private bool _isLockedOut;
 
     /// <summary>The replicated users.</summary>
     public SharedUsers Users =>
@@ -29,7 +30,8 @@ internal sealed class OrderedRights(CommandContext context)
     /// <summary>Notes the user of the next request. Scripts and SORT run with that user's current rights.</summary>
     public void Prepare(in RequestUser user)
     {
-        if (user.Revision == Users.Revision)
+        _isLockedOut = Users.LocksOut(user.AdmittedAt);
+        if (user.Revision == Users.Revision && !_isLockedOut)
             return;
 
         string name = AclText.Of(user.Name);
@@ -48,7 +50,8 @@ internal sealed class OrderedRights(CommandContext context)
     {
         bool isTransaction = request[0] == EntryPayload.Transaction;
         ReadOnlySpan<byte> frames = isTransaction ? request[TransactionPayload.Read(request).FramesAt..] : request;
-        string? refusal = _rights is null ? $"NOPERM User {_user} has been deleted" : null;
+        string? refusal = _isLockedOut ? "NOAUTH Authentication required."
+            : _rights is null ? $"NOPERM User {_user} has been deleted" : null;
         while (refusal is null && !frames.IsEmpty && _parser.Parse(frames, out int length) == ParseStatus.Complete)
         {
             refusal = RefusalOf(_parser.Args(frames[..length]), isTransaction, witness);

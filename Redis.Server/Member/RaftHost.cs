@@ -20,6 +20,7 @@ namespace Redis.Server.Member;
 internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, IDisposable
 {
     private static readonly TimeSpan LongestInlineWork = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan GraceForReplies = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
     private readonly ServerOptions _options;
@@ -249,7 +250,10 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         if (Interlocked.Exchange(ref _retired, 1) == 0)
         {
             _logger.LogWarning("This node was removed from cluster {ClusterId}", Self.ClusterId);
-            _ended.TrySetResult();
+
+            // The client that asked for the removal gets its reply first, unless the apply loop is stuck.
+            Application.AfterReplies(() => _ended.TrySetResult());
+            Platform.Delay(GraceForReplies).ConfigureAwait(false).GetAwaiter().OnCompleted(() => _ended.TrySetResult());
         }
     }
 
@@ -367,7 +371,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     }
 
     /// <summary>The time that reads see: the leader's, also at a follower whose own clock is wrong.</summary>
-    private long ReadTime() =>
+    public long ReadTime() =>
         Consensus.State.Role == RaftRole.Leader ? _time.Now : Consensus.LeaderTime ?? _time.Now;
 
     private void Tick()

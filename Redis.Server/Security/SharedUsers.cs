@@ -14,11 +14,18 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
 {
     private const string Field = "raft-users";
     private const string RevisionField = "raft-users-revision";
+    private const string LockedAtField = "raft-users-locked-at";
 
     private readonly SortedDictionary<string, SharedUser> _users = new(StringComparer.Ordinal);
     private long _revision;
 
+    // The cluster time at which the default user began to need a login; 0 while it needs none.
+    private long _lockedAt;
+
     public bool IsContent => true;
+
+    /// <summary>The time of the entry that is being applied.</summary>
+    public Func<long> EntryTime { get; set; } = static () => 0;
 
     /// <summary>
     /// Counts changes since the group reached <see cref="GroupVersion.OrderedRights"/>. It rises after the new rights
@@ -28,6 +35,19 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
     {
         get => Volatile.Read(ref _revision);
         set => Volatile.Write(ref _revision, value);
+    }
+
+    /// <summary>
+    /// Whether a connection that was let in without a password at this time of the leader's clock came too late: its
+    /// node had not applied the change that asks for one. Earlier connections stay logged in, as in Redis. Any thread.
+    /// </summary>
+    public bool LocksOut(long admittedAt) => Volatile.Read(ref _lockedAt) is > 0 and long at && admittedAt > at;
+
+    /// <summary>The group reaches <see cref="GroupVersion.OrderedRights"/>: all members start from zero.</summary>
+    public void BeginCounting()
+    {
+        Volatile.Write(ref _lockedAt, 0);
+        Revision = 0;
     }
 
     /// <summary>Whether the cluster knows the user: then its rights, or null if it was deleted.</summary>
@@ -79,7 +99,7 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
         }
 
         changed(name);
-        Revision++;
+        CountChange();
     }
 
     /// <summary>Deletes a user; false when there is none.</summary>
@@ -100,7 +120,7 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
         }
 
         changed(name);
-        Revision++;
+        CountChange();
         return true;
     }
 
@@ -125,17 +145,31 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
 
         if (Revision > 0)
             extras.Add(RevisionField, AclText.Bytes(Revision.ToString(CultureInfo.InvariantCulture)));
+
+        if (_lockedAt > 0)
+            extras.Add(LockedAtField, AclText.Bytes(_lockedAt.ToString(CultureInfo.InvariantCulture)));
     }
 
     public void Restore(RdbExtras extras)
     {
         Replace(extras);
-        Revision = extras.Find(RevisionField) is { } text ? long.Parse(text, CultureInfo.InvariantCulture) : 0;
+        Volatile.Write(ref _lockedAt, Number(LockedAtField));
+        Revision = Number(RevisionField);
+
+        long Number(string name) => extras.Find(name) is { } text ? long.Parse(text, CultureInfo.InvariantCulture) : 0;
     }
 
     public void RestoreBackup(RdbExtras extras)
     {
         Replace(extras);
+        CountChange();
+    }
+
+    private void CountChange()
+    {
+        bool isLocked = TryFind(UserDirectory.DefaultName, out AclRights? rights)
+            && rights is { NeedsNoPassword: false } or { IsEnabled: false };
+        Volatile.Write(ref _lockedAt, !isLocked ? 0 : _lockedAt > 0 ? _lockedAt : EntryTime());
         Revision++;
     }
 

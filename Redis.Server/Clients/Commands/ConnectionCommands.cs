@@ -152,6 +152,7 @@ internal static class ConnectionCommands
         }
 
         client.Session.IsAuthenticated = true;
+        client.Session.AdmittedAt = 0;
         client.Session.Login = new ClientLogin(account, AclPassword.Hash(password), client.Services.Users.Table);
         client.Session.Node = node;
         return true;
@@ -262,7 +263,7 @@ internal static class ConnectionCommands
         client.Session.Name = "";
         client.Session.Login = client.Services.Users.Anonymous;
         client.Session.Node = null;
-        client.Session.IsAuthenticated = client.Services.Users.LetsAnyoneIn;
+        client.Services.Admit(client.Session);
         client.Requests.TakesFollowerReads = false;
         client.Requests.Database = 0;
         client.IsAsking = false;

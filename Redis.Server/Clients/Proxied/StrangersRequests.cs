@@ -16,14 +16,19 @@ internal sealed class StrangersRequests(CommandTable table, Func<bool> isOutOfMe
     public StagedRequest Judge(in StagedRequest request)
     {
         bool isFull = isOutOfMemory();
-        if (isFull && _commands.Any(request.Bytes.Span, static command => command.Has(CommandFlags.DenyOom)))
+        bool lacksMemory = isFull
+            && _commands.Any(request.Bytes.Span, static command => command.Has(CommandFlags.DenyOom));
+
+        // A request with a token may have run before, which only the log knows.
+        if (lacksMemory && !_commands.HasToken(request.Bytes.Span))
             return new StagedRequest(RequestKind.Reply, null, Gate.OutOfMemory, request.Watches);
 
         ReadOnlySpan<byte> rest = request.Bytes.Span;
         bool isAsking = AskingPayload.Take(ref rest);
         ScriptLimits limits = LimitsPayload.Take(ref rest);
         if (limits.IsOutOfMemory == isFull
-            || (limits == ScriptLimits.Default && !_commands.Any(rest, static command => command is ScriptCommand)))
+            || (limits == ScriptLimits.Default && !lacksMemory
+                && !_commands.Any(rest, static command => command is ScriptCommand)))
         {
             return request;
         }

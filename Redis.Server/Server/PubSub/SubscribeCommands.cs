@@ -3,6 +3,7 @@ using Redis.Server.Data;
 using Redis.Server.Member;
 using Redis.Server.Protocol;
 using Redis.Server.PubSub;
+using Redis.Server.Security;
 
 namespace Redis.Server.Server;
 
@@ -63,9 +64,28 @@ internal static class SubscribeCommands
             return true;
         }
 
-        client.Services.SubscriptionStarts.Add(client,
-            late => Tell(client, late, () => Subscribe(client, names, late, kind)));
+        client.Services.SubscriptionStarts.Add(client, late =>
+        {
+            if (LateRefusal(client, names, kind) is { } error)
+                late.Error(error);
+            else
+                Tell(client, late, () => Subscribe(client, names, late, kind));
+        });
         return false;
+    }
+
+    /// <summary>Users may have changed while the node caught up, and messages are not checked one by one.</summary>
+    private static string? LateRefusal(ClientConnection client, byte[][] names, SubscriptionKind kind)
+    {
+        if (client.Services.Users.Shared.LocksOut(client.Session.AdmittedAt))
+            return "NOAUTH Authentication required.";
+
+        AclRights rights = client.Session.User.Rights;
+        if (Array.Find(names, name => !rights.AllowsChannel(name, kind == SubscriptionKind.Pattern)) is not { } denied)
+            return null;
+
+        client.Local.Denied(AclReason.Channel, AclContext.TopLevel, AclText.Of(denied));
+        return "NOPERM No permissions to access a channel";
     }
 
     private static bool End(ClientConnection client, CommandArgs args, RespWriter reply, SubscriptionKind kind)

@@ -1,0 +1,133 @@
+using System.Text;
+using NUnit.Framework;
+using Redis.Server.Clients;
+using Redis.Server.Data;
+using Redis.Server.Entries;
+using Redis.Server.Member;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Requests;
+
+/// <summary>Requests that are decided later than they arrived, or by a node that is behind.</summary>
+[TestFixture]
+internal sealed class DelayedRequestTests
+{
+    private SimulatedCluster _cluster = null!;
+
+    [SetUp]
+    public void Start() => _cluster = SimulatedCluster.Start();
+
+    [TearDown]
+    public void Stop() => _cluster.Dispose();
+
+    [TestCase("SET k v")]
+    [TestCase("RAFT.ONCE token SET k v")]
+    [TestCase("EVAL \"return redis.call('SET', 'k', 'v')\" 0")]
+    public void AnAcknowledgedDeletion_MakesRoomAtALaggingFollower(string write)
+    {
+        _cluster[1].Call("SETRANGE big 3000000 x");
+        foreach (SimulatedNode node in _cluster.Nodes)
+            node.Configure("maxmemory", "2mb");
+
+        _cluster.Converge();
+        SimulatedClient client = _cluster[2].Connect();
+        Assert.That(client.Call(write), Does.StartWith("-OOM"));
+        _cluster[2].WithholdEntries();
+        Assert.That(_cluster[1].Call("DEL big"), Is.EqualTo("1"));
+        client.Send(write);
+        _cluster.RunFor(100);
+        _cluster[2].WithholdEntries(false);
+
+        Assert.That(client.Read(), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void ABlockingCommandBehindAStalledLogin_TakesNothingAfterItsClientHasLeft()
+    {
+        _cluster[2].WithholdEntries();
+        _cluster[1].Call("ACL SETUSER ann on >pw ~* +@all");
+        SimulatedClient worker = _cluster[2].Connect();
+        worker.Send("AUTH ann pw", "BLPOP jobs 0");
+        _cluster.RunFor(1500);
+        worker.Dispose();
+        _cluster[1].Call("RPUSH jobs a");
+        _cluster[2].WithholdEntries(false);
+        _cluster.RunFor(500);
+
+        Assert.That(_cluster[1].Call("LLEN jobs"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AResumedReadFromTheEndOfAStream_CanBeRepeatedWithItsToken()
+    {
+        const string Read = "RAFT.ONCE token XREAD BLOCK 0 STREAMS s $";
+        SimulatedClient reader = _cluster[2].Connect();
+        Interrupt(reader, Read, "XADD s 1-1 f v");
+        string answer = reader.Read();
+
+        Assert.That(answer, Does.Contain("1-1"));
+        Assert.That(_cluster[3].Call(Read), Is.EqualTo(answer));
+    }
+
+    [Test]
+    public void AResumedCommand_ObeysARevocation()
+    {
+        _cluster[1].Call("ACL SETUSER ann on >pw ~* +@all");
+        SimulatedClient worker = _cluster[2].Connect();
+        worker.Call("AUTH ann pw");
+        Interrupt(worker, "BLPOP jobs 0", "ACL SETUSER ann -blpop", "RPUSH jobs a");
+
+        Assert.That(worker.Read(), Does.StartWith("-NOPERM"));
+        Assert.That(_cluster[1].Call("LLEN jobs"), Is.EqualTo("1"));
+    }
+
+    /// <summary>A header in the wrong place would be an entry of unknown kind, which stops all nodes.</summary>
+    [Test]
+    public void AResumedCommand_CanBeSentToAnotherGroupWithAsking()
+    {
+        byte[] frame = Frame("BLPOP", "jobs", "0");
+        BlockedClient waiter = new(default, long.MaxValue, RedisType.List, [], frame, 0);
+        Envelope sent = new(AskingPayload.Wrap(Envelope.WithoutLogHeaders(ResumedPayload.Build(waiter))));
+
+        Assert.That(sent.Request.ToArray(), Is.EqualTo(frame));
+    }
+
+    [Test]
+    public void AFullGroup_LeavesARequestWithATokenFromAnotherGroupToItsLog()
+    {
+        StrangersRequests full = new(_cluster[1].Server.Context.Table, static () => true);
+        StagedRequest once = full.Judge(new(RequestKind.Write, null, Frame("RAFT.ONCE", "token", "INCR", "n")));
+
+        Assert.That(once.Kind, Is.EqualTo(RequestKind.Write));
+        Assert.That(new Envelope(once.Bytes.Span).Limits.IsOutOfMemory);
+        Assert.That(full.Judge(new(RequestKind.Write, null, Frame("INCR", "n"))).Kind, Is.EqualTo(RequestKind.Reply));
+    }
+
+    [Test]
+    public void ALeaderThatRemovesItself_RepliesFirst([Range(1, 8)] int seed)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new() { Seed = seed, PreemptionPercent = 50 });
+        SimulatedNode leader = cluster.Leader;
+        SimulatedClient client = leader.Connect();
+        client.Call("PING");
+
+        Assert.That(client.Call($"RAFT.NODE REMOVE {leader.MemberId}"), Is.EqualTo("OK"));
+        cluster.RunUntil(() => leader.IsRemoved, TimeSpan.FromSeconds(2));
+    }
+
+    private static byte[] Frame(params string[] words) =>
+        Encoding.ASCII.GetBytes($"*{words.Length}\r\n{string.Concat(words.Select(w => $"${w.Length}\r\n{w}\r\n"))}");
+
+    /// <summary>Pauses node 2 until the leader has removed the client's waiter, and runs commands meanwhile.</summary>
+    private void Interrupt(SimulatedClient client, string blocking, params string[] meanwhile)
+    {
+        client.Send(blocking);
+        _cluster.RunUntil(() => _cluster[2].Server.Host.Application.Waiters == 1);
+        _cluster[2].Pause();
+        _cluster.RunUntil(() => _cluster[1].Server.Host.Application.Waiters == 0);
+        foreach (string command in meanwhile)
+            _cluster[1].Call(command);
+
+        _cluster[2].Pause(false);
+    }
+}
