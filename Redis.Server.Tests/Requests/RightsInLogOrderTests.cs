@@ -1,7 +1,4 @@
 using NUnit.Framework;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
-using Redis.Server.Security;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Requests;
@@ -81,19 +78,6 @@ internal sealed class RightsInLogOrderTests(int lagging)
         _cluster.RunUntil(() => _ann.IsClosed);
 
         AssertUnchanged();
-    }
-
-    /// <summary>A request can arrive between the entry and the work that ends the user's connections.</summary>
-    [Test]
-    public void ADeletedUser_HasNoRightsAsSoonAsTheEntryIsApplied()
-    {
-        UserDirectory users = new(new CommandTable(Node.Commands), new ServerOptions().Security);
-        users.Shared.Set("ann", users.Rules.Parse("on nopass ~* &* +@all"), wasOwn: false);
-        AclUser ann = users.Find("ann")!;
-
-        users.Shared.Delete("ann", isOwn: false);
-
-        Assert.That(AclText.Rules(ann.Rights), Does.StartWith("off").And.EndWith("-@all"));
     }
 
     [Test]

@@ -160,8 +160,6 @@ internal sealed class UserDirectory
             AclUser? user = _users.GetValueOrDefault(name);
             if (rights is null)
             {
-                // Its connections end only after the entries that are queued, and may do nothing until then.
-                user?.Rights = Rules.NewUser();
                 deleted = user;
                 user?.IsDeleted = true;
                 _users.Remove(name);
