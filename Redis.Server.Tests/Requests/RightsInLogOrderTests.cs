@@ -80,6 +80,26 @@ internal sealed class RightsInLogOrderTests(int lagging)
         AssertUnchanged();
     }
 
+    /// <summary>Such a node passes requests on to the leader as they are, after checking them by its old users.</summary>
+    [TestCase("ACL SETUSER ann -set")]
+    [TestCase("ACL DELUSER ann")]
+    public void ANodeThatLoadsASnapshot_PassesOnNoRevokedWrite(string change)
+    {
+        SimulatedNode follower = _cluster[lagging + 1];
+        SimulatedClient client = follower.Connect();
+        Assert.That(client.Call("AUTH ann pw"), Is.EqualTo("OK"));
+        follower.StallSnapshotLoading();
+        _cluster.Network.Hold(1, follower.Id);
+        _cluster[1].Call(change);
+        _cluster[1].Compact();
+        _cluster.Network.Reset(1, follower.Id);
+        _cluster.Network.Heal();
+        _cluster.RunUntil(() => follower.IsInstallingSnapshot);
+
+        Assert.That(client.Call("SET k after"), Does.StartWith("-NO"));
+        Assert.That(_cluster[1].Call("GET k"), Is.EqualTo("before"));
+    }
+
     [Test]
     public void ANodeThatStartsFromASnapshot_RefusesTheSameWrites()
     {

@@ -48,4 +48,15 @@ internal sealed class UserHeaders(ClientServices services)
         return header is null || _key.Revision == 0 ? header : UserPayload.Header(
             user, noRevision, services.Users.Shared.TryFind(user, out _) || services.Users.FindOwn(user) is null);
     }
+
+    /// <summary>
+    /// The header for requests that another node has checked. It may have lagged, so they are always checked again, and
+    /// a user that this node does not know has been deleted.
+    /// </summary>
+    public byte[]? OfProxied(string user)
+    {
+        byte[]? own = Of(user);
+        return own is null or [EntryPayload.DefaultUser] ? own : UserPayload.Header(user, revision: -1,
+            isShared: services.Users.Shared.TryFind(user, out _) || services.Users.Find(user) is null);
+    }
 }

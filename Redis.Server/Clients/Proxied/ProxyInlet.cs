@@ -74,7 +74,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         }
 
         client.Identify(user, version);
-        client.Requests.UserHeader = _strange is null ? _userHeaders.OfForwarded(user) : _userHeaders.Of(user);
+        client.Requests.UserHeader = _strange is null ? _userHeaders.OfForwarded(user) : _userHeaders.OfProxied(user);
         byte[]? refusal = _strangers.Count > 0 ? RefusalOf(session) : null;
         foreach (ProxiedRequest request in _requests)
         {
