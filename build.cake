@@ -467,6 +467,7 @@ void PublishServers(IEnumerable<string> names)
         CleanDirectory(build);
         var output = artifacts + Directory("publish") + Directory(platform);
         CleanDirectory(output);
+        DeleteFiles("*/obj/publish.lock.json"); // NuGet refuses an old one in a project that no longer uses lock files
         // The lock files describe the portable build; a published platform adds its runtime, which is not recorded.
         DotNetPublish("Redis.Server/Redis.Server.csproj", new DotNetPublishSettings
         {
@@ -571,6 +572,7 @@ Task("Wine")
 {
     // As a folder, because Wine 8 cannot map assemblies out of a single file. Lua is embedded as in the single file.
     var output = MakeAbsolute(artifacts + Directory("wine"));
+    DeleteFiles("*/obj/publish.lock.json"); // as in PublishServers
     DotNetPublish("Redis.Server/Redis.Server.csproj", new DotNetPublishSettings
     {
         Configuration = configuration,
