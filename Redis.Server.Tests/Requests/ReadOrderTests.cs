@@ -89,6 +89,35 @@ internal sealed class ReadOrderTests
     }
 
     [Test]
+    public void ABlockedCommandThatASnapshotHasServed_IsAnswered()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedClient client = cluster[2].Connect();
+        client.Send("BLPOP jobs 0");
+        cluster.RunFor(50);
+        cluster.Network.Hold(1, 2);
+        cluster[1].Call("RPUSH jobs a");
+        SendSnapshotToNode2(cluster);
+
+        Assert.That(client.Read(), Does.StartWith("-TIMEOUT"));
+    }
+
+    [Test]
+    public void AScriptThatASnapshotInterrupts_IsAnswered()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedClient client = cluster[2].Connect();
+        client.Send("EVAL \"redis.call('INCR', 'n') for i = 1, 5100000 do end return redis.call('INCR', 'n')\" 0");
+        cluster.RunUntil(() => cluster[2].HasBlockedThread); // it waits for the leader's verdict
+        cluster.Network.Hold(1, 2);
+        cluster[1].Call("SET other 1");
+        SendSnapshotToNode2(cluster);
+
+        Assert.That(client.Read(), Does.StartWith("-TIMEOUT"));
+        Assert.That(client.Call("GET n"), Is.EqualTo("2"));
+    }
+
+    [Test]
     public void ReadsThatWaitedForTheirClient_DoNotSeeAHalfLoadedSnapshot()
     {
         const int reads = 60;

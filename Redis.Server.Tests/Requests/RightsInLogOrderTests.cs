@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Shards;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Requests;
@@ -113,6 +114,7 @@ internal sealed class RightsInLogOrderTests(int lagging)
 
         Assert.That(_ann.Read(), Does.StartWith("-NOPERM"));
         AssertUnchanged();
+        Assert.That(_cluster.Nodes.Select(node => node.Server.Context.Shards.Common.Users!.Revision), Has.All.EqualTo(2));
     }
 
     [Test]

@@ -39,6 +39,16 @@ internal sealed class SimulatedTokenTests
     }
 
     [Test]
+    public void ARepeatedGrant_DoesNotUndoALaterRevocation()
+    {
+        const string grant = "RAFT.ONCE t ACL SETUSER ann on +get ~*";
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+
+        Assert.That(cluster[2].Connect().Pipeline(grant, "ACL SETUSER ann -get", grant), Has.All.EqualTo("OK"));
+        Assert.That(cluster[2].Call("ACL DRYRUN ann GET k"), Does.Contain("no permissions"));
+    }
+
+    [Test]
     public void AShorterRetention_HoldsOnANodeThatStartsFromASnapshot()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();

@@ -282,5 +282,5 @@ internal sealed class SnapshotViewTests
 
     private static Gen<byte[][]> Key() => Words.Number(0, 120);
 
-    private static Gen<byte[][]> Database() => Words.Number(0, 2);
+    private static Gen<byte[][]> Database() => Gen.Frequency((2, Words.Number(0, 2)), (1, Words.Number(3, 15)));
 }
