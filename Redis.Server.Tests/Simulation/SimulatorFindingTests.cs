@@ -1,4 +1,7 @@
 using NUnit.Framework;
+using Raft.Core;
+using Redis.Server.Data;
+using Redis.Server.Entries;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -67,6 +70,17 @@ public sealed class SimulatorFindingTests
 
         Assert.That(worker.Call("SET k revoked"), Does.StartWith("-NOPERM"));
         Assert.That(cluster[1].Call("GET k"), Is.EqualTo("allowed"));
+    }
+
+    /// <summary>A leader with little disk space looks for commands in them. In term 10 they contain a line feed.</summary>
+    [Test]
+    public void TheServersOwnEntriesHoldNoCommands()
+    {
+        PayloadCommands commands = new(Workload.Table);
+        IEnumerable<byte[]> payloads = Enumerable.Range(1, 3000)
+            .Select(index => UnblockPayload.Build(new EntryId(10, index), UnblockReason.Disconnected));
+
+        Assert.That(payloads.Count(payload => commands.Any(payload, static _ => true)), Is.Zero);
     }
 
     [Test]

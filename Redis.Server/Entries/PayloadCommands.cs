@@ -105,7 +105,12 @@ internal sealed class PayloadCommands(CommandTable table)
     private static ReadOnlySpan<byte> FramesIn(ReadOnlySpan<byte> payload)
     {
         payload = new Envelope(payload).Request;
-        return payload[0] == EntryPayload.Transaction ? payload[TransactionPayload.Read(payload).FramesAt..] : payload;
+        return payload[0] switch
+        {
+            EntryPayload.Command => payload,
+            EntryPayload.Transaction => payload[TransactionPayload.Read(payload).FramesAt..],
+            _ => default, // the server's own entries are binary, and would parse as inline commands
+        };
     }
 
     private bool TryTake(ref ReadOnlySpan<byte> frames, out Command? command, out CommandArgs args, bool isInside = true)
