@@ -141,11 +141,14 @@ internal static class PeerCodec
         queue.Append(HeaderSize + 8 + 8, message, static (span, in m) =>
         Begin(span, PeerFrame.ReadIndexRequest).Put(m.Term).Put(m.ReadId).End());
 
-    /// <summary>The leader's time follows the message's fields, where earlier releases ignore it.</summary>
-    public static void Write(IFrameQueue queue, in ReadIndexReply message, long leaderTime = 0) =>
-        queue.Append(HeaderSize + 8 + 8 + 8 + 8, (Reply: message, Time: leaderTime), static (span, in m) =>
-        Begin(span, PeerFrame.ReadIndexReply).Put(m.Reply.Term).Put(m.Reply.ReadId).Put(m.Reply.Index)
-            .Put(m.Time).End());
+    /// <summary>The leader's time, unless 0, follows the message's fields, where earlier releases ignore it.</summary>
+    public static void Write(IFrameQueue queue, in ReadIndexReply message, long leaderTime = 0) => queue.Append(
+        HeaderSize + 8 + 8 + 8 + (leaderTime == 0 ? 0 : 8), (Reply: message, Time: leaderTime), static (span, in m) =>
+    {
+        ByteWriter writer =
+            Begin(span, PeerFrame.ReadIndexReply).Put(m.Reply.Term).Put(m.Reply.ReadId).Put(m.Reply.Index);
+        (m.Time == 0 ? writer : writer.Put(m.Time)).End();
+    });
 
     /// <summary>
     /// Length of the frame at the start of the bytes, header included; 0 when more bytes are needed to tell.
