@@ -54,7 +54,7 @@ internal sealed class NodeHealth : IDisposable
             string role = _admission.State is NodeState.Uninitialized or NodeState.Joining ? "none"
                 : _consensus.State.Role == RaftRole.Leader ? "leader"
                 : "follower";
-            string lack = Lack;
+            string lack = CheckReadiness();
             return lack.Length == 0 ? $"{role} ready" : $"{role} {(IsInGracePeriod ? "unready" : "starting")} {lack}";
         }
     }
@@ -92,6 +92,16 @@ internal sealed class NodeHealth : IDisposable
         _ended.Dispose();
     }
 
+    /// <summary>Returns <see cref="Lack"/>. Whoever has seen the node ready can rely on the grace period.</summary>
+    private string CheckReadiness()
+    {
+        string lack = Lack;
+        if (lack.Length == 0)
+            Volatile.Write(ref _readyAt, Platform.TickCount);
+
+        return lack;
+    }
+
     /// <summary>Catches up anew after each of the <see cref="Setbacks"/>: this node may have missed much.</summary>
     private async Task RunAsync(CancellationToken ended)
     {
@@ -106,10 +116,7 @@ internal sealed class NodeHealth : IDisposable
                 else if (_caughtUpAfter != changes && HasRole && await IsPromptAsync(ended).ConfigureAwait(false))
                     Volatile.Write(ref _caughtUpAfter, changes);
 
-                bool isReady = Lack.Length == 0;
-                if (isReady)
-                    Volatile.Write(ref _readyAt, Platform.TickCount);
-
+                bool isReady = CheckReadiness().Length == 0;
                 await Task.WhenAny(changed.Task, Platform.Delay(isReady ? PauseWhenReady : Pause, ended))
                     .ConfigureAwait(false);
                 ended.ThrowIfCancellationRequested();
