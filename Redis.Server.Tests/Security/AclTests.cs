@@ -50,6 +50,8 @@ internal sealed class AclTests : SingleNode
         using TestClient user = await LoginAsync("leaving", "~*", "+@all");
         using TestClient blocked = await LoginAsync("leaving");
         await blocked.SendAsync(TestClient.Encode(new Request("BLPOP", "never", "0")));
+        await Eventually.TrueAsync("BLPOP to wait", async () =>
+            (await _admin.AskAsync("INFO", "clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
         Assert.That(await _admin.AskAsync("ACL", "DELUSER", "leaving", "nobody"), Is.EqualTo(":1"));
         Assert.That(await user.IsClosedAsync());
         Assert.That(await blocked.IsClosedAsync());
