@@ -34,6 +34,7 @@ public sealed class AvailabilityTests
     [TestCase("stalled 1")]
     [TestCase("stall 1 500", "run 5", "stalled 1")]
     [TestCase("disconnect 2 1", "disconnect 3 1")]
+    [Category("Long")]
     public void WritesGoOn(params string[] steps) =>
         Assert.That(LongestPause(steps), Is.LessThanOrEqualTo(Bound), "milliseconds without a write");
 

@@ -74,6 +74,7 @@ internal sealed class PublishedProgramTests
 
     /// <summary>The native library of the script engine is found, wherever it is, by a user without a home.</summary>
     [Test]
+    [Category("Long")]
     public async Task Scripts_Run_WithoutAHomeDirectory()
     {
         TestNode node = new(Directory.CreateTempSubdirectory("home").FullName);

@@ -10,7 +10,7 @@ namespace Redis.Server.Tests.Oracle;
 /// Every family alone and all of them mixed: generated sequences give the same replies and leave the same dataset as a
 /// real redis-server, in RESP2 and RESP3. A failure prints the shrunk sequence as redis-cli lines and FsCheck's seed.
 /// </summary>
-[TestFixture(OracleRelease.Redis70, 20)]
+[TestFixture(OracleRelease.Redis70, 5)]
 [TestFixture(OracleRelease.Redis70, 400, Category = "Long")]
 [TestFixture(OracleRelease.Redis88, 400, Category = "Long")]
 internal sealed class DifferentialTests(OracleRelease release, int runs)

@@ -52,8 +52,8 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
         ("XPENDING stream group", "[:1, $1-1, $1-1, [[$consumer, $1]]]"),
     ];
 
-    [TestCase("5397305", "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
-    [TestCase("9b962ff", "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
+    [TestCase("5397305", "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false, Category = "Long")]
+    [TestCase("9b962ff", "9a54c48c06a105a469f109b567095ffa61a85a5e", true, Category = "Long")]
     [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
     public async Task DataOfAReleasedVersion_OpensWhole(string commit, string digest, bool hasMore)
     {

@@ -48,6 +48,7 @@ internal sealed class AcceptedThereTests() : FreshCluster(0)
     }
 
     [Test]
+    [Category("Long")]
     public async Task WhatThisServerDoesNotHave_IsNamed_BeforeAnythingHasChanged()
     {
         using PretendedMaster old = new(output =>

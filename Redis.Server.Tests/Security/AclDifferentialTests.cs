@@ -22,6 +22,7 @@ internal sealed class AclDifferentialTests : SingleNode
     ];
 
     [Test]
+    [Category("Long")]
     public async Task GeneratedRules_GiveTheSame([Values(2, 3)] int version)
     {
         using OracleConnection oracle = OracleServer.Connect(version);

@@ -15,6 +15,7 @@ internal sealed class AgreementTests
     private const int Steps = 60;
 
     [FsCheck.NUnit.Property(MaxTest = 10)]
+    [Category("Long")]
     public void Groups_agree_once_all_can_talk(int seed) => Check(seed);
 
     [Category("Long")]

@@ -17,6 +17,7 @@ internal sealed class ConversationTests : SingleNode
             .Select(path => Path.GetRelativePath(Folder, path)).Order(StringComparer.Ordinal);
 
     [TestCaseSource(nameof(Subjects))]
+    [Category("Long")]
     public async Task IsAnsweredAsByNewerRedis(string subject)
     {
         string[] written =

@@ -50,6 +50,7 @@ public sealed class NodeSimulationTests
 
     /// <summary>Connections that end again and again, as behind a device that drops them, cost leaders but not service.</summary>
     [Test]
+    [Category("Long")]
     public void ResetsOfConnections_DoNotStopTheCluster([Range(1, 5)] int seed)
     {
         using NodeWorld world = new(new NodeWorldSettings(seed) { FaultInterval = 0 });

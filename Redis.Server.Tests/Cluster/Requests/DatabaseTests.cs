@@ -90,6 +90,7 @@ internal sealed partial class DatabaseTests() : SharedCluster(
     }
 
     [Test]
+    [Category("Long")]
     public async Task EveryNode_KeepsThem_ThroughSnapshots_Restarts_AndOtherLeaders()
     {
         TestNode leader = await Cluster.LeaderAsync();

@@ -12,6 +12,7 @@ internal sealed class BackupArchiveTests
     private static readonly DateTimeOffset Time = new(2026, 7, 31, 4, 15, 0, TimeSpan.Zero);
 
     [Test]
+    [Category("Long")]
     public void What_was_written_is_read_again()
     {
         byte[][] files = [FileOf(3), FileOf(3 << 20)];
