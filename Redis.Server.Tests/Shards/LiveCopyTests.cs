@@ -23,6 +23,7 @@ internal sealed class LiveCopyTests
         "XRANGE key - + | XINFO GROUPS key | XPENDING key g")]
     [TestCase("HSET key new new", "EVAL redis.call('HSET',KEYS[1],ARGV[1],'e')return(redis.call('HLEN',KEYS[1])) 1 key new"
         + " | PEXPIRE key 1000000 | PERSIST key | PEXPIRE key 2000000")]
+    [Category("Long")]
     public void They_arrive_as_they_are(string fill, string changes, string reads = "")
     {
         int slot = KeySlot.Of("slot"u8);
