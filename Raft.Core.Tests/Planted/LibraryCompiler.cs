@@ -12,9 +12,9 @@ internal sealed class LibraryCompiler(string source, string project, string dest
         "-p:TreatWarningsAsErrors=false -p:RunAnalyzers=false -p:GenerateDocumentationFile=false";
 
     // What design-time builds of an editor ask for: the compiler's arguments, whether or not anything changed, and no
-    // compilation.
+    // compilation. Without PrepareResources they lack the server's embedded files.
     private const string QueryOptions =
-        "-t:Compile -p:NonExistentFile=none -p:SkipCompilerExecution=true -p:ProvideCommandLineArgs=true -getItem:CscCommandLineArgs -getProperty:RoslynTargetsPath";
+        "-t:PrepareResources,Compile -p:NonExistentFile=none -p:SkipCompilerExecution=true -p:ProvideCommandLineArgs=true -getItem:CscCommandLineArgs -getProperty:RoslynTargetsPath";
 
     private IReadOnlyList<string>? _compilation;
 
