@@ -1,6 +1,6 @@
 namespace Redis.Server.Scripting;
 
-/// <summary>The name of a chunk in the compiler's messages (luaO_chunkid, MAXSRC).</summary>
+/// <summary>Formats a chunk name for compiler messages, as Lua 5.1 does (luaO_chunkid, MAXSRC).</summary>
 internal static class ChunkNames
 {
     private const int Longest = 80;
@@ -11,7 +11,7 @@ internal static class ChunkNames
             return name[1..];
         int end = name.AsSpan().IndexOfAny('\r', '\n');
         string line = end < 0 ? name : name[..end];
-        const int Room = Longest - 17; // [string "..."] with a blank on each side and the end of C's text
+        const int Room = Longest - 17; // reserves space for [string "..."], two spaces and the terminating NUL
         return end < 0 && line.Length <= Room
             ? $"[string \"{line}\"]" : $"[string \"{line[..Math.Min(line.Length, Room)]}...\"]";
     }

@@ -4,7 +4,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>FCALL and FUNCTION.</summary>
+/// <summary>Implements FCALL, FCALL_RO and the FUNCTION subcommands.</summary>
 internal static class FunctionCommands
 {
     private const CommandFlags Changes = CommandFlags.NoScript | CommandFlags.Write;
@@ -84,7 +84,8 @@ internal static class FunctionCommands
     }
 
     /// <summary>
-    /// The library, if it came from another group: cluster clients load it into each (<c>CommonItems</c>).
+    /// Returns the library with this code if another shard group has already propagated it here (<c>CommonItems</c>).
+    /// Cluster clients load a library into every group, and that load must not fail with "already exists".
     /// </summary>
     private static FunctionLibrary? IsThereAlready(CommandContext context, byte[] code) =>
         context.Scripts.Libraries.Find(code) is { } same

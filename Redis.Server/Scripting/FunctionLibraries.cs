@@ -5,37 +5,38 @@ using Redis.Server.Scripting.Language;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>A library of functions.</summary>
-/// <param name="Name">As its first line says.</param>
-/// <param name="Code">With that line.</param>
-/// <param name="CodeStart">Where the line ends.</param>
-/// <param name="Compiled">All of it.</param>
-/// <param name="Functions">What it registers.</param>
+/// <summary>A loaded function library.</summary>
+/// <param name="Name">The library name from the shebang line.</param>
+/// <param name="Code">The source, including the shebang line.</param>
+/// <param name="CodeStart">The offset at which the shebang line ends.</param>
+/// <param name="Compiled">The Lua registry reference of the whole compiled library.</param>
+/// <param name="Functions">The functions that the library registers.</param>
 internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart, int Compiled,
     IReadOnlyList<RegisteredFunction> Functions)
 {
-    /// <summary>By function, what a call runs, once it has been needed.</summary>
+    /// <summary>The compiled code that each function needs, by function name. Filled on the first call.</summary>
     public Dictionary<string, int> Parts { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>Letters of the parts that are compiled.</summary>
+    /// <summary>The total source size of <see cref="Parts"/>, excluding whitespace.</summary>
     public long PartBytes { get; set; }
 }
 
 /// <summary>
-/// The function libraries, which are part of the replicated state. A library's code runs again for each call of one of
-/// its functions, so that its variables cannot make nodes differ: as much of it as the function needs.
+/// The function libraries, which are part of the replicated state. Every FCALL re-executes the top-level code that its
+/// function needs, so that library variables carry no state between calls and cannot make replicas diverge.
 /// </summary>
 internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPart
 {
-    // The name as a string, an object, an entry in a table.
+    // Estimated overhead per library or function: the name string, the object and the dictionary entry.
     private const int EntryBytes = 200;
 
-    // Functions that share much code have it in each of their parts.
+    // Shared code is compiled into every part that uses it, so a library's cached parts are limited to this multiple of
+    // its source size.
     private const int PartsByCode = 4;
     private const int LeastPartBytes = 1 << 20;
 
     private readonly SortedDictionary<string, FunctionLibrary> _libraries = new(StringComparer.Ordinal);
-    // as in Redis
+    // Function names are case-insensitive, as in Redis.
     private readonly ConcurrentDictionary<string, (FunctionLibrary Library, RegisteredFunction Function)> _functions =
         new(StringComparer.OrdinalIgnoreCase);
     private long _bytes;
@@ -43,25 +44,25 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
 
     public IReadOnlyCollection<FunctionLibrary> All => _libraries.Values;
 
-    /// <summary>Any thread.</summary>
+    /// <summary>The number of registered functions. Thread-safe.</summary>
     public int FunctionCount => _functions.Count;
 
-    /// <summary>Any thread.</summary>
+    /// <summary>The number of libraries. Thread-safe.</summary>
     public int Count => Volatile.Read(ref _count);
 
-    /// <summary>Bytes of the libraries' texts and of what is kept with each library and function. Any thread.</summary>
+    /// <summary>The estimated memory use of all libraries: source plus overhead. Thread-safe.</summary>
     public long Bytes => Volatile.Read(ref _bytes);
 
-    /// <summary>A function and its library. Any thread.</summary>
+    /// <summary>Finds a function and its library by function name. Thread-safe.</summary>
     public (FunctionLibrary Library, RegisteredFunction Function)? Find(ReadOnlySpan<byte> function) =>
         _functions.TryGetValue(Encoding.Latin1.GetString(function), out (FunctionLibrary, RegisteredFunction) found)
             ? found : null;
 
-    /// <summary>The library of exactly this code, or null.</summary>
+    /// <summary>Finds the library whose source equals <paramref name="code"/>.</summary>
     public FunctionLibrary? Find(byte[] code) =>
         _libraries.Values.FirstOrDefault(library => library.Code.AsSpan().SequenceEqual(code));
 
-    /// <summary>The compiled code that a call of a function runs.</summary>
+    /// <summary>Returns the compiled part of the library that a function needs, compiling it on first use.</summary>
     public int PartFor(FunctionLibrary library, string function)
     {
         if (library.Parts.TryGetValue(function, out int part))
@@ -80,17 +81,14 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
         return part;
     }
 
-    /// <summary>Loads a library; null with an error.</summary>
-    /// <param name="code">With its header.</param>
-    /// <param name="replaces">Whether a library of the same name goes.</param>
-    /// <param name="error">Why not.</param>
+    /// <summary>Loads a library from source that includes the shebang line. Returns null on error.</summary>
     public FunctionLibrary? Load(byte[] code, bool replaces, out string error) => Load(code, replaces, out error, out _);
 
-    /// <summary>The same.</summary>
-    /// <param name="code">With its header.</param>
-    /// <param name="replaces">Whether a library of the same name goes.</param>
-    /// <param name="error">Why not.</param>
-    /// <param name="rival">The library that has one of its functions already, if that is why.</param>
+    /// <summary>Loads a library, and reports a conflict with another library. Returns null on error.</summary>
+    /// <param name="code">The source, including the shebang line.</param>
+    /// <param name="replaces">Whether to replace an existing library of the same name.</param>
+    /// <param name="error">The error reply, if loading failed.</param>
+    /// <param name="rival">The library that already defines one of the functions, if that caused the failure.</param>
     public FunctionLibrary? Load(byte[] code, bool replaces, out string error, out string? rival) =>
         Load(code, replaces, isRequested: true, out error, out rival);
 
@@ -145,7 +143,7 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
         Volatile.Write(ref _bytes, 0);
     }
 
-    /// <summary>Loads all of these libraries or, with an error, none.</summary>
+    /// <summary>Loads the libraries atomically: on error, the previous libraries are restored.</summary>
     public bool TryRestore(List<byte[]> codes, bool flushes, bool replaces, out string error)
     {
         FunctionLibrary[] before = [.. All];
@@ -155,7 +153,7 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
         {
             if (Load(code, replaces, out error) is not null)
                 continue;
-            error = error.Replace("'", "", StringComparison.Ordinal); // Redis's error has no quotes here
+            error = error.Replace("'", "", StringComparison.Ordinal); // Redis omits the quotes in FUNCTION RESTORE
             Clear();
             foreach (FunctionLibrary library in before)
                 Load(library.Code, replaces: false, isRequested: false, out _, out _);

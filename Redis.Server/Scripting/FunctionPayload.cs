@@ -3,8 +3,8 @@ using Redis.Server.Data;
 namespace Redis.Server.Scripting;
 
 /// <summary>
-/// What FUNCTION DUMP gives and RESTORE takes: libraries as in an RDB file, RDB version (2), CRC-64 (8). The same bytes
-/// as redis-server's.
+/// The payload of FUNCTION DUMP and FUNCTION RESTORE, byte-compatible with Redis: the libraries in RDB encoding, then
+/// the RDB version (2 bytes) and a CRC-64 (8 bytes).
 /// </summary>
 internal sealed class FunctionPayload : IDisposable
 {
@@ -22,7 +22,7 @@ internal sealed class FunctionPayload : IDisposable
         return _output.Written;
     }
 
-    /// <summary>The code of each library; false with an error.</summary>
+    /// <summary>Extracts the source of each library. Returns false with an error reply for a bad payload.</summary>
     public static bool TryRead(ReadOnlySpan<byte> payload, CommandContext context, out List<byte[]> codes,
         out string error)
     {

@@ -1,30 +1,34 @@
 namespace Redis.Server.Scripting;
 
-/// <summary>What a script that runs long asks of its node. Application's turn.</summary>
+/// <summary>The services that a long-running script needs from its node. Called on the apply thread.</summary>
 internal interface IScriptHost
 {
     /// <summary>busy-reply-threshold in milliseconds.</summary>
     long BusyThreshold { get; }
 
-    /// <summary>Whether this node leads: it alone can have a replicated script killed.</summary>
+    /// <summary>Whether this node is the leader. Only the leader can kill a replicated script.</summary>
     bool Leads { get; }
 
-    /// <summary>Whether the script may go on; answers when that is decided.</summary>
-    /// <param name="entry">The entry that it is in.</param>
-    /// <param name="number">Counts its questions.</param>
+    /// <summary>Blocks until the log decides whether the paused script may continue.</summary>
+    /// <param name="entry">The index of the log entry that runs the script.</param>
+    /// <param name="number">The sequence number of this decision within the entry.</param>
     ScriptVerdict AskVerdict(long entry, int number);
 
     /// <summary>
-    /// What all nodes take for the answer to a question about the node: the leader's. Null: the script does not count.
+    /// Blocks until the log supplies the leader's reply to a node-local command, so that the script sees the same reply
+    /// on every replica.
     /// </summary>
-    /// <param name="entry">The entry that it is in.</param>
-    /// <param name="number">Counts its questions.</param>
-    /// <param name="own">What this node says.</param>
+    /// <param name="entry">The index of the log entry that runs the script.</param>
+    /// <param name="number">The sequence number of this decision within the entry.</param>
+    /// <param name="own">This node's reply, which is proposed if the node is the leader.</param>
+    /// <returns>The leader's reply, or null if the script has been abandoned.</returns>
     byte[]? AskReply(long entry, int number, byte[] own);
 
-    /// <summary>Answers others; told whether this is the first time for this script.</summary>
+    /// <summary>
+    /// Serves other clients while the script runs. <paramref name="isFirst"/> is true on the first call for a script.
+    /// </summary>
     void ServeOthers(bool isFirst);
 
-    /// <summary>The words of the command that runs the script.</summary>
+    /// <summary>Returns the name and arguments of the command that started the script.</summary>
     IReadOnlyList<byte[]> CommandWords();
 }

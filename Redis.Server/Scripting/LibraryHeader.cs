@@ -1,9 +1,9 @@
 namespace Redis.Server.Scripting;
 
-/// <summary>The first line of a function library: "#!lua name=mylib".</summary>
+/// <summary>Parses the shebang line of a function library, such as "#!lua name=mylib".</summary>
 internal static class LibraryHeader
 {
-    /// <summary>Reads it; false with an error.</summary>
+    /// <summary>Reads the library name and the offset of the code. Returns false with an error reply.</summary>
     public static bool TryRead(ReadOnlySpan<byte> code, out string name, out int codeStart, out string error)
     {
         name = "";

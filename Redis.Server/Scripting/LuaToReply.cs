@@ -3,15 +3,15 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>Turns what a script returns into a reply, as Redis does (luaReplyToRedisReply).</summary>
+/// <summary>Converts a script's return value to a RESP reply, as Redis does (luaReplyToRedisReply).</summary>
 /// <param name="lua">The script's stack.</param>
-/// <param name="reply">The client's reply, in its own protocol.</param>
-/// <param name="version">The protocol that the script chose by redis.setresp.</param>
+/// <param name="reply">The writer for the client's reply, in the client's RESP version.</param>
+/// <param name="version">The RESP version that the script selected with redis.setresp.</param>
 internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
 {
     private const int MaxDepth = 2000;
 
-    // A table that contains itself twice would be written 2^2000 times.
+    // Limits how often MaxDepth may be hit. Otherwise a table that contains itself twice is written 2^2000 times.
     private const int MostTooDeep = 10_000;
     private const int LongestReply = 512 << 20;
 
@@ -71,7 +71,7 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
         lua.Pop();
     }
 
-    /// <summary>The table stays on top of the stack.</summary>
+    /// <summary>Writes the table on top of the stack without popping it.</summary>
     private void WriteTable(int depth)
     {
         if (TryWriteSpecial(depth))
@@ -81,7 +81,7 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
     }
 
     /// <summary>
-    /// Writes a table that has one of the special fields (err, ok, double, …); the field is then on top.
+    /// Writes the table if it has a special field (err, ok, double, …), and leaves that field on top of the stack.
     /// </summary>
     private bool TryWriteSpecial(int depth)
     {
@@ -102,7 +102,10 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
         return true;
     }
 
-    /// <summary>Writes an error with the text on top. If a command raised it, it has been counted already.</summary>
+    /// <summary>
+    /// Writes the string on top of the stack as an error. An error that a command raised is not counted again in the
+    /// error statistics.
+    /// </summary>
     private void WriteError()
     {
         bool isCounted = lua.GetField(-2, "ignore_error_stats_update"u8) == LuaType.Boolean && lua.IsTrue(-1);
@@ -113,11 +116,11 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
             reply.Error(BeforeZero(lua.Bytes(-1)));
     }
 
-    /// <summary>The text up to its first zero byte, where C's strings end.</summary>
+    /// <summary>Truncates the text at its first NUL byte, as Redis's C code does.</summary>
     public static ReadOnlySpan<byte> BeforeZero(ReadOnlySpan<byte> text) =>
         text.IndexOf((byte)0) is >= 0 and int end ? text[..end] : text;
 
-    /// <summary>Leaves the field on top if it is there.</summary>
+    /// <summary>Pushes a field of the table on top of the stack if the field has the given type.</summary>
     private bool HasField(ReadOnlySpan<byte> name, LuaType type)
     {
         if (lua.GetField(-1, name) == type)
@@ -182,7 +185,10 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
         reply.EndDeferred(place, '~', count);
     }
 
-    /// <summary>The table on top has to have both fields; otherwise it is popped.</summary>
+    /// <summary>
+    /// Writes the table on top of the stack as a verbatim string. Pops the table and returns false if it lacks the
+    /// "format" or "string" field.
+    /// </summary>
     private bool TryWriteVerbatim()
     {
         bool isWhole = lua.GetField(-1, "format"u8) == LuaType.String & lua.GetField(-2, "string"u8) == LuaType.String;
@@ -199,7 +205,7 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
         return isWhole;
     }
 
-    /// <summary>C prints "not a number" with its sign, which on x86 is mostly a minus.</summary>
+    /// <summary>Writes a double. Redis 7.0 prints NaN with its sign, which is usually negative on x86.</summary>
     private void WriteDouble(double value)
     {
         if (double.IsNaN(value) && reply.Speaks70)

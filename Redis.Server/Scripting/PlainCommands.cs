@@ -4,8 +4,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Scripting;
 
 /// <summary>
-/// Commands that are not about data and that scripts may call, because their answer is the same on every node. TIME is
-/// the entry's time, and the leader's for a read.
+/// Commands that access no data and that scripts may call because their reply is the same on every replica. TIME
+/// returns the log entry's timestamp, or the leader's time in a read-only call.
 /// </summary>
 internal static class PlainCommands
 {
@@ -22,8 +22,8 @@ internal static class PlainCommands
                 reply.BulkInteger(context.TimeOfDay % 1000 * 1000);
                 break;
             case "wait" or "waitaof":
-                // Nothing waits in a script, and how many nodes have the entry on disk differs from moment to moment: a
-                // majority has, or it would not be applied.
+                // A script cannot block, and the number of replicas that have persisted the entry is not deterministic.
+                // Report a majority, which is guaranteed because the entry is committed.
                 if (WaitArguments.TryParse(args, context.Now, reply, out WaitArguments wanted))
                     wanted.Reply(reply, isLocal: true, context.Majority - 1);
                 break;

@@ -1,5 +1,5 @@
--- What Redis's scripts find: Lua 5.1's libraries on top of Lua 5.4's, and Redis's own, in tables that cannot be changed.
--- Functions of "raw" are the server's. They never raise an error: they answer FAIL and what to raise.
+-- Builds the script environment: Lua 5.1's standard library on top of Lua 5.4, and Redis's libraries, all read-only.
+-- "raw" holds the server's managed functions. They never raise an error; they return FAIL followed by the error.
 local raw, FAIL = ...
 
 local type, error, next, select, rawget, rawset, rawequal = type, error, next, select, rawget, rawset, rawequal
@@ -12,13 +12,13 @@ local running = coroutine.running
 
 local READONLY = "Attempt to modify a readonly table"
 
--- An error with the place in the script before it.
+-- Raises an error prefixed with the calling script's location.
 local function fail(message)
   local place, is_method, name = raw.where()
   local argument, rest = native.string.match(message, "^(bad argument #%d+ to )'[%w_]+'(.*)$")
   if argument and name ~= "" then message = argument .. "'" .. name .. "'" .. rest end
   if is_method then
-    -- As Lua 5.1 counts: the object before the colon is no argument.
+    -- Lua 5.1 does not count self when it numbers the arguments of a method call.
     local index, rest = native.string.match(message, "^bad argument #(%d+)(.*)$")
     if index == "1" then
       message = "calling " .. native.string.match(rest, "'.-'") .. " on bad self" .. native.string.match(rest, "^ to '.-'(.*)$")
@@ -38,12 +38,12 @@ local function check(...)
   return ...
 end
 
--- A function of ours as scripts see it.
+-- Wraps a managed function so that a FAIL result raises a Lua error.
 local function checked(f)
   return function(...) return check(f(...)) end
 end
 
--- Readonly tables: scripts get an empty one that shows the real one.
+-- Scripts see a read-only table through an empty proxy. "real" maps each proxy to its underlying table.
 local real = {}
 local function refuse() fail(READONLY) end
 local function readonly(t)
@@ -57,9 +57,9 @@ local function bad_argument(index, name, expected, ...)
   fail(native_format("bad argument #%d to '%s' (%s expected, got %s)", index, name, expected, got))
 end
 
--- Numbers and texts
+-- Numbers and strings
 
-local ids, next_id -- no addresses: they are not the same on every system
+local ids, next_id -- tostring prints sequential ids, because real addresses differ between replicas
 
 local function number_text(n)
   if n ~= n then return "-nan" end
@@ -67,7 +67,7 @@ local function number_text(n)
 end
 
 local function identity(v, kind)
-  -- Made when it is needed: what a script makes must not depend on the script before it.
+  -- Created on first use in each script, so that a script's allocations do not depend on the previous script.
   ids = ids or {}
   local id = ids[v]
   if not id then
@@ -95,7 +95,7 @@ local function tostring(...)
   return identity(v, kind)
 end
 
--- Operands of '..' that are no text: what becomes of them is decided when all operands have been evaluated, as in Lua 5.1.
+-- Marks a wrapped operand of '..'. As in Lua 5.1, its metamethod or error waits until all operands are evaluated.
 local pending = {}
 
 local function concat_operand(v, name)
@@ -125,7 +125,7 @@ function pending.__concat(left, right)
   fail("attempt to concatenate a " .. type(a) .. " value")
 end
 
--- A text that is a number, as C's strtod takes it. Lua 5.4 would read hexadecimal numbers as integers of 64 bits.
+-- Converts a value to a number as strtod does. Lua 5.4 would read hexadecimal strings as 64-bit integers.
 local function to_number(v)
   if type(v) == "number" then return v + 0.0 end
   if type(v) ~= "string" then return nil end
@@ -133,7 +133,7 @@ local function to_number(v)
   return n and n + 0.0 or raw.number(v)
 end
 
--- Of count arguments, or as many as there have to be.
+-- Checks a number argument. "count" is the number of arguments passed, and distinguishes nil from "no value".
 local function number_argument(index, name, v, count)
   if type(v) == "number" then return v end
   local n = to_number(v)
@@ -142,7 +142,7 @@ local function number_argument(index, name, v, count)
   fail(native_format("bad argument #%d to '%s' (number expected, got %s)", index, name, got))
 end
 
--- Towards zero, as C casts.
+-- Truncates toward zero, like a C cast.
 local function truncate(n)
   if n ~= n or n >= 0x1p63 or n < -0x1p63 then return math.mininteger end
   return tointeger(n >= 0 and floor(n) or -floor(-n))
@@ -161,7 +161,7 @@ local function tonumber(...)
   return raw.number(v, base)
 end
 
--- A step of 0 goes on forever, or not at all, as a negative one does that is too small to change anything.
+-- Converts a 'for' bound or step. Lua 5.4 rejects a step of 0; a tiny negative step behaves as 0 does in Lua 5.1.
 local function bound(v, is_step)
   if is_step then
     v = to_number(v) or v
@@ -177,7 +177,7 @@ local function modulo_of(v)
   return meta and rawget(meta, "__mod")
 end
 
--- '%' as Lua 5.1 computes it, rounding as it goes; the names are those of the operands, or empty.
+-- Computes '%' with Lua 5.1's formula and rounding. "left" and "right" name the operands in errors, or are empty.
 local function modulo(a, b, left, right)
   if math_type(a) == "float" and math_type(b) == "float" then return a - a // b * b end
   local x, y = to_number(a), to_number(b)
@@ -197,7 +197,7 @@ local function text_argument(index, name, v, count)
   fail(native_format("bad argument #%d to '%s' (string expected, got %s)", index, name, got))
 end
 
--- Errors in the words of Lua 5.1
+-- Error messages in Lua 5.1's wording
 
 local function fix(message)
   if type(message) ~= "string" then return message end
@@ -219,7 +219,7 @@ local function after_resume(ok, e, ...)
   return false, fix(e)
 end
 
--- Functions of string operands in arithmetic: no integers.
+-- Builds an arithmetic metamethod for strings, which converts the operands to floats, never to integers.
 local function arithmetic(operate)
   return function(a, b)
     local x, y = to_number(a), to_number(b)
@@ -232,7 +232,7 @@ local function arithmetic(operate)
   end
 end
 
--- ipairs of a table with a metatable: Lua 5.1 does not ask it.
+-- The ipairs iterator for a table with a metatable. Lua 5.1 ignores __index here.
 local function next_raw(t, i)
   i = i + 1
   local v = rawget(t, i)
@@ -241,7 +241,7 @@ end
 
 local next_item, next_pair = raw.box((native_ipairs({}))), raw.box(next)
 
-local script_thread -- the coroutine in which the script runs, which the script takes for none
+local script_thread -- the coroutine that runs the script; to the script it looks like the main thread
 
 local MAX_STACK <const> = 8000 -- LUAI_MAXCSTACK of Lua 5.1
 local collector_answers = { collect = 0.0, stop = 0.0, restart = 0.0, count = 64.0, step = false, setpause = 200.0, setstepmul = 200.0 }
@@ -264,7 +264,7 @@ local base = {
     fail(message)
   end,
   collectgarbage = function(what)
-    -- The collector's state is each node's own: scripts see none of it.
+    -- The collector's state differs between replicas, so scripts get constant results.
     what = what == nil and "collect" or text_argument(1, "collectgarbage", what)
     local answer = collector_answers[what]
     if answer == nil then fail("bad argument #1 to 'collectgarbage' (invalid option '" .. what .. "')") end
@@ -302,7 +302,7 @@ local base = {
     return next_pair, real[t] or t, nil
   end,
   pcall = function(...)
-    if select("#", ...) == 0 then return false, "attempt to call a boolean value" end -- Redis's own pcall
+    if select("#", ...) == 0 then return false, "attempt to call a boolean value" end -- as Redis's pcall does
     return after_pcall(native_pcall(...))
   end,
   xpcall = function(...)
@@ -336,7 +336,7 @@ local base = {
     if real[t] then error(READONLY, 0) end
     if meta ~= nil and type(meta) ~= "table" or select("#", ...) == 1 then fail("bad argument #2 to 'setmetatable' (nil or table expected)") end
     if meta == nil then return native_setmetatable(t, nil) end
-    -- Finalizers and weak tables would show when a node collects garbage.
+    -- Finalizers and weak tables are disabled, because they would expose the timing of garbage collection.
     local gc, mode = rawget(meta, "__gc"), rawget(meta, "__mode")
     if gc ~= nil or mode ~= nil then
       rawset(meta, "__gc", nil)
@@ -360,7 +360,7 @@ local base = {
   end,
 }
 
--- Turns the text of a translated script into its function.
+-- Passes the translator's helpers to a compiled chunk, which returns the script's function.
 local function make(chunk)
   local function arg_table(...) return { n = select("#", ...) + 0.0, ... } end
   local function pass(...) return ... end
@@ -405,13 +405,13 @@ local function quote(text)
   return '"' .. quoted .. '"'
 end
 
--- What C's sprintf leaves of a text.
+-- Truncates a string at its first NUL byte, as sprintf does.
 local function before_zero(text)
   local zero = native_find(text, "\0", 1, true)
   return zero and native_sub(text, 1, zero - 1) or text
 end
 
--- Flags that C ignores and Lua 5.4 refuses.
+-- Format flags that C ignores but Lua 5.4 rejects, by conversion.
 local ignored_flags = { d = "#", i = "#", c = "[+ #0.]", s = "[+ #0]", x = "[+ ]", X = "[+ ]", o = "[+ ]" }
 
 local function format_one(spec, kind, index, v)
@@ -429,7 +429,7 @@ local function format_one(spec, kind, index, v)
   if kind == "q" then return quote(text_argument(index, "format", v, index)) end
   local n = number_argument(index, "format", v, index)
   if kind == "d" or kind == "i" then return native_format(native_sub(spec, 1, -2) .. "d", truncate(n)) end
-  if kind == "c" then return before_zero(native_format(spec, n >= -0x1p31 and n < 0x1p31 and truncate(n) & 255 or 0)) end -- as C makes an int
+  if kind == "c" then return before_zero(native_format(spec, n >= -0x1p31 and n < 0x1p31 and truncate(n) & 255 or 0)) end -- cast to int as in C
   if kind == "u" or kind == "o" or kind == "x" or kind == "X" then
     local i = n >= 0x1p64 and 0 or n >= 0x1p63 and truncate(n - 0x1p64) or truncate(n)
     if kind ~= "u" then return native_format(spec, i) end
@@ -476,7 +476,7 @@ local function format(...)
   return native.table.concat(result)
 end
 
--- string.gsub with a function or table: the server finds the matches, what they become is decided here.
+-- string.gsub with a function or table replacement. Managed code finds the matches; this function replaces them.
 local function gsub_with(text, pattern, replacement, limit)
   local parts, n, count, position = {}, 0, 0.0, 1
   local is_table = type(replacement) == "table"
@@ -607,7 +607,7 @@ string_meta.__idiv = nil
 
 -- table
 
--- Lua 5.1's own quicksort: what an unstable sort does with equals has to be the same as in Redis, and on every node.
+-- Lua 5.1's quicksort. It is unstable, and equal elements must end up in the same order as in Redis on every replica.
 local function default_less(a, b) return a < b end
 
 local function sort_range(t, low, high, less)
@@ -742,7 +742,7 @@ local function pass_number(name, f)
   return function(...) return f(number_argument(1, name, (...), select("#", ...))) + 0.0 end
 end
 
--- The second is looked at first, as by the compiler of Redis's own Lua.
+-- Checks the second argument first, to match the evaluation order of Redis's compiled Lua.
 local function two_numbers(name, ...)
   local a, b = ...
   local count = select("#", ...)
@@ -750,7 +750,7 @@ local function two_numbers(name, ...)
   return number_argument(1, name, a, count) + 0.0, b + 0.0
 end
 
--- To a whole number, which keeps its sign when it is 0.
+-- Builds math.floor or math.ceil, preserving the sign of a zero result.
 local function rounding(name, f)
   local round = pass_number(name, f)
   return function(...)
@@ -845,7 +845,7 @@ local coroutines = {
   end,
 }
 
--- bit: 32 bits, signed, as LuaBitOp
+-- bit: signed 32-bit operations, compatible with LuaBitOp
 
 local function bits(index, name, ...)
   local n = number_argument(index, name, (...), index - 1 + select("#", ...))
@@ -900,7 +900,7 @@ local bit = {
 -- redis
 
 local function error_table(message)
-  message = native.string.match(message, "^[^\0]*") -- where C sees the end of a text
+  message = native.string.match(message, "^[^\0]*") -- Redis stops at a NUL byte
   if native_sub(message, 1, 1) == "-" then message = native_sub(message, 2) end
   message = native.string.match(message, "^(.-)[\r\n]*$")
   local code, text = native.string.match(message, "^([^ ]*) [\r\n]*(.*)$")
@@ -912,7 +912,7 @@ local function wrong_field() return { err = "ERR wrong number or type of argumen
 local constants = {
   LOG_DEBUG = 0.0, LOG_VERBOSE = 1.0, LOG_NOTICE = 2.0, LOG_WARNING = 3.0,
   REPL_NONE = 0.0, REPL_AOF = 1.0, REPL_SLAVE = 2.0, REPL_REPLICA = 2.0, REPL_ALL = 3.0,
-  REDIS_VERSION = "", REDIS_VERSION_NUM = 0.0, -- the server says them
+  REDIS_VERSION = "", REDIS_VERSION_NUM = 0.0, -- set by ScriptEngine
 }
 
 local function copy(from, to)
@@ -994,7 +994,7 @@ local script_env, function_env = readonly(script_globals), readonly(function_glo
 script_globals._G = script_env
 function_globals._G = function_env
 
--- Function libraries: while their code runs there is nothing but this.
+-- Function libraries. While a library's top-level code runs, it sees only the globals defined in this section.
 
 local registered
 
@@ -1067,7 +1067,7 @@ local load_redis = native_setmetatable(copy(constants, { log = redis.log, regist
 local load_globals = native_setmetatable({ redis = readonly(load_redis) }, missing_meta)
 local function_env_meta = native_getmetatable(function_env)
 
--- Entrances for the server: they run in the script's thread.
+-- Entry points for ScriptEngine. They run in the script's coroutine.
 
 local function begin()
   script_thread = running()
@@ -1099,7 +1099,7 @@ local function start_function(code, name, keys, arguments)
   return registered[name](keys, arguments)
 end
 
--- A part of a library that was loaded before: its functions need no second look.
+-- Runs part of a library (LibraryPart). The library was validated at load time, so registration skips the checks.
 
 local function note_function(name, callback)
   if type(name) == "table" then name, callback = name.function_name, name.callback end
@@ -1121,9 +1121,9 @@ end
 
 local os_library = readonly({ clock = checked(raw.clock) })
 
--- Group version 4 computes and formats floats without the C library. Until a group gets there, everything above has
--- to run as in the release before, instruction for instruction, so the replacements are swapped in by version.
--- Returns the function that swaps them, and what makes a chunk with the portable '^'.
+-- Group version 4 computes and formats floats without the C library. Below that version, the code above must execute
+-- exactly the same instructions as in the previous release, so the replacements are swapped in at run time. Returns the
+-- function that swaps them, and a variant of "make" for chunks that use the portable '^'.
 local function prepare_portable(portable)
   local pow = portable.pow
 
@@ -1172,12 +1172,12 @@ local function prepare_portable(portable)
   return use, after.make
 end
 
--- Group version 4 also keeps cjson's empty arrays, and shifts the elements of a table at the speed of Redis's C code.
--- Returns the function that swaps these in, and the metatable of decoded arrays.
+-- Group version 4 also preserves empty arrays in cjson, and shifts elements natively in table.insert and table.remove.
+-- Returns the function that enables these changes, and the metatable of decoded arrays.
 local function prepare_details(decode_array_with_array_mt)
   local move, BLOCK, MOVES_PER_INSTRUCTION = native.table.move, 65536, 4
 
-  -- Moves t[first..last] by one place. Native code cannot be stopped, so it gets a block at a time and no metamethods.
+  -- Shifts t[first..last] by one. table.move cannot be interrupted, so it runs in blocks and never with metamethods.
   local function shift_elements(t, first, last, by)
     if first < 1 or native_getmetatable(t) ~= nil then
       if by > 0 then first, last = last, first end

@@ -4,13 +4,13 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>Turns the reply of a command, as RESP, into a Lua value, as Redis does (redisProtocolToLuaType).</summary>
+/// <summary>Converts a command's RESP reply to a Lua value, as Redis does (redisProtocolToLuaType).</summary>
 internal ref struct ReplyToLua(LuaThread lua, ReadOnlySpan<byte> reply)
 {
     private readonly ReadOnlySpan<byte> _reply = reply;
     private int _position;
 
-    /// <summary>Pushes the value.</summary>
+    /// <summary>Parses the next RESP value and pushes it onto the Lua stack.</summary>
     public void Push()
     {
         lua.TryReserve(5);
@@ -62,7 +62,8 @@ internal ref struct ReplyToLua(LuaThread lua, ReadOnlySpan<byte> reply)
     }
 
     /// <summary>
-    /// Pushes the table of an error reply. If a script raises it again, it does not count as another error.
+    /// Pushes an error reply as a table, marked so that the error statistics do not count it again if the script
+    /// rethrows it.
     /// </summary>
     public static void PushError(LuaThread lua, ReadOnlySpan<byte> message)
     {

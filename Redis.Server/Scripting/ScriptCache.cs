@@ -5,7 +5,7 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>A script that EVALSHA finds.</summary>
+/// <summary>A script in the script cache.</summary>
 internal sealed class CachedScript(string sha, byte[] body, ScriptHeader header)
 {
     private bool _isGone;
@@ -16,73 +16,74 @@ internal sealed class CachedScript(string sha, byte[] body, ScriptHeader header)
 
     public ScriptHeader Header => header;
 
-    /// <summary>The compiled function, once it has been needed.</summary>
+    /// <summary>The Lua registry reference of the compiled script, or null until it is first compiled.</summary>
     public int? Compiled { get; set; }
 
-    /// <summary>Whether its text shows that it calls nothing that writes. Known once it is compiled.</summary>
+    /// <summary>Whether static analysis shows that the script calls no write command. Set on compilation.</summary>
     public bool OnlyReads { get; set; }
 
-    /// <summary>Whether the cache has let go of it. Any thread.</summary>
+    /// <summary>Whether the script has been removed from the cache. Thread-safe.</summary>
     public bool IsGone
     {
         get => Volatile.Read(ref _isGone);
         set => Volatile.Write(ref _isGone, value);
     }
 
-    /// <summary>Its place among the scripts that only EVAL has brought; null: it stays.</summary>
+    /// <summary>The script's node in the LRU list of EVAL scripts, or null if it is never evicted.</summary>
     public LinkedListNode<CachedScript>? Place { get; set; }
 
-    /// <summary>How many uses of such scripts there had been when it was last used.</summary>
+    /// <summary>The value of the cache's use counter when the script was last used.</summary>
     public long LastUse { get; set; }
 }
 
 /// <summary>
-/// The scripts by their SHA-1. Part of the replicated state: only log entries add, use and remove scripts. The
-/// application changes it; other threads may look up. What SCRIPT LOAD has asked to keep stays; of what only EVAL has
-/// brought the last ones stay, as since Redis 7.4.
+/// The script cache, keyed by SHA-1. It is part of the replicated state, so only log entries add scripts, remove them
+/// or change their LRU order. Scripts from SCRIPT LOAD stay until SCRIPT FLUSH; scripts from EVAL are evicted in LRU
+/// order, as in Redis 7.4 and later.
 /// </summary>
-/// <param name="release">Lets go of a compiled script.</param>
+/// <remarks>Only the apply thread modifies the cache; lookups are thread-safe.</remarks>
+/// <param name="release">Releases the Lua registry reference of a compiled script.</param>
 internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
 {
-    /// <summary>Digits of a name.</summary>
+    /// <summary>The length of a SHA-1 digest in hexadecimal digits.</summary>
     public const int NameLength = 40;
 
-    /// <summary>So many of EVAL's scripts stay.</summary>
+    /// <summary>The maximum number of EVAL scripts in the cache.</summary>
     public const int MostRecent = 500;
 
     private const string Field = "raft-script";
     private const string RecentField = "raft-eval-script";
 
-    // The name as a string, the script's object, an entry in a table.
+    // Estimated overhead per script: the digest string, the object and the dictionary entry.
     private const int EntryBytes = 240;
 
     private readonly ConcurrentDictionary<string, CachedScript> _scripts = new();
-    private readonly LinkedList<CachedScript> _recent = new(); // from the one that goes next
+    private readonly LinkedList<CachedScript> _recent = new(); // least recently used first
     private long _bytes;
     private long _evicted;
     private long _uses;
-    private readonly CachedScript?[] _called = new CachedScript?[64]; // lately, by a few letters of their texts
+    private readonly CachedScript?[] _called = new CachedScript?[64]; // lookup cache of FindText
 
     public bool IsContent => true;
 
-    /// <summary>Any thread.</summary>
+    /// <summary>The number of cached scripts. Thread-safe.</summary>
     public int Count => _scripts.Count;
 
-    /// <summary>Bytes of the scripts' texts and of what is kept with each. Any thread.</summary>
+    /// <summary>The estimated memory use of all scripts: source plus overhead. Thread-safe.</summary>
     public long Bytes => Volatile.Read(ref _bytes);
 
-    /// <summary>How many had to go since start (INFO evicted_scripts). Any thread.</summary>
+    /// <summary>The number of scripts evicted since startup (INFO evicted_scripts). Thread-safe.</summary>
     public long Evicted => Volatile.Read(ref _evicted);
 
-    /// <summary>The names of those that stay, in no order.</summary>
+    /// <summary>The digests of the scripts that are never evicted, in no particular order.</summary>
     public IEnumerable<string> KeptNames =>
         _scripts.Values.Where(script => script.Place is null).Select(script => script.Sha);
 
-    /// <summary>The name of a script: 40 hexadecimal digits.</summary>
+    /// <summary>Computes a script's SHA-1 digest as 40 lowercase hexadecimal digits.</summary>
     [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
     public static string NameOf(ReadOnlySpan<byte> body) => Convert.ToHexStringLower(SHA1.HashData(body));
 
-    /// <summary>The script of this name in any case, or null. Any thread.</summary>
+    /// <summary>Finds a script by its digest, ignoring case. Thread-safe.</summary>
     public CachedScript? Find(ReadOnlySpan<byte> sha)
     {
         if (sha.Length != NameLength)
@@ -94,12 +95,12 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
             ? script : null;
     }
 
-    /// <summary>The script of this name, or null. Any thread.</summary>
+    /// <summary>Finds a script by its lowercase digest. Thread-safe.</summary>
     public CachedScript? Find(string sha) => _scripts.GetValueOrDefault(sha);
 
     /// <summary>
-    /// The script with this text, or null: the same ones are often called again, and their SHA-1 costs more than a
-    /// comparison. Any thread.
+    /// Finds a script by its source. Clients repeat the same scripts, so a small direct-mapped cache is checked first:
+    /// comparing the source is cheaper than hashing it. Thread-safe.
     /// </summary>
     public CachedScript? FindText(ReadOnlySpan<byte> body)
     {
@@ -114,7 +115,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
         return script;
     }
 
-    /// <summary>Adds a script that stays until SCRIPT FLUSH, or lets the one of this name stay.</summary>
+    /// <summary>Adds the script, or pins the cached copy, so that it stays until SCRIPT FLUSH.</summary>
     public void Keep(CachedScript script)
     {
         if (Find(script.Sha) is not { } known)
@@ -128,7 +129,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
         }
     }
 
-    /// <summary>Adds a script that EVAL has brought; the one goes that was not used for the longest time.</summary>
+    /// <summary>Adds an EVAL script, evicting the least recently used one if the cache is full.</summary>
     public void AddRecent(CachedScript script)
     {
         if (_recent.Count >= MostRecent)
@@ -142,7 +143,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
         script.LastUse = ++_uses;
     }
 
-    /// <summary>An entry runs the script.</summary>
+    /// <summary>Marks the script as most recently used. Call only while applying a log entry.</summary>
     public void Use(CachedScript script)
     {
         if (script.Place is not { } place || place == _recent.Last)
@@ -154,8 +155,8 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     }
 
     /// <summary>
-    /// Whether the script may soon have to go. Reads, which only one node knows of, do not count as uses, so one that
-    /// finds it so has to run as an entry.
+    /// Whether the script is close to eviction. A read runs on one node and cannot update the replicated LRU order, so
+    /// a read of such a script must go through the log to keep the script cached.
     /// </summary>
     public bool IsFading(CachedScript script) => script.Place is not null && _recent.Count > MostRecent / 2
         && _uses - script.LastUse > MostRecent / 2;

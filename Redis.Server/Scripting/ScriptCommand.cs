@@ -3,7 +3,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>Whether a call needs no log entry, because the script is known to write nothing. Any thread.</summary>
+/// <summary>Decides whether a script call is known to be read-only and so needs no log entry. Thread-safe.</summary>
 internal delegate bool ScriptIsRead(Scripts scripts, CommandArgs args);
 
 /// <summary>A command that runs a script. Whether it goes through the log is decided for each call.</summary>
@@ -16,22 +16,22 @@ internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHand
 
     public override bool AsksForRights => true;
 
-    /// <summary>Which calls are reads although nobody has said so, because the script's text shows it.</summary>
+    /// <summary>Recognizes calls that are not declared read-only but that static analysis shows to be reads.</summary>
     public ScriptIsRead IsReadByText { get; init; } = static (_, _) => false;
 
     /// <summary>
-    /// Whether <see cref="IsRead"/> depends on state that entries replace. A node that lags may then take a write for a
-    /// read, which it finds out at the read index.
+    /// Whether <see cref="IsRead"/> depends on state that later log entries can replace. A lagging node may then
+    /// misclassify a write as a read; it detects this once it has applied up to the read index.
     /// </summary>
     public bool IsReadByState { get; init; }
 
-    /// <summary>Whether the command or the script's header says that this call writes nothing.</summary>
+    /// <summary>Whether the command or the script's shebang flags declare this call read-only.</summary>
     public bool WritesNothing(Scripts scripts, CommandArgs args) =>
         isRead(scripts, args)
             || (Has(CommandTraits.NamesScript) && ScriptHeader.TryRead(args[1], out ScriptHeader header, out _)
                 && (header.Flags & ScriptFlags.NoWrites) != 0);
 
-    /// <summary>Whether this call is a read.</summary>
+    /// <summary>Whether this call can run as a read, without a log entry.</summary>
     public bool IsRead(Scripts scripts, CommandArgs args) =>
         isRead(scripts, args) || IsReadByText(scripts, args);
 }

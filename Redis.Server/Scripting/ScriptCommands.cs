@@ -4,7 +4,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>EVAL and its variants, and SCRIPT.</summary>
+/// <summary>Implements EVAL, EVALSHA, their read-only variants and the SCRIPT subcommands.</summary>
 internal static class ScriptCommands
 {
     private const KeyFlags ReadWrite = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update;
@@ -19,7 +19,7 @@ internal static class ScriptCommands
             Traits = CommandTraits.NamesScript,
             IsReadByText = static (scripts, args) => scripts.Cache.FindText(args[1]) is { OnlyReads: true },
         },
-        // The first run of a new script is a log entry, so that all nodes know the script.
+        // The first run of a new script goes through the log, so that every replica caches the script.
         new ScriptCommand("eval_ro", CommandFlags.ReadOnly, EvalReadOnly,
             static (scripts, args) => scripts.Cache.FindText(args[1]) is not null, ReadOnly),
         new ScriptCommand("evalsha", CommandFlags.Logged | CommandFlags.MayReplicate, EvalSha,
@@ -42,7 +42,7 @@ internal static class ScriptCommands
         ]),
     ];
 
-    /// <summary>The keys' number of EVAL and FCALL; false after an error reply.</summary>
+    /// <summary>Parses the numkeys argument of EVAL and FCALL. Writes an error and returns false if invalid.</summary>
     public static bool TryKeyCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> notInteger,
         out int keys)
     {
@@ -71,7 +71,9 @@ internal static class ScriptCommands
     private static bool IsKnownRead(CachedScript? script) =>
         script is not null && (script.Header.Flags & ScriptFlags.NoWrites) != 0;
 
-    /// <summary>What a script with these flags may do; null after an error reply.</summary>
+    /// <summary>
+    /// Derives a script's restrictions from its flags. Writes an error and returns null if the script may not run.
+    /// </summary>
     public static ScriptRun? Admit(CommandContext context, ScriptFlags flags, bool isDeclared, bool isReadOnlyCall)
     {
         bool isSaidToRead = isReadOnlyCall || (flags & ScriptFlags.NoWrites) != 0;
@@ -87,8 +89,8 @@ internal static class ScriptCommands
 
         if (isFull && !isSaidToRead)
         {
-            // Redis refuses the command itself before it looks for the script; between MULTI and EXEC the error is that
-            // of the script.
+            // Redis rejects the command before it looks up the script, except inside MULTI/EXEC, where it reports the
+            // script's own OOM error.
             context.Reply.Error(context.IsInTransaction
                 ? "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"u8
                 : "OOM command not allowed when used memory > 'maxmemory'."u8);
@@ -116,7 +118,7 @@ internal static class ScriptCommands
         bool isNew = script is null;
         if (isNew && context.MayHaveFindings)
         {
-            context.HasFindings = true; // an entry has to make the script known to all nodes
+            context.HasFindings = true; // a log entry must add the script to every replica's cache
             return;
         }
 
@@ -134,7 +136,7 @@ internal static class ScriptCommands
 
     private static void EvalSha(CommandContext context, CommandArgs args, bool isReadOnly)
     {
-        // What cannot be a name is none, whatever the number of keys.
+        // A digest of the wrong length gets NOSCRIPT even if numkeys is invalid too.
         int keys = 0;
         if (args[1].Length == ScriptCache.NameLength && !TryKeyCount(context, args, Errors.NotInteger, out keys))
             return;
@@ -149,7 +151,7 @@ internal static class ScriptCommands
         ScriptCache cache = context.Scripts.Cache;
         if (context.MayHaveFindings && cache.IsFading(script))
         {
-            context.HasFindings = true; // the read runs behind an entry that uses the script on all nodes
+            context.HasFindings = true; // a log entry must first refresh the script's LRU position on every replica
         }
         else if (context.Scripts.Compile(script, out string error) is not { } compiled)
         {
@@ -163,7 +165,9 @@ internal static class ScriptCommands
         }
     }
 
-    /// <summary>A compiled script that is not in the cache; null after an error reply.</summary>
+    /// <summary>
+    /// Compiles a script without adding it to the cache. Writes an error and returns null on failure.
+    /// </summary>
     private static CachedScript? Make(CommandContext context, string sha, ReadOnlySpan<byte> body)
     {
         if (!ScriptHeader.TryRead(body, out ScriptHeader header, out string error))

@@ -8,15 +8,15 @@ using Redis.Server.Scripting.Lua;
 namespace Redis.Server.Scripting;
 
 /// <summary>
-/// The node's Lua: one state, used on the application's turn only. It compiles and runs; <see cref="ScriptCache"/> and
-/// <see cref="FunctionLibraries"/> keep the scripts and functions.
+/// Compiles and runs scripts and functions in the node's single Lua state. Used only on the apply thread.
+/// <see cref="ScriptCache"/> and <see cref="FunctionLibraries"/> store the scripts and functions.
 /// </summary>
 internal sealed class ScriptEngine : IDisposable
 {
     private const string ScriptChunk = "user_script";
     private const string FunctionChunk = "user_function";
 
-    // Compiling and loading a library does not count for the client's limit.
+    // The instruction limit for compiling and for loading libraries, which script-max-instructions does not cover.
     private const long SetupInstructions = 100_000_000;
 
     private readonly CommandContext _context;
@@ -42,7 +42,8 @@ internal sealed class ScriptEngine : IDisposable
     private string _version = "";
     private readonly List<RegisteredFunction> _registered = [];
 
-    // Code with '^' is compiled twice, because it may run before and after the group version rises.
+    // Maps compiled code to its variant with the portable '^' operator. Code that uses '^' is compiled both ways,
+    // because it may run before and after the group version is raised.
     private readonly Dictionary<int, int> _portableVariants = [];
 
     public ScriptEngine(CommandContext context, ScriptWatch watch, Action<int, string> log)
@@ -78,7 +79,8 @@ internal sealed class ScriptEngine : IDisposable
         _functionEnvironment = lua.Keep();
         _scriptEnvironment = lua.Keep();
 
-        // After all other objects, whose addresses must stay those of the release before (see ObjectSpace).
+        // Create these objects last: the earlier ones must keep the addresses that they had in the previous release, or
+        // table iteration order would differ in a mixed cluster (see ObjectSpace).
         lua.PushKept(preparePortable);
         lua.NewTable();
         Add(lua, MathLibrary.PortableFunctions);
@@ -96,23 +98,24 @@ internal sealed class ScriptEngine : IDisposable
         _machine.Settle();
     }
 
-    /// <summary>Whether the script that runs has called a command that writes.</summary>
+    /// <summary>Whether the running script has called a write command.</summary>
     public bool HasWritten => _redis.Run.HasWritten;
 
-    /// <summary>Whether it holds more memory, on this node, than it may.</summary>
+    /// <summary>Whether the running script exceeds its memory limit on this node.</summary>
     public bool IsOverMemory => _machine.IsOverMemory;
 
-    /// <summary>Bytes that Lua's objects take.</summary>
+    /// <summary>The size of the Lua heap in bytes.</summary>
     public long UsedMemory => _machine.UsedMemory;
 
     /// <summary>
-    /// Compiles EVAL's script; the reference is for <see cref="RunScript"/>. Null: the error is Lua's.
+    /// Compiles an EVAL script. Returns a reference for <see cref="RunScript"/>, or null with Lua's error message.
     /// </summary>
     public int? CompileScript(ReadOnlySpan<byte> code, out string error) =>
         Compile(code, ScriptChunk, _scriptEnvironment, out error);
 
     /// <summary>
-    /// Compiles a library's code; the reference is for <see cref="LoadLibrary"/> and <see cref="RunFunction"/>.
+    /// Compiles a library. Returns a reference for <see cref="LoadLibrary"/> and <see cref="RunFunction"/>, or null
+    /// with Lua's error message.
     /// </summary>
     public int? CompileLibrary(ReadOnlySpan<byte> code, out string error) =>
         Compile(code, FunctionChunk, _functionEnvironment, out error);
@@ -126,10 +129,10 @@ internal sealed class ScriptEngine : IDisposable
 
     /// <summary>Runs a script and writes its reply.</summary>
     /// <param name="reference">The compiled script.</param>
-    /// <param name="name">Its SHA-1, for errors.</param>
-    /// <param name="run">What it may do.</param>
-    /// <param name="args">EVAL's arguments.</param>
-    /// <param name="keys">How many of them, from the fourth on, are keys.</param>
+    /// <param name="name">The script's SHA-1 digest, for error messages.</param>
+    /// <param name="run">The restrictions on this run.</param>
+    /// <param name="args">The arguments of EVAL.</param>
+    /// <param name="keys">The number of keys, which start at argument index 3.</param>
     public void RunScript(int reference, string name, ScriptRun run, CommandArgs args, int keys)
     {
         LuaThread lua = _machine.Script;
@@ -137,13 +140,15 @@ internal sealed class ScriptEngine : IDisposable
         Execute(lua, 1, name, isFunction: false, run, args, keys);
     }
 
-    /// <summary>Runs a function of a library and writes its reply.</summary>
-    /// <param name="library">The compiled code.</param>
-    /// <param name="isPart">Whether that is what this function needs of it.</param>
-    /// <param name="name">The function.</param>
-    /// <param name="run">What it may do.</param>
-    /// <param name="args">FCALL's arguments.</param>
-    /// <param name="keys">How many of them, from the fourth on, are keys.</param>
+    /// <summary>Runs a library function and writes its reply.</summary>
+    /// <param name="library">The compiled library code.</param>
+    /// <param name="isPart">
+    /// Whether the code is run as a <see cref="LibraryPart"/>, which skips registration checks.
+    /// </param>
+    /// <param name="name">The function name.</param>
+    /// <param name="run">The restrictions on this run.</param>
+    /// <param name="args">The arguments of FCALL.</param>
+    /// <param name="keys">The number of keys, which start at argument index 3.</param>
     public void RunFunction(int library, bool isPart, string name, ScriptRun run, CommandArgs args, int keys)
     {
         LuaThread lua = _machine.Script;
@@ -153,10 +158,13 @@ internal sealed class ScriptEngine : IDisposable
         Execute(lua, 2, name, isFunction: true, run, args, keys);
     }
 
-    /// <summary>Runs a library's code, which registers its functions. Null after an error.</summary>
-    /// <param name="library">The compiled code.</param>
-    /// <param name="isRequested">False: it comes from a snapshot and was loaded before, so it has leave to.</param>
-    /// <param name="error">Why not.</param>
+    /// <summary>Runs a library's top-level code and returns the functions it registers, or null on error.</summary>
+    /// <param name="library">The compiled library code.</param>
+    /// <param name="isRequested">
+    /// False if the library is being restored. It has loaded successfully before, so <see cref="ScriptWatch"/> does not
+    /// monitor it.
+    /// </param>
+    /// <param name="error">The error message, if loading failed.</param>
     public IReadOnlyList<RegisteredFunction>? LoadLibrary(int library, bool isRequested, out string error)
     {
         LuaThread lua = _machine.Script;
@@ -164,7 +172,7 @@ internal sealed class ScriptEngine : IDisposable
         PushEntrance(_startLibrary, library);
         Begin(new ScriptRun(IsReadOnly: true, RefusesOom: false));
         if (!isRequested)
-            TellVersion(RedisVersion.Text); // a file may know more than the group, whose version it brings
+            TellVersion(RedisVersion.Text); // a snapshot may carry a newer group version than the current one
 
         if (isRequested)
             _watch.Begin(this, "", isFunction: true);
@@ -217,7 +225,7 @@ internal sealed class ScriptEngine : IDisposable
     {
         TellVersion(RedisVersion.InScripts(_context.Version));
         _machine.Begin();
-        // members of release 0.1.0 have no such limit
+        // Release 0.1.0 has no limit on result size, so log entries enforce it only once all members support it.
         _machine.BoundsResults = !_context.IsApplying || _context.Version >= GroupVersion.Streams;
         _redis.Begin(run);
         _json.Begin();
@@ -225,8 +233,8 @@ internal sealed class ScriptEngine : IDisposable
     }
 
     /// <summary>
-    /// REDIS_VERSION, wherever scripts and libraries find it, and what Redis 7.0 has not: os, and the name server that
-    /// Valkey gives to redis.
+    /// Sets the Redis version that scripts and libraries see: REDIS_VERSION, and the globals that Redis 7.0 lacks
+    /// ("os", and "server", Valkey's alias for "redis").
     /// </summary>
     private void TellVersion(string version)
     {
@@ -245,7 +253,7 @@ internal sealed class ScriptEngine : IDisposable
 
         for (int i = 0; i < _globals.Length; i++)
         {
-            if (i > 0) // libraries have no os while they load
+            if (i > 0) // "os" is not available while a library loads
                 SetGlobal(lua, _globals[i], "os"u8, RedisVersion.IsPast70(version) ? _os : null);
 
             SetGlobal(lua, _globals[i], "server"u8, RedisVersion.IsPast70(version) ? _servers[i] : null);
@@ -279,7 +287,7 @@ internal sealed class ScriptEngine : IDisposable
         _watch.Begin(this, name, isFunction);
         LuaOutcome outcome = _machine.Run(arguments + 2, limits.Instructions, limits.Memory);
         _watch.End();
-        _context.Select(database); // SELECT in a script counts for the script only
+        _context.Select(database); // SELECT in a script does not affect the caller
         _context.IsInTransaction = wasInTransaction;
         switch (outcome)
         {
@@ -324,7 +332,7 @@ internal sealed class ScriptEngine : IDisposable
     }
 
     /// <summary>
-    /// Whether the error on top comes from a command that the script called, and so has been counted.
+    /// Whether the error on top of the stack came from a called command, and so is already in the error statistics.
     /// </summary>
     private static bool IsCounted(LuaThread lua)
     {
@@ -335,7 +343,7 @@ internal sealed class ScriptEngine : IDisposable
         return isCounted;
     }
 
-    /// <summary>The error on top: the err field of a table, or ERR and the text.</summary>
+    /// <summary>Formats the error on top of the stack: a table's "err" field, or "ERR" and the value.</summary>
     private static string ErrorText(LuaThread lua)
     {
         if (lua.TypeOf(-1) == LuaType.Table)
@@ -400,7 +408,7 @@ internal sealed class ScriptEngine : IDisposable
         return made;
     }
 
-    /// <summary>Translates and loads: pushes the chunk, or nothing.</summary>
+    /// <summary>Translates Lua 5.1 source and compiles it. Pushes the chunk on success, nothing on failure.</summary>
     private static bool TryLoad(LuaThread lua, string code, string chunk, string name, int environment,
         bool isPortable, out string error)
     {
@@ -416,7 +424,7 @@ internal sealed class ScriptEngine : IDisposable
             return false;
         }
 
-        // A chunk's globals are the table that stands in the registry when it is loaded.
+        // A chunk takes its globals from registry slot 2 (LUA_RIDX_GLOBALS) at load time.
         lua.PushKept(environment);
         lua.SetRaw(LuaApi.RegistryIndex, 2);
         if (LuaMachine.Load(lua, Encoding.Latin1.GetBytes(translated), name))
@@ -426,7 +434,7 @@ internal sealed class ScriptEngine : IDisposable
         return false;
     }
 
-    /// <summary>loadstring and load</summary>
+    /// <summary>Compiles a string for Lua's loadstring and load.</summary>
     private int LoadText(LuaThread lua)
     {
         string code = Encoding.Latin1.GetString(LuaArguments.Text(lua, 1, "loadstring"));
@@ -455,8 +463,8 @@ internal sealed class ScriptEngine : IDisposable
     }
 
     /// <summary>
-    /// The place in the script for the beginning of a message, whether the call was one of a method, and by which name
-    /// ("" if that is not known).
+    /// Returns three values for error messages: the "chunk:line: " prefix of the calling script, whether the call used
+    /// method syntax, and the name of the called function ("" if unknown).
     /// </summary>
     private static int Where(LuaThread lua)
     {
@@ -468,8 +476,8 @@ internal sealed class ScriptEngine : IDisposable
     }
 
     /// <summary>
-    /// Wraps a native function in an object: its address differs from process to process, and would decide the order of
-    /// a table in which it is a key.
+    /// Wraps a C function in a closure. The address of a bare C function differs between processes, and would change
+    /// the iteration order of a table that uses it as a key.
     /// </summary>
     private static int Box(LuaThread lua)
     {
@@ -479,7 +487,7 @@ internal sealed class ScriptEngine : IDisposable
     }
 
     /// <summary>
-    /// os.clock: the entry's time, and seconds that grow with the script's work, so that every node reads the same.
+    /// Implements os.clock deterministically: the log entry's timestamp plus a time derived from the instruction count.
     /// </summary>
     private int Clock(LuaThread lua)
     {
@@ -494,7 +502,7 @@ internal sealed class ScriptEngine : IDisposable
         return 0;
     }
 
-    /// <summary>The table "raw" of the prelude.</summary>
+    /// <summary>Pushes the prelude's "raw" table, which holds the managed functions.</summary>
     private void PushRaw(LuaThread lua)
     {
         lua.NewTable();
@@ -517,7 +525,9 @@ internal sealed class ScriptEngine : IDisposable
         lua.Pop();
     }
 
-    /// <summary>Adds a table to the one on top and pushes it.</summary>
+    /// <summary>
+    /// Adds a table of functions as a field of the table on top of the stack, and pushes the new table.
+    /// </summary>
     private void AddTable(LuaThread lua, ReadOnlySpan<byte> name,
         IEnumerable<(string Name, LuaFunction Function)> functions)
     {

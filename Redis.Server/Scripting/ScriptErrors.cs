@@ -3,19 +3,20 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>Lua 5.4's error messages in the words of Lua 5.1.</summary>
+/// <summary>Rewrites Lua 5.4 error messages to the wording of Lua 5.1.</summary>
 internal static partial class ScriptErrors
 {
-    /// <param name="message">As it was raised.</param>
-    /// <param name="place">What to put in the place of one in our own Lua code.</param>
+    /// <summary>Returns the message that Lua 5.1 would have raised.</summary>
+    /// <param name="message">The message as Lua 5.4 raised it.</param>
+    /// <param name="place">The script location that replaces a location inside the prelude.</param>
     public static string InLua51(string message, LuaPlace? place)
     {
         Match own = OwnPlace().Match(message);
         bool isOwn = own.Success;
         if (isOwn)
         {
-            // In Lua 5.1 these functions are written in C and have no place of their own; errors about their arguments
-            // name the caller's.
+            // Lua 5.1 implements the prelude's functions in C, so they have no source location, and their argument
+            // errors report the caller's location.
             message = message[own.Length..];
             if (!message.StartsWith("attempt to ", StringComparison.Ordinal) && place is { } script)
                 message = $"{script.Shown}:{script.Line}: {message}";
@@ -24,7 +25,7 @@ internal static partial class ScriptErrors
         message = WithName().Replace(message, match =>
         {
             if (isOwn)
-            // variables of the prelude are not shown
+            // Hide the names of the prelude's variables.
             {
                 return $"attempt to {match.Groups["what"].Value} a {match.Groups["type"].Value} value";
             }
@@ -40,7 +41,7 @@ internal static partial class ScriptErrors
         return QualifiedName().Replace(message, "to '$1'");
     }
 
-    /// <summary>attempt to call a nil value (global 'f')</summary>
+    /// <summary>Matches messages such as "attempt to call a nil value (global 'f')".</summary>
     [GeneratedRegex(@"attempt to (?<what>call|index|perform arithmetic on|get length of|concatenate) a (?<type>\w+) value \((?<kind>global|local|upvalue|field|method|constant|for iterator) '(?<name>[^']*)'\)")]
     private static partial Regex WithName();
 

@@ -3,11 +3,12 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>What a script says of itself in its first line: "#!lua flags=no-writes,allow-oom".</summary>
-/// <param name="HasHeader">Without one a script is run as before Redis 7: nothing is known of it.</param>
-/// <param name="Flags">As declared.</param>
-/// <param name="CodeStart">Where the code begins: at the end of the header's line, so that lines keep their
-/// numbers.</param>
+/// <summary>A script's parsed shebang line, such as "#!lua flags=no-writes,allow-oom".</summary>
+/// <param name="HasHeader">Whether there is a shebang line. Without one, the rules before Redis 7 apply.</param>
+/// <param name="Flags">The declared flags.</param>
+/// <param name="CodeStart">
+/// The offset of the code. It points at the shebang line's newline, to preserve line numbers.
+/// </param>
 internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, int CodeStart)
 {
     private static readonly (string Name, ScriptFlags Flag)[] Names =
@@ -17,10 +18,10 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
         ("no-cluster", ScriptFlags.NoCluster), ("allow-cross-slot-keys", ScriptFlags.AllowCrossSlotKeys),
     ];
 
-    /// <summary>Whether the text has a header.</summary>
+    /// <summary>Whether the text starts with a shebang.</summary>
     public static bool Begins(ReadOnlySpan<byte> text) => text.StartsWith("#!"u8);
 
-    /// <summary>Reads the header of EVAL's script; false with an error.</summary>
+    /// <summary>Parses the shebang line of an EVAL script, if any. Returns false with an error reply.</summary>
     public static bool TryRead(ReadOnlySpan<byte> script, out ScriptHeader header, out string error)
     {
         header = default;
@@ -58,14 +59,14 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
     }
 
     /// <summary>
-    /// The words of a first line that begins with #!, quotes undone as in requests that are typed; false with no end of
-    /// line (-1), or when a quote has no end.
+    /// Splits the shebang line into words, with the quoting rules of inline commands. Returns false if a quote is
+    /// unbalanced, or if the line has no newline, in which case <paramref name="end"/> is -1.
     /// </summary>
     public static bool TryWords(ReadOnlySpan<byte> code, out int end, out List<string> words)
     {
         words = [];
         end = code.IndexOfAny((byte)'\n', (byte)0);
-        if (end < 0 || code[end] == 0) // where C sees the end of the text
+        if (end < 0 || code[end] == 0) // Redis stops at a NUL byte
         {
             end = -1;
             return false;
@@ -76,11 +77,11 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
         return isSplit;
     }
 
-    /// <summary>The names of flags, as FUNCTION LIST tells them.</summary>
+    /// <summary>Returns the flag names as FUNCTION LIST reports them.</summary>
     public static IEnumerable<string> NamesOf(ScriptFlags flags) =>
         Names.Where(row => (flags & row.Flag) != 0).Select(row => row.Name);
 
-    /// <summary>Flags by name; answers the first unknown name.</summary>
+    /// <summary>Parses flag names. Returns the first unknown name, or null if all are valid.</summary>
     public static string? TryFlags(IEnumerable<string> names, out ScriptFlags flags)
     {
         flags = ScriptFlags.None;
@@ -96,7 +97,7 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
     }
 }
 
-/// <summary>What a script or function declares.</summary>
+/// <summary>The flags that a script or function can declare.</summary>
 [Flags]
 internal enum ScriptFlags
 {

@@ -1,7 +1,10 @@
 namespace Redis.Server.Scripting;
 
-/// <summary>What a running script is allowed.</summary>
-/// <param name="IsReadOnly">No command that writes.</param>
-/// <param name="RefusesOom">Memory is over its limit: a script that has written nothing yet may not begin to.</param>
-/// <param name="HasWritten">Whether it has called a command that writes.</param>
+/// <summary>The restrictions on a running script, and whether it has written.</summary>
+/// <param name="IsReadOnly">Whether write commands are rejected.</param>
+/// <param name="RefusesOom">
+/// Whether maxmemory is exceeded, so that commands that may use more memory are rejected unless the script has already
+/// written.
+/// </param>
+/// <param name="HasWritten">Whether the script has called a write command.</param>
 internal readonly record struct ScriptRun(bool IsReadOnly, bool RefusesOom, bool HasWritten = false);

@@ -4,29 +4,40 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>What becomes of a script that asked whether it may go on.</summary>
+/// <summary>The decision on whether a paused script continues.</summary>
 internal enum ScriptVerdict
 {
     GoOn,
 
-    /// <summary>SCRIPT KILL or FUNCTION KILL.</summary>
+    /// <summary>The script was stopped by SCRIPT KILL or FUNCTION KILL.</summary>
     Killed,
 
-    /// <summary>It held more than script-max-memory on the node that decides.</summary>
+    /// <summary>The script exceeded script-max-memory on the deciding node.</summary>
     OutOfMemory,
 
-    /// <summary>The state that it works on is being replaced by a snapshot, so its result does not matter.</summary>
+    /// <summary>A snapshot is replacing the state, so the script's result no longer matters.</summary>
     Abandoned,
 }
 
 /// <summary>
-/// Watches the running script. After busy-reply-threshold other clients get BUSY, and SCRIPT KILL may end it. A script
-/// that is applied runs on every node and must end alike on all of them, so it pauses after a fixed amount of work, at
-/// the same instruction everywhere, and asks whether it may go on; the leader's answer is a log entry. The same goes
-/// for memory: how much is in use differs between nodes, so the leader's figure decides. A script that is a read runs
-/// on this node alone, and can be ended at once.
+/// Monitors the running script, and decides whether a long script continues or is stopped.
+/// <para>
+/// A script in a log entry runs on every replica, but SCRIPT KILL reaches only one node, and memory use differs between
+/// nodes. If each node stopped the script on its own, replicas would execute different subsets of its writes and
+/// diverge.
+/// </para>
+/// <para>
+/// The script therefore pauses after each fixed amount of work, at the same instruction on every replica. The leader
+/// appends a <see cref="ScriptVerdict"/> to the log, identified by the script's entry index and a sequence number.
+/// Every replica waits for that verdict and follows it, also when it replays the log. Replies to node-local commands
+/// are agreed in the same way.
+/// </para>
+/// <para>
+/// A script that runs as a read executes on one node only, which can stop it immediately. In both cases, other clients
+/// receive BUSY once the script has run for busy-reply-threshold.
+/// </para>
 /// </summary>
-/// <remarks>Application's turn, but for <see cref="BusyError"/>.</remarks>
+/// <remarks>Used only on the apply thread, except for <see cref="BusyError"/>.</remarks>
 internal sealed class ScriptWatch(CommandContext context)
 {
     private const int ServeInterval = 10;
@@ -47,29 +58,27 @@ internal sealed class ScriptWatch(CommandContext context)
     private long _entry;
     private int _leaves;
 
-    /// <summary>The error for other clients while a script runs for long; null otherwise. Any thread.</summary>
+    /// <summary>The BUSY error for other clients during a long script; otherwise null. Thread-safe.</summary>
     public byte[]? BusyError => _busyError;
 
-    /// <summary>Whether the script that runs is a function of a library.</summary>
+    /// <summary>Whether the running script is a library function.</summary>
     public bool IsFunction => _isFunction;
 
-    /// <summary>The node; null where there is none to ask.</summary>
+    /// <summary>The node that runs the scripts, or null if the engine runs without one.</summary>
     public IScriptHost? Host { get; set; }
 
-    /// <summary>Whether scripts run unobserved.</summary>
+    /// <summary>Whether BUSY replies and the periodic check for SCRIPT KILL are disabled.</summary>
     public bool IsOff { get; set; }
 
-    /// <summary>What ended the last script, or "go on".</summary>
+    /// <summary>Why the last script was stopped, or <see cref="ScriptVerdict.GoOn"/> if it was not.</summary>
     public ScriptVerdict Ended { get; private set; }
 
-    /// <summary>What this node would have become of the script that runs.</summary>
+    /// <summary>The verdict that this node would give the running script, based on its local state.</summary>
     public ScriptVerdict Wish => _isKilled && !_engine!.HasWritten ? ScriptVerdict.Killed
         : _engine!.IsOverMemory ? ScriptVerdict.OutOfMemory
         : ScriptVerdict.GoOn;
 
-    /// <param name="engine">What runs it.</param>
-    /// <param name="name">SHA-1 or function.</param>
-    /// <param name="isFunction">FCALL.</param>
+    /// <summary>Starts monitoring a script. <paramref name="name"/> is its SHA-1 digest or function name.</summary>
     public void Begin(ScriptEngine engine, string name, bool isFunction)
     {
         _engine = engine;
@@ -92,7 +101,9 @@ internal sealed class ScriptWatch(CommandContext context)
         _busyError = null;
     }
 
-    /// <summary>Called now and then while it runs: whether it goes on.</summary>
+    /// <summary>
+    /// Called periodically while the script runs. Serves other clients, and returns false to stop the script.
+    /// </summary>
     public bool GoesOn()
     {
         if (_name is null || IsOff)
@@ -103,7 +114,9 @@ internal sealed class ScriptWatch(CommandContext context)
         return Ended == ScriptVerdict.GoOn;
     }
 
-    /// <summary>Called after each stretch of work: whether it may go on.</summary>
+    /// <summary>
+    /// Called at each deterministic pause. Obtains the verdict, and returns false to stop the script.
+    /// </summary>
     public bool HasLeave()
     {
         if (_name is null)
@@ -113,8 +126,8 @@ internal sealed class ScriptWatch(CommandContext context)
     }
 
     /// <summary>
-    /// What the script is told of the node: as each would say something else, all take the leader's answer where it is
-    /// applied. Null: the script does not count any more.
+    /// Returns the reply that the script sees for a node-local command. A replicated script gets the leader's reply on
+    /// every replica, because local replies differ. Returns null if the script has been abandoned.
     /// </summary>
     public byte[]? Agree(byte[] own)
     {
@@ -126,7 +139,7 @@ internal sealed class ScriptWatch(CommandContext context)
         return agreed;
     }
 
-    /// <summary>Answers other clients when it is time, while something waits for the script.</summary>
+    /// <summary>Serves other clients at intervals, once the script has run for busy-reply-threshold.</summary>
     public void Serve()
     {
         long now = Platform.TickCount;
@@ -138,7 +151,7 @@ internal sealed class ScriptWatch(CommandContext context)
         Host.ServeOthers(isFirst);
     }
 
-    /// <summary>SCRIPT KILL and FUNCTION KILL.</summary>
+    /// <summary>Implements SCRIPT KILL and FUNCTION KILL.</summary>
     public void Kill(RespWriter reply, bool isFunction)
     {
         if (_name is null)
@@ -164,7 +177,7 @@ internal sealed class ScriptWatch(CommandContext context)
         }
     }
 
-    /// <summary>running_script of FUNCTION STATS.</summary>
+    /// <summary>Writes the running_script field of FUNCTION STATS.</summary>
     public void WriteRunning(RespWriter reply)
     {
         if (_name is null)

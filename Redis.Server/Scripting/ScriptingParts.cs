@@ -2,12 +2,12 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>What scripts add to the replicated state.</summary>
+/// <summary>Attaches the scripting state to a <see cref="CommandContext"/>.</summary>
 internal static class ScriptingParts
 {
     extension(CommandContext context)
     {
-        /// <summary>Scripts and functions, and what runs them.</summary>
+        /// <summary>The script cache, function libraries and Lua engine, created on first use.</summary>
         public Scripts Scripts => context.Parts.Get(static own => new Scripts(own));
     }
 }

@@ -5,10 +5,10 @@ using Redis.Server.Scripting.Language;
 
 namespace Redis.Server.Scripting;
 
-/// <summary>Answers a command that is about the node and not about the data.</summary>
+/// <summary>Writes the reply to a node-local command, which reports on the node and not on the data.</summary>
 internal delegate void NodeAnswer(CommandArgs args, RespWriter reply);
 
-/// <summary>Everything that commands need for scripts.</summary>
+/// <summary>The scripting state of a node: script cache, function libraries, Lua engine and script monitor.</summary>
 internal sealed class Scripts : IDisposable
 {
     private ScriptEngine? _engine;
@@ -21,33 +21,31 @@ internal sealed class Scripts : IDisposable
         Libraries = new FunctionLibraries(() => Engine);
     }
 
-    /// <summary>Where redis.log goes: level 0 to 3, text.</summary>
+    /// <summary>Receives the level (0 to 3) and message of each redis.log call.</summary>
     public Action<int, string> Log { get; set; } = (_, _) => { };
 
-    /// <summary>How this node answers a command that is about itself; null: scripts may not call it.</summary>
+    /// <summary>Returns the handler of a node-local command, or null if scripts may not call the command.</summary>
     public Func<Command, NodeAnswer?> NodeAnswers { get; set; } = static _ => null;
 
     public ScriptCache Cache { get; }
 
-    /// <summary>Watches the script that runs.</summary>
+    /// <summary>Monitors the running script.</summary>
     public ScriptWatch Watch { get; }
 
     public FunctionLibraries Libraries { get; }
 
-    /// <summary>Lua, started with the first script.</summary>
+    /// <summary>The Lua engine, created on first use.</summary>
     public ScriptEngine Engine => _engine ??= new ScriptEngine(Context, Watch, (level, text) => Log(level, text));
 
-    /// <summary>
-    /// Bytes of the texts of scripts and functions, which are a part of the used memory. Any thread.
-    /// </summary>
+    /// <summary>The memory use of script and library sources, which counts toward used_memory. Thread-safe.</summary>
     public long Bytes => Cache.Bytes + Libraries.Bytes;
 
-    /// <summary>Bytes of Lua itself, compiled scripts included; 0 before the first script. Any thread.</summary>
+    /// <summary>The size of the Lua heap, including compiled scripts; 0 before the first script. Thread-safe.</summary>
     public long EngineBytes => Volatile.Read(ref _engine)?.UsedMemory ?? 0;
 
     private CommandContext Context { get; }
 
-    /// <summary>The compiled form of a script; null after an error.</summary>
+    /// <summary>Compiles the script if necessary. Returns its Lua registry reference, or null on error.</summary>
     public int? Compile(CachedScript script, out string error)
     {
         error = "";

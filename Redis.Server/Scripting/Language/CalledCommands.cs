@@ -1,13 +1,13 @@
 namespace Redis.Server.Scripting.Language;
 
-/// <summary>Which commands a script can call, where its text tells.</summary>
+/// <summary>Determines by static analysis which commands a script can call.</summary>
 internal static class CalledCommands
 {
-    // What leads to redis.call without its name.
+    // Globals through which a script could reach redis.call without naming it.
     private static readonly HashSet<string> Detours = ["_G", "load", "loadstring"];
 
-    /// <summary>Their names, as written; null: it may call any.</summary>
-    /// <param name="source">Code that has been compiled. Chars are bytes.</param>
+    /// <summary>Returns the command names as written in the script, or null if it might call any command.</summary>
+    /// <param name="source">Source that is known to compile, decoded as Latin-1.</param>
     public static IReadOnlyList<string>? In(string source)
     {
         List<string> called = [];
@@ -29,7 +29,10 @@ internal static class CalledCommands
         return called;
     }
 
-    /// <summary>redis.call('NAME', …), or another function of the library; false: it is used in another way.</summary>
+    /// <summary>
+    /// Parses one use of the redis table. Returns true for redis.call or redis.pcall with a literal command name, and
+    /// for any other member; returns false if the use cannot be analyzed.
+    /// </summary>
     private static bool TryRead(TokenReader tokens, out string? command)
     {
         command = null;

@@ -4,8 +4,8 @@ using System.Text;
 namespace Redis.Server.Scripting.Language;
 
 /// <summary>
-/// Collects the Lua 5.4 text of a translation: every token stays on its line, so that line numbers in errors are those
-/// of the source, and text can still be put before something that was written already.
+/// Builds the translated Lua 5.4 source. Every token stays on its original line, so that errors report the script's
+/// line numbers. Text can also be inserted at an earlier position.
 /// </summary>
 internal sealed class Emitter
 {
@@ -13,10 +13,10 @@ internal sealed class Emitter
     private readonly List<(int Position, int Order, string Text)> _inserts = [];
     private int _line = 1;
 
-    /// <summary>Where the next token will stand; for <see cref="InsertAt"/>.</summary>
+    /// <summary>The output position of the next token, for <see cref="InsertAt"/>.</summary>
     public int Position => _text.Length;
 
-    /// <summary>Where a token on <paramref name="line"/> will stand, on that line.</summary>
+    /// <summary>Advances the output to <paramref name="line"/> and returns the position of the next token.</summary>
     public int PositionOn(int line)
     {
         for (; _line < line; _line++)
@@ -24,19 +24,17 @@ internal sealed class Emitter
         return _text.Length;
     }
 
-    /// <summary>A token of the source, on its line.</summary>
+    /// <summary>Writes a source token on its original line.</summary>
     public void Write(string token, int line)
     {
         PositionOn(line);
         _text.Append(' ').Append(token);
     }
 
-    /// <summary>Text that no line of the source has.</summary>
+    /// <summary>Appends generated text to the current line.</summary>
     public void Append(string text) => _text.Append(text);
 
-    /// <summary>
-    /// Puts text before what was written at <paramref name="position"/>; what was put there earlier comes after it.
-    /// </summary>
+    /// <summary>Inserts text at <paramref name="position"/>, before any text that was inserted there earlier.</summary>
     public void InsertAt(int position, string text) => _inserts.Add((position, -_inserts.Count, text));
 
     public override string ToString()
@@ -55,7 +53,7 @@ internal sealed class Emitter
         return all.Append(_text, done, _text.Length - done).ToString();
     }
 
-    /// <summary>A number as a Lua 5.4 float: all numbers of Lua 5.1 are floats.</summary>
+    /// <summary>Formats a number as a Lua 5.4 float literal, because all Lua 5.1 numbers are floats.</summary>
     public static string Float(double value)
     {
         if (double.IsInfinity(value))
@@ -64,7 +62,7 @@ internal sealed class Emitter
         return text.AsSpan().ContainsAny('.', 'E') ? text : text + ".0";
     }
 
-    /// <summary>A string literal on one line.</summary>
+    /// <summary>Formats a value as a single-line string literal.</summary>
     public static string Quote(string value)
     {
         StringBuilder text = new(value.Length + 2);

@@ -1,9 +1,9 @@
 namespace Redis.Server.Scripting.Language;
 
 /// <summary>
-/// Translates expressions. What changes: all numbers become floats, as Lua 5.1 has no integers; operands of '..' pass a
-/// function that prints numbers like Lua 5.1; '#' gives a float; '%' and '^' become functions; names that Lua 5.4
-/// reserves are renamed.
+/// Translates Lua 5.1 expressions to Lua 5.4. Number literals and the result of '#' become floats, because Lua 5.1 has
+/// no integers. Operands of '..' are wrapped in a function that formats numbers as Lua 5.1 does. The operators '%' and
+/// '^' become function calls, and names that Lua 5.4 reserves are renamed.
 /// </summary>
 internal sealed class Expressions(TokenReader tokens, Translator statements, bool isPortable)
 {
@@ -32,13 +32,13 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
 
     public Emitter Output { get; } = new();
 
-    /// <summary>The function whose body is translated.</summary>
+    /// <summary>The scope of the function being translated.</summary>
     public FunctionScope Scope { get; set; } = new(null, isVariadic: true);
 
-    /// <summary>One expression.</summary>
+    /// <summary>Translates one expression.</summary>
     public LuaOperand Parse() => Parse(0);
 
-    /// <summary>One expression or more.</summary>
+    /// <summary>Translates a comma-separated list of expressions.</summary>
     public void ParseList()
     {
         Parse();
@@ -49,7 +49,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         }
     }
 
-    /// <summary>A bound of a numeric 'for': Lua 5.1 takes strings too.</summary>
+    /// <summary>Translates a bound or step of a numeric 'for', where Lua 5.1 also accepts strings.</summary>
     public void ParseBound(bool isStep = false)
     {
         int start = Output.PositionOn(tokens.Current.Line);
@@ -60,7 +60,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         Output.Append(isStep ? ",true)" : ")");
     }
 
-    /// <summary>A name or a parenthesis, and the fields and calls behind it.</summary>
+    /// <summary>Translates a name or parenthesized expression, with any field accesses and calls that follow.</summary>
     public LuaOperand ParsePrimary()
     {
         int start = Output.PositionOn(tokens.Current.Line);
@@ -96,7 +96,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         tokens.Advance();
     }
 
-    /// <summary>Copies a name; answers it as it is in the source.</summary>
+    /// <summary>Copies a name to the output, renaming it if it is reserved. Returns the original name.</summary>
     public string CopyName()
     {
         if (tokens.Current.Kind != TokenKind.Name)
@@ -258,7 +258,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         tokens.Advance();
     }
 
-    /// <summary>[expression]</summary>
+    /// <summary>Translates an index in square brackets.</summary>
     private LuaOperand ParseIndex()
     {
         Copy();
@@ -268,7 +268,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
             && Math.Floor(token.Number) == token.Number && Math.Abs(token.Number) < 1L << 53;
         if (isPlainInteger)
         {
-            // A table treats 1 and 1.0 alike, and finds 1 faster.
+            // The keys 1 and 1.0 are equivalent, and the integer lookup is faster.
             Output.Write(((long)token.Number).ToString(System.Globalization.CultureInfo.InvariantCulture), token.Line);
             tokens.Advance();
             key = new LuaOperand(OperandKind.Number, Output.Position);
@@ -355,9 +355,9 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     }
 
     /// <summary>
-    /// The operator '%', whose rounding Lua 5.4 has changed, or '^', and what is right of it. The operands' names are
-    /// for errors, and keep a call from giving more than one value; in parentheses a call is no tail call, which would
-    /// have no place in the source.
+    /// Translates '%' (whose rounding differs in Lua 5.4) or '^', and its right operand, to a function call. The
+    /// operand names are passed for error messages; as trailing arguments they also truncate the right operand to one
+    /// value. The call is parenthesized to prevent a tail call, which would lose the source location.
     /// </summary>
     private void ParseOperatorAsCall(in LuaOperand left, int limit)
     {

@@ -1,6 +1,6 @@
 namespace Redis.Server.Scripting.Language;
 
-/// <summary>The local variables that a function body can see, so that error messages can say what a name is.</summary>
+/// <summary>Tracks the locals visible in a function, so that errors can name a local, upvalue or global.</summary>
 internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
 {
     private readonly List<string> _locals = [];
@@ -8,19 +8,19 @@ internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
 
     public FunctionScope? Outer => outer;
 
-    /// <summary>Whether it has '...'.</summary>
+    /// <summary>Whether the function has a '...' parameter.</summary>
     public bool IsVariadic => isVariadic;
 
-    /// <summary>Whether '...' itself was used: then Lua 5.1 makes no table 'arg'.</summary>
+    /// <summary>Whether the body uses '...', in which case Lua 5.1 does not create the implicit 'arg' table.</summary>
     public bool UsesDots { get; set; }
 
-    /// <summary>Whether the name 'arg' was used and no variable of the source has it.</summary>
+    /// <summary>Whether the body refers to the implicit 'arg' table of Lua 5.1.</summary>
     public bool UsesArg { get; set; }
 
-    /// <summary>Loops around the place reached.</summary>
+    /// <summary>The loop nesting depth at the current position.</summary>
     public int Loops { get; set; }
 
-    /// <summary>Mark for <see cref="CloseBlock"/>.</summary>
+    /// <summary>Opens a block and returns the mark to pass to <see cref="CloseBlock"/>.</summary>
     public int OpenBlock() => _locals.Count;
 
     public void CloseBlock(int mark) => _locals.RemoveRange(mark, _locals.Count - mark);
@@ -31,17 +31,17 @@ internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
         _functions.Remove(name);
     }
 
-    /// <summary>Declares a local that is surely a function of the source.</summary>
+    /// <summary>Declares a local defined by 'local function'.</summary>
     public void DeclareFunction(string name)
     {
         Declare(name);
         _functions.Add(name);
     }
 
-    /// <summary>Whether <paramref name="name"/> is surely a function of the source.</summary>
+    /// <summary>Whether <paramref name="name"/> is known to be a function that the script defines.</summary>
     public bool IsFunction(string name) => _functions.Contains(name) || (outer?.IsFunction(name) ?? false);
 
-    /// <summary>What <paramref name="name"/> is here, as Lua's messages call it.</summary>
+    /// <summary>Classifies <paramref name="name"/> as "local", "upvalue" or "global" for error messages.</summary>
     public string Describe(string name)
     {
         if (_locals.Contains(name))

@@ -4,9 +4,9 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Scripting.Language;
 
-/// <summary>Splits Lua 5.1 source into tokens, with the errors of its llex.c.</summary>
-/// <param name="source">Chars are bytes.</param>
-/// <param name="chunk">Name of the chunk in messages.</param>
+/// <summary>Splits Lua 5.1 source into tokens, with the same error messages as Lua's llex.c.</summary>
+/// <param name="source">The source, decoded as Latin-1.</param>
+/// <param name="chunk">The chunk name for error messages.</param>
 internal sealed class Lexer(string source, string chunk)
 {
     private static readonly HashSet<string> Reserved =
@@ -20,10 +20,10 @@ internal sealed class Lexer(string source, string chunk)
 
     private int _position;
 
-    /// <summary>Line of the position reached.</summary>
+    /// <summary>The current line number.</summary>
     public int Line { get; private set; } = 1;
 
-    /// <summary>Where the last token ended.</summary>
+    /// <summary>The offset just past the last token.</summary>
     public int Position => _position;
 
     private char Current => _position < source.Length ? source[_position] : '\0';
@@ -112,7 +112,7 @@ internal sealed class Lexer(string source, string chunk)
             _position++;
     }
 
-    /// <summary>One line end: \n, \r, \r\n or \n\r.</summary>
+    /// <summary>Skips one line ending: \n, \r, \r\n or \n\r.</summary>
     private void SkipLineEnd()
     {
         char first = source[_position++];
@@ -184,7 +184,7 @@ internal sealed class Lexer(string source, string chunk)
         const string Letters = "abfnrtv";
         const string Meanings = "\a\b\f\n\r\t\v";
         if (IsAtEnd)
-            return; // the string reports the error
+            return; // ReadString reports the unfinished string
         char c = Current;
         if (c is '\n' or '\r')
         {
@@ -208,7 +208,7 @@ internal sealed class Lexer(string source, string chunk)
         }
     }
 
-    /// <summary>At [: the number of = before a second [, or -1.</summary>
+    /// <summary>Returns the level of the long bracket that opens here (its number of '=' signs), or -1.</summary>
     private int LongBracketLevel()
     {
         int level = 0;

@@ -1,9 +1,10 @@
 namespace Redis.Server.Scripting.Language;
 
 /// <summary>
-/// What a call of one function needs of its library. Each call runs the library's code, so that its variables cannot
-/// make nodes differ; left out here are statements that only define what the function does not use, or register another
-/// function. Whatever else stands outside of functions stays, so the function finds the same as behind the whole code.
+/// Reduces a library to the top-level code that one function needs. Every FCALL re-executes the library's top-level
+/// code, so that library variables cannot make replicas diverge; this class makes that cheaper. It removes only
+/// statements that define something the function does not use or that register another function. All other statements
+/// remain, so the function sees the same state as if the whole library had run.
 /// </summary>
 internal sealed class LibraryPart
 {
@@ -12,8 +13,8 @@ internal sealed class LibraryPart
 
     private readonly string _source;
     private readonly List<LuaToken> _tokens = [];
-    private readonly List<int> _ends = []; // offset behind each token
-    private readonly Dictionary<int, int> _closings = []; // of an opening token the closing one
+    private readonly List<int> _ends = []; // the offset just past each token
+    private readonly Dictionary<int, int> _closings = []; // opening token index to closing token index
     private readonly List<Statement> _statements = [];
 
     private LibraryPart(string source)
@@ -28,11 +29,11 @@ internal sealed class LibraryPart
     }
 
     /// <summary>
-    /// The code with blanks in the place of what the function does not need, so that all lines keep their numbers; null
-    /// when it needs everything.
+    /// Returns the source with unneeded statements replaced by spaces, which preserves line numbers. Returns null if
+    /// nothing can be removed.
     /// </summary>
-    /// <param name="source">Code that has been loaded, without its header. Chars are bytes.</param>
-    /// <param name="function">Its name.</param>
+    /// <param name="source">The source of a loaded library, without the shebang line, decoded as Latin-1.</param>
+    /// <param name="function">The name of the function to keep.</param>
     public static string? Of(string source, string function)
     {
         LibraryPart part = new(source);
@@ -40,7 +41,7 @@ internal sealed class LibraryPart
         return part.HidesLibrary() ? null : part.Without(part.Unneeded(function));
     }
 
-    /// <summary>Finds the statements outside of functions, and which token closes what another one opens.</summary>
+    /// <summary>Splits the source into top-level statements, and pairs opening and closing tokens.</summary>
     private void Divide()
     {
         Stack<int> open = new();
@@ -60,7 +61,7 @@ internal sealed class LibraryPart
             switch (token.Text)
             {
                 case "do" when open.TryPeek(out int loop) && _tokens[loop].Text is "while" or "for":
-                    open.Pop(); // from here on the loop is closed as any block
+                    open.Pop(); // "do" replaces the loop keyword as the token that "end" closes
                     open.Push(i);
                     break;
                 case "(" or "{" or "[" or "function" or "if" or "while" or "for" or "repeat" or "do":
@@ -84,7 +85,10 @@ internal sealed class LibraryPart
         return new Statement(start, end, DefinedBy(start, last), RegisteredBy(start, last));
     }
 
-    /// <summary>The variable of which a statement does nothing but set it or a field of its table; or null.</summary>
+    /// <summary>
+    /// Returns the variable that the statement assigns, directly or in one field, if the statement has no other effect.
+    /// Otherwise returns null.
+    /// </summary>
     private string? DefinedBy(int first, int last)
     {
         if (Is(first, "local") && Is(first + 1, "function"))
@@ -105,7 +109,9 @@ internal sealed class LibraryPart
         return isDefinition ? _tokens[first].Text : null;
     }
 
-    /// <summary>The name under which a statement does nothing but register a function; or null.</summary>
+    /// <summary>
+    /// Returns the name of the function that the statement registers, or null if it may do anything else.
+    /// </summary>
     private string? RegisteredBy(int first, int last)
     {
         if (last < first + 4 || !IsLibrary(first) || !Is(first + 1, ".") || _tokens[first + 2].Text != "register_function")
@@ -122,14 +128,14 @@ internal sealed class LibraryPart
         return Is(at, "{") && ClosesAt(at, last) && IsPlain(at, last) ? NameIn(at, last) : null;
     }
 
-    /// <summary>The one field "function_name" of a table, if that is a text.</summary>
+    /// <summary>Returns the "function_name" field of a table constructor if it is a single string literal.</summary>
     private string? NameIn(int first, int last)
     {
         string? name = null;
         for (int i = first + 1; i < last; i++)
         {
             if (Is(i, "["))
-                return null; // any field
+                return null; // a computed key could be "function_name"
             if (_tokens[i] is { Kind: TokenKind.Name, Text: "function_name" } && Is(i + 1, "="))
             {
                 if (name is not null || _tokens[i + 2].Kind != TokenKind.String
@@ -147,7 +153,7 @@ internal sealed class LibraryPart
         return name;
     }
 
-    /// <summary>Whether an expression makes something that no other variable can lead to.</summary>
+    /// <summary>Whether the expression yields a constant or a new object, which no other variable can alias.</summary>
     private bool IsNew(int first, int last)
     {
         if (Is(first, "function"))
@@ -165,7 +171,7 @@ internal sealed class LibraryPart
         return true;
     }
 
-    /// <summary>Whether an expression does nothing but say a value: there is no call in it.</summary>
+    /// <summary>Whether the expression contains no function call.</summary>
     private bool IsPlain(int first, int last)
     {
         for (int i = first; i <= last; i++)
@@ -184,7 +190,7 @@ internal sealed class LibraryPart
         return first <= last;
     }
 
-    /// <summary>Whether a variable has the name by which functions are registered.</summary>
+    /// <summary>Whether a top-level variable shadows "redis" or "server", which defeats the analysis.</summary>
     private bool HidesLibrary()
     {
         foreach (Statement statement in _statements)
@@ -255,10 +261,10 @@ internal sealed class LibraryPart
     private bool EndsOperand(int token) => _tokens[token].Kind != TokenKind.Symbol
         || _tokens[token].Text is ")" or "}" or "]" or "end" or "nil" or "true" or "false" or "..." or ";" or "break";
 
-    /// <summary>A statement outside of functions.</summary>
-    /// <param name="Start">Its first token.</param>
-    /// <param name="End">The token behind it.</param>
-    /// <param name="Defines">The variable that it is all about; null: it may do anything.</param>
-    /// <param name="Registers">The function that it registers, and nothing else.</param>
+    /// <summary>A top-level statement.</summary>
+    /// <param name="Start">The index of its first token.</param>
+    /// <param name="End">The index just past its last token.</param>
+    /// <param name="Defines">The variable that it defines, or null if it may have other effects.</param>
+    /// <param name="Registers">The function that it registers, if that is its only effect.</param>
     private readonly record struct Statement(int Start, int End, string? Defines, string? Registers);
 }

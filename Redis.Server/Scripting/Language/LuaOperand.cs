@@ -1,6 +1,6 @@
 namespace Redis.Server.Scripting.Language;
 
-/// <summary>What an expression is, as far as the translation and error messages care.</summary>
+/// <summary>The kinds of expression that the translation and error messages distinguish.</summary>
 internal enum OperandKind
 {
     Other,
@@ -13,10 +13,10 @@ internal enum OperandKind
 }
 
 /// <summary>A parsed expression.</summary>
-/// <param name="Kind">What it is.</param>
-/// <param name="Start">Where its text begins in the output.</param>
-/// <param name="Name">As Lua 5.1's messages name it: "local 'x'", or empty.</param>
-/// <param name="IsSourceFunction">A function that the source defines, or a call of one.</param>
+/// <param name="Kind">The kind of expression.</param>
+/// <param name="Start">The position of its text in the output.</param>
+/// <param name="Name">Its description in Lua 5.1 error messages, such as "local 'x'", or empty.</param>
+/// <param name="IsSourceFunction">Whether it is a function that the script defines, or a call to one.</param>
 internal readonly record struct LuaOperand(OperandKind Kind, int Start, string Name = "", bool IsSourceFunction = false)
 {
     public bool IsAssignable => Kind is OperandKind.Name or OperandKind.Field;

@@ -1,6 +1,6 @@
 namespace Redis.Server.Scripting.Language;
 
-/// <summary>Kinds of tokens of Lua 5.1. A symbol or reserved word is told by its text.</summary>
+/// <summary>The kinds of Lua 5.1 token. Symbols and reserved words are distinguished by their text.</summary>
 internal enum TokenKind : byte
 {
     End,
@@ -8,20 +8,20 @@ internal enum TokenKind : byte
     Number,
     String,
 
-    /// <summary>A reserved word, operator or other mark.</summary>
+    /// <summary>A reserved word, operator or punctuation mark.</summary>
     Symbol,
 }
 
-/// <summary>A token of Lua 5.1 source (chars are bytes, Latin-1).</summary>
-/// <param name="Kind">What it is.</param>
-/// <param name="Text">As in the source; of a string with its quotes.</param>
-/// <param name="Line">Line on which it ends.</param>
-/// <param name="Value">Of a string: what it means.</param>
-/// <param name="Number">Of a number: its value.</param>
+/// <summary>A token of Lua 5.1 source. Its strings are Latin-1, one char per byte.</summary>
+/// <param name="Kind">The kind of token.</param>
+/// <param name="Text">The source text, including the quotes of a string literal.</param>
+/// <param name="Line">The line on which the token ends.</param>
+/// <param name="Value">The unescaped value of a string literal.</param>
+/// <param name="Number">The value of a number literal.</param>
 internal readonly record struct LuaToken(TokenKind Kind, string Text, int Line, string Value = "", double Number = 0)
 {
     public bool Is(string symbol) => Kind == TokenKind.Symbol && Text == symbol;
 }
 
-/// <summary>The source is not Lua 5.1: the message as Lua 5.1 words it, with chunk and line.</summary>
+/// <summary>A syntax error in a script. The message has Lua 5.1's wording, chunk name and line number.</summary>
 internal sealed class LuaSyntaxException(string message) : Exception(message);

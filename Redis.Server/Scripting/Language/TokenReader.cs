@@ -1,6 +1,6 @@
 namespace Redis.Server.Scripting.Language;
 
-/// <summary>The tokens with one ahead of the current, and the errors of Lua 5.1's parser.</summary>
+/// <summary>Reads tokens with one token of lookahead, and creates Lua 5.1's parser errors.</summary>
 internal sealed class TokenReader
 {
     private const int MaxDepth = 200;
@@ -17,7 +17,7 @@ internal sealed class TokenReader
 
     public LuaToken Current { get; private set; }
 
-    /// <summary>Line of the token before the current.</summary>
+    /// <summary>The line of the previous token.</summary>
     public int LastLine { get; private set; } = 1;
 
     public LuaToken PeekNext() => _ahead ??= _lexer.Next();
@@ -29,7 +29,7 @@ internal sealed class TokenReader
         _ahead = null;
     }
 
-    /// <summary>One more level of nesting.</summary>
+    /// <summary>Enters a nested construct, and enforces Lua's limit on syntax levels.</summary>
     public void Enter()
     {
         if (++_depth > MaxDepth)

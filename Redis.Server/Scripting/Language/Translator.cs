@@ -1,29 +1,29 @@
 namespace Redis.Server.Scripting.Language;
 
 /// <summary>
-/// Translates Lua 5.1, Redis's language, to Lua 5.4, which is what runs here, and reports syntax errors as Lua 5.1
-/// does. The statements; <see cref="Expressions"/> has the rest and says what is changed.
+/// Translates Lua 5.1, the language of Redis scripts, to Lua 5.4, which this server runs. Syntax errors are reported as
+/// in Lua 5.1. This class handles statements; <see cref="Expressions"/> handles expressions and lists the changes.
 /// </summary>
 internal sealed class Translator
 {
     /// <summary>
-    /// Prefix of names that the translation adds; names of the source with this prefix get another letter.
+    /// The prefix of generated names. Script names with this prefix get a trailing underscore to avoid collisions.
     /// </summary>
     public const string OwnPrefix = "_ENV";
 
-    /// <summary>Converts an operand of '..' that is a number as Lua 5.1 prints it.</summary>
+    /// <summary>The helper that formats a numeric operand of '..' as Lua 5.1 does.</summary>
     public const string ConcatFunction = OwnPrefix + "c";
 
-    /// <summary>Converts a bound of a numeric 'for' that is a string.</summary>
+    /// <summary>The helper that converts a string bound of a numeric 'for' to a number.</summary>
     public const string BoundFunction = OwnPrefix + "n";
 
-    /// <summary>The operator '%' as Lua 5.1 computes it.</summary>
+    /// <summary>The helper that computes '%' as Lua 5.1 does.</summary>
     public const string ModuloFunction = OwnPrefix + "m";
 
-    /// <summary>The operator '^' without the C library.</summary>
+    /// <summary>The helper that computes '^' without the platform's C library.</summary>
     public const string PowerFunction = OwnPrefix + "p";
 
-    /// <summary>Returns its argument: so a call in the argument is no tail call.</summary>
+    /// <summary>The identity helper, which is wrapped around a call to prevent a tail call.</summary>
     public const string ReturnFunction = OwnPrefix + "r";
 
     private const string ArgTable = $"local arg={OwnPrefix}a(...);";
@@ -40,12 +40,13 @@ internal sealed class Translator
     private FunctionScope Scope => _expressions.Scope;
 
     /// <summary>
-    /// The source as a Lua 5.4 chunk that takes the functions of the prelude and answers the function of the source.
+    /// Translates a script to a Lua 5.4 chunk that takes the prelude's helpers as arguments and returns the script as a
+    /// function.
     /// </summary>
-    /// <param name="source">Chars are bytes.</param>
-    /// <param name="chunk">Name of the chunk in messages.</param>
+    /// <param name="source">The Lua 5.1 source, decoded as Latin-1.</param>
+    /// <param name="chunk">The chunk name for error messages.</param>
     /// <param name="isPortable">Whether '^' calls <see cref="PowerFunction"/> instead of the C library.</param>
-    /// <exception cref="LuaSyntaxException">It is not Lua 5.1.</exception>
+    /// <exception cref="LuaSyntaxException">The source is not valid Lua 5.1.</exception>
     public static string Translate(string source, string chunk, bool isPortable)
     {
         Translator translator = new(source, chunk, isPortable);
@@ -59,7 +60,7 @@ internal sealed class Translator
         return output.ToString();
     }
 
-    /// <summary>Parameters and body of a function, after the word.</summary>
+    /// <summary>Translates a function's parameter list and body.</summary>
     public void FunctionBody(bool hasSelf, int line)
     {
         Tokens.Enter();
@@ -136,7 +137,7 @@ internal sealed class Translator
     private static bool IsBlockEnd(in LuaToken token) =>
         token.Kind == TokenKind.End || token.Is("else") || token.Is("elseif") || token.Is("end") || token.Is("until");
 
-    /// <summary>Returns whether it must be the last statement of its block.</summary>
+    /// <summary>Translates one statement. Returns whether it must be the last in its block.</summary>
     private bool Statement()
     {
         int line = Tokens.Current.Line;
@@ -313,8 +314,8 @@ internal sealed class Translator
         }
         else if (first.Kind == OperandKind.Call && !first.IsSourceFunction)
         {
-            // Libraries are written in Lua here: after a tail call, error messages could not name the place in the
-            // script.
+            // The standard library is implemented in Lua here. A tail call into it would drop the script's frame, and
+            // error messages could not report the script's line.
             Output.InsertAt(start, ReturnFunction + "(");
             Output.Append(")");
         }

@@ -4,19 +4,20 @@ using System.Numerics;
 namespace Redis.Server.Scripting.Libraries;
 
 /// <summary>
-/// printf's %e, %f and %g as glibc writes them: exact, with ties to even. Other C libraries round ties differently and
-/// have other texts for NaN. Every NaN is "-nan" here, because its sign depends on the processor.
+/// Implements printf's %e, %f and %g as glibc does: exactly, rounding ties to even. Other C libraries round ties and
+/// spell NaN differently. Every NaN is printed as "-nan", because its sign depends on the processor.
 /// </summary>
 internal static class FloatFormat
 {
     private const int DefaultPrecision = 6;
 
-    /// <summary>%.14g: a number as Lua 5.1 converts it to a string.</summary>
+    /// <summary>Converts a number to a string as Lua 5.1 does (%.14g).</summary>
     public static string ToText(double value) => double.IsInteger(value) && Math.Abs(value) is >= 1 and < 1e14
         ? ((long)value).ToString(CultureInfo.InvariantCulture) : Format("%.14g", value);
 
-    /// <param name="specification">A valid one: %, flags, width, precision, and one of eEfgG.</param>
-    /// <param name="value">Any number.</param>
+    /// <summary>
+    /// Formats a number. <paramref name="specification"/> must be valid: '%', flags, width, precision and one of eEfgG.
+    /// </summary>
     public static string Format(ReadOnlySpan<char> specification, double value)
     {
         ReadOnlySpan<char> sizes = specification[1..^1].TrimStart("-+ #0");
@@ -66,7 +67,7 @@ internal static class FloatFormat
     {
         const double Log10Of2 = 0.3010299956639812;
 
-        // The estimate is never too high. It may be too low, also because rounding adds a digit.
+        // The estimate is never too high. The loop corrects one that is too low, as when rounding adds a digit.
         exponent = value == 0 ? 0 : (int)Math.Floor(Math.ILogB(value) * Log10Of2);
         string digits = Digits(value, count - 1 - exponent);
         while (digits.Length > count)
@@ -75,7 +76,7 @@ internal static class FloatFormat
         return digits;
     }
 
-    /// <summary>value * 10^decimals, rounded to an integer.</summary>
+    /// <summary>Returns the digits of value * 10^decimals, rounded to an integer.</summary>
     private static string Digits(double value, int decimals)
     {
         int exponent = value == 0 ? 0 : Math.ILogB(value) - 52;

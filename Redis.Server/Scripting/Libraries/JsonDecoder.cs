@@ -5,7 +5,7 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting.Libraries;
 
-/// <summary>cjson.decode: lua-cjson 2.1.0 as Redis has it, with its tokens in its messages.</summary>
+/// <summary>Implements cjson.decode, compatible with Redis's lua-cjson 2.1.0, including its error messages.</summary>
 internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options)
 {
     private readonly ResultText _text = new(machine);
@@ -214,7 +214,8 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
     }
 
     /// <summary>
-    /// What strtod takes and JSON does not: a plus sign, a leading zero, hexadecimal, infinities, not a number.
+    /// Whether the next token is a number that strtod accepts but JSON forbids: one with a plus sign or leading zero, a
+    /// hexadecimal number, infinity or NaN.
     /// </summary>
     private bool IsInvalidNumber()
     {
@@ -238,7 +239,7 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
             end++;
         }
 
-        // As strtod: the longest beginning that is a number.
+        // Like strtod, take the longest prefix that is a number.
         for (; end > _position; end--)
         {
             ReadOnlySpan<byte> text = new(_json + _position, end - _position);
@@ -293,7 +294,7 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
         }
     }
 
-    /// <summary>After a backslash.</summary>
+    /// <summary>Decodes the escape sequence that follows a backslash.</summary>
     private bool TryEscape(out string problem)
     {
         const string Letters = "\"\\/bfnrt";

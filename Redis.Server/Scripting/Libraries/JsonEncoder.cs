@@ -3,7 +3,7 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting.Libraries;
 
-/// <summary>cjson.encode: lua-cjson 2.1.0 as Redis has it.</summary>
+/// <summary>Implements cjson.encode, compatible with Redis's lua-cjson 2.1.0.</summary>
 internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
 {
     private readonly ResultText _output = new(machine);
@@ -19,7 +19,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
         return 1;
     }
 
-    /// <summary>The value on top.</summary>
+    /// <summary>Encodes the value on top of the stack.</summary>
     private void Append(LuaThread lua, int depth)
     {
         switch (lua.TypeOf(-1))
@@ -58,7 +58,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
         bool isMarked = options.KnowsMarkedArrays && IsMarkedAsArray(lua);
         long length = isMarked ? lua.RawLength(-1) : ArrayLength(lua);
         if (isMarked)
-            machine.CheckResult(length); // the length of a sparse table can be far above its size
+            machine.CheckResult(length); // a sparse table's length can far exceed its element count
 
         if (isMarked || length > 0)
             AppendArray(lua, depth, length);
@@ -67,7 +67,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
     }
 
     /// <summary>
-    /// Whether the metatable of the table on top has __is_cjson_array, itself or through __index tables.
+    /// Whether the metatable of the table on top of the stack has __is_cjson_array, directly or through __index.
     /// </summary>
     private static bool IsMarkedAsArray(LuaThread lua)
     {
@@ -91,7 +91,8 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
     }
 
     /// <summary>
-    /// Largest index if all keys are positive integers, else -1; too sparse an array is an object or an error.
+    /// Returns the table's largest index, or -1 if it must be encoded as an object because a key is not a positive
+    /// integer. An excessively sparse array yields -1 or an error, depending on the settings.
     /// </summary>
     private long ArrayLength(LuaThread lua)
     {
@@ -109,7 +110,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
             }
 
             if (key > max)
-                max = key > int.MaxValue ? int.MinValue : key; // like C's conversion; such a table becomes an object
+                max = key > int.MaxValue ? int.MinValue : key; // overflows as in C, which makes it an object
             items++;
         }
 

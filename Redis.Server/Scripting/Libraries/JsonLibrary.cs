@@ -2,7 +2,7 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting.Libraries;
 
-/// <summary>cjson: encoding, decoding and their settings.</summary>
+/// <summary>The cjson library: encoding, decoding and their settings.</summary>
 internal sealed class JsonLibrary
 {
     private readonly JsonOptions _options = new();
@@ -35,11 +35,13 @@ internal sealed class JsonLibrary
 
     public JsonOptions Options => _options;
 
-    /// <summary>cjson.decode_array_with_array_mt, which the prelude adds once all members have it.</summary>
+    /// <summary>
+    /// Implements cjson.decode_array_with_array_mt. The prelude exposes it once the group version supports it.
+    /// </summary>
     public int DecodeArrayWithMetatable(LuaThread lua) => Switch(lua, "decode_array_with_array_mt",
         () => _options.MarksDecodedArrays, on => _options.MarksDecodedArrays = on);
 
-    /// <summary>A script begins with the initial settings.</summary>
+    /// <summary>Restores the default settings at the start of a script.</summary>
     public void Begin() => _options.Reset();
 
     private int SparseArray(LuaThread lua)
@@ -82,14 +84,14 @@ internal sealed class JsonLibrary
         return 1;
     }
 
-    /// <summary>json_arg_init</summary>
+    /// <summary>Rejects extra arguments (lua-cjson's json_arg_init).</summary>
     private static void CheckCount(LuaThread lua, string name, int most)
     {
         if (lua.Top > most)
             throw LuaErrorException.Argument(most + 1, name, "found too many arguments");
     }
 
-    /// <summary>json_enum_option: a boolean or one of the names, as its number.</summary>
+    /// <summary>Reads a boolean or an option name and returns its index (lua-cjson's json_enum_option).</summary>
     private static int Choice(LuaThread lua, string function, int absent, params ReadOnlySpan<string> names)
     {
         if (lua.IsNoneOrNil(1))
@@ -101,7 +103,9 @@ internal sealed class JsonLibrary
         return choice >= 0 ? choice : throw LuaErrorException.Argument(1, function, $"invalid option '{name}'");
     }
 
-    /// <summary>json_integer_option, which names the first argument whichever it is about.</summary>
+    /// <summary>
+    /// Reads an integer within a range. Like lua-cjson's json_integer_option, it always reports argument 1 in errors.
+    /// </summary>
     private static int Bounded(LuaThread lua, int index, string name, int min, int max, int absent)
     {
         if (lua.IsNoneOrNil(index))

@@ -1,7 +1,8 @@
 namespace Redis.Server.Scripting.Libraries;
 
 /// <summary>
-/// cjson's settings. They end with the script that makes them; otherwise they would differ between nodes.
+/// The settings of cjson. They are reset for each script, because settings that persisted could differ between
+/// replicas.
 /// </summary>
 internal sealed class JsonOptions
 {
@@ -28,7 +29,7 @@ internal sealed class JsonOptions
     /// <summary>Whether a table is an array if its metatable has __is_cjson_array. Set by the group version.</summary>
     public bool KnowsMarkedArrays { get; set; }
 
-    /// <summary>The registry's reference to such a metatable.</summary>
+    /// <summary>The Lua registry reference of the metatable that marks decoded arrays.</summary>
     public int ArrayMetatable { get; set; }
 
     public JsonOptions() => Reset();
@@ -48,7 +49,7 @@ internal sealed class JsonOptions
     }
 }
 
-/// <summary>What becomes of infinities and of what is not a number.</summary>
+/// <summary>How cjson.encode handles infinity and NaN.</summary>
 internal enum InvalidNumberEncoding
 {
     Refused,

@@ -4,10 +4,10 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting.Libraries;
 
-/// <summary>Arguments of Lua functions, checked and converted as Lua 5.1 does it.</summary>
+/// <summary>Checks and converts the arguments of library functions as Lua 5.1 does.</summary>
 internal static class LuaArguments
 {
-    /// <summary>luaL_checklstring: a string, or a number as text.</summary>
+    /// <summary>Reads a string argument, converting a number if necessary (luaL_checklstring).</summary>
     public static ReadOnlySpan<byte> Text(LuaThread lua, int index, string function) => lua.TypeOf(index) switch
     {
         LuaType.String => lua.Bytes(index),
@@ -15,13 +15,13 @@ internal static class LuaArguments
         _ => throw LuaErrorException.Type(lua, index, function, "string"),
     };
 
-    /// <summary>luaL_checknumber</summary>
+    /// <summary>Reads a number argument (luaL_checknumber).</summary>
     public static double Number(LuaThread lua, int index, string function) =>
         lua.TryNumber(index, out double value) ? value : throw LuaErrorException.Type(lua, index, function, "number");
 
     /// <summary>
-    /// Counts a table that is serialised as instructions, so that one that contains itself several times cannot go on
-    /// for ever.
+    /// Charges instructions for serializing a table, so that a table with several references to itself cannot keep the
+    /// encoder running indefinitely.
     /// </summary>
     public static void ChargeTable(LuaMachine machine, LuaThread lua, int written)
     {
@@ -30,18 +30,18 @@ internal static class LuaArguments
             throw new LuaErrorException("the result is too large");
     }
 
-    /// <summary>luaL_optinteger: towards zero.</summary>
+    /// <summary>Reads an optional integer argument, truncating toward zero (luaL_optinteger).</summary>
     public static long Integer(LuaThread lua, int index, string function, long absent) =>
         lua.IsNoneOrNil(index) ? absent : LuaNumbers.Truncate(Number(lua, index, function));
 }
 
-/// <summary>Numbers as C's printf and casts treat them.</summary>
+/// <summary>Formats and converts numbers as C's printf and casts do.</summary>
 internal static class LuaNumbers
 {
     private static ReadOnlySpan<double> PowersOfTen =>
         [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14];
 
-    /// <summary>%.14g, %.17g: in JSON, in texts, in arguments of commands.</summary>
+    /// <summary>Formats a number like printf's %g with <paramref name="digits"/> significant digits.</summary>
     public static string Format(double value, int digits)
     {
         if (double.IsNaN(value))
@@ -57,11 +57,13 @@ internal static class LuaNumbers
         return value.ToString($"G{digits}", System.Globalization.CultureInfo.InvariantCulture).Replace('E', 'e');
     }
 
-    /// <summary>A number that a script passes to a command, which may store it. Returns the length.</summary>
-    /// <param name="value">The number.</param>
-    /// <param name="isShort">As since Redis 7.2: in its fewest digits, a whole one without an exponent where it can.
-    /// Redis 7.0 writes 17 digits.</param>
-    /// <param name="destination">Gets the text.</param>
+    /// <summary>Formats a number that a script passes to a command, and returns the length of the text.</summary>
+    /// <param name="value">The number to format.</param>
+    /// <param name="isShort">
+    /// True for the format of Redis 7.2 and later: the shortest text that round-trips, with integers written without an
+    /// exponent where possible. False for the 17 digits of Redis 7.0.
+    /// </param>
+    /// <param name="destination">Receives the text.</param>
     public static int FormatArgument(double value, bool isShort, Span<byte> destination)
     {
         if (value == Math.Floor(value)
@@ -75,7 +77,7 @@ internal static class LuaNumbers
             : Encoding.ASCII.GetBytes(Format(value, 17), destination);
     }
 
-    /// <summary>A cast to a 64-bit integer, as x86-64 does it.</summary>
+    /// <summary>Casts to a 64-bit integer as x86-64 does: NaN and out-of-range values become the minimum.</summary>
     public static long Truncate(double value) =>
         double.IsNaN(value) || value >= 9223372036854775808.0 || value < -9223372036854775808.0
             ? long.MinValue : (long)value;

@@ -4,7 +4,10 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting.Libraries;
 
-/// <summary>The functions of Lua 5.1's math library that are not Lua 5.4's; randomness is the entry's.</summary>
+/// <summary>
+/// The Lua 5.1 math functions that Lua 5.4 lacks or implements differently. Random numbers come from the log entry's
+/// deterministic generator.
+/// </summary>
 internal sealed class MathLibrary(Func<DeterministicRandom> entry)
 {
     private readonly DeterministicRandom _own = new();
@@ -15,7 +18,10 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entry)
             ("tanh", Applied("tanh", Math.Tanh)), ("random", Random), ("randomseed", Seed), ("number", ToNumber),
             ("bits", LowBits)];
 
-    /// <summary>Replace the C library's functions from <see cref="GroupVersion.PortableMath"/> on.</summary>
+    /// <summary>
+    /// Platform-independent functions that replace the C library's from group version
+    /// <see cref="GroupVersion.PortableMath"/>.
+    /// </summary>
     public static IEnumerable<(string Name, LuaFunction Function)> PortableFunctions =>
     [
         Unary("exp", PortableExponentials.Exp), Unary("log", PortableExponentials.Log),
@@ -33,17 +39,17 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entry)
     public bool IsPortable { get; set; }
 
     /// <summary>
-    /// A number whose bits a script is about to see. Processors differ in the sign and payload of the NaN that an
-    /// operation yields; <see cref="double.NaN"/> is that of x86-64.
+    /// Normalizes a NaN before a script can observe its bits. Processors produce NaNs with different signs and
+    /// payloads; <see cref="double.NaN"/> is the x86-64 one.
     /// </summary>
     public double Canonical(double value) => IsPortable && double.IsNaN(value) ? double.NaN : value;
 
-    /// <summary>A script begins without a seed of its own.</summary>
+    /// <summary>Discards the previous script's math.randomseed.</summary>
     public void Begin() => _random = null;
 
     /// <summary>
-    /// A text as C's strtod reads it or, with a base, strtoul: there negative and too large numbers wrap and stay at
-    /// the limit. Nil: it is none.
+    /// Implements tonumber for strings, like strtod or, if a base is given, like strtoul (negative values wrap and
+    /// overflow saturates). Returns nil if the string is not a number.
     /// </summary>
     private static int ToNumber(LuaThread lua)
     {
@@ -92,7 +98,7 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entry)
         return !text.IsEmpty;
     }
 
-    // The prelude has checked the arguments of these four.
+    // The next four functions do not validate their arguments, because the prelude has done so.
     private static (string, LuaFunction) Unary(string name, Func<double, double> function) =>
         (name, lua => Return(lua, function(lua.Number(1))));
 
@@ -133,8 +139,8 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entry)
     }
 
     /// <summary>
-    /// LuaBitOp's way to 32 bits: rounded to a whole number, halves to even; of what is beyond 2^51 whatever the sum's
-    /// lowest bits are.
+    /// Converts a number to 32 bits as LuaBitOp does: adding 2^52 + 2^51 rounds it to an integer (ties to even), and
+    /// the low 32 bits of the sum are the result, even for values beyond 2^51.
     /// </summary>
     private int LowBits(LuaThread lua)
     {
@@ -150,7 +156,7 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entry)
         return 0;
     }
 
-    /// <summary>math.random([m [, n]])</summary>
+    /// <summary>Implements math.random([m [, n]]).</summary>
     private int Random(LuaThread lua)
     {
         double drawn = (_random ?? entry()).NextDouble();

@@ -3,7 +3,7 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting.Libraries;
 
-/// <summary>cmsgpack: lua-cmsgpack 0.4.0 as Redis has it.</summary>
+/// <summary>The cmsgpack library, compatible with Redis's lua-cmsgpack 0.4.0.</summary>
 internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 {
     private const int MaxNesting = 16;
@@ -33,7 +33,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         return 1;
     }
 
-    /// <summary>The value on top.</summary>
+    /// <summary>Encodes the value on top of the stack.</summary>
     private void Append(LuaThread lua, int level)
     {
         switch (lua.TypeOf(-1))
@@ -256,7 +256,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
                 lua.Push(BinaryPrimitives.ReadDoubleBigEndian(Take(data, ref position, 8)));
                 break;
             case >= 0xCC and <= 0xCF:
-                // Lua 5.1 has no other integers
+                // Lua 5.1's integer type is signed, so a uint64 above 2^63 - 1 becomes negative.
                 lua.Push((double)(long)ReadUnsigned(data, ref position, 1 << (kind - 0xCC)));
                 break;
             case >= 0xD0 and <= 0xD3:

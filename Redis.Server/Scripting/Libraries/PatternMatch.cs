@@ -3,8 +3,8 @@ using Redis.Server.Scripting.Lua;
 namespace Redis.Server.Scripting.Libraries;
 
 /// <summary>
-/// Lua 5.1's pattern matching (its lstrlib.c); Lua 5.4 treats empty matches and some classes differently. Every step
-/// counts as instructions, so that a pattern that backtracks for ever is stopped like a loop.
+/// Implements Lua 5.1 pattern matching (lstrlib.c), because Lua 5.4 treats empty matches and some character classes
+/// differently. Matching steps count toward the instruction limit, which stops catastrophic backtracking.
 /// </summary>
 internal ref struct PatternMatch
 {
@@ -37,13 +37,13 @@ internal ref struct PatternMatch
         _pattern = end < 0 ? pattern : pattern[..end]; // a zero byte ends a pattern in Lua 5.1
     }
 
-    /// <summary>Whether the script has used up its instructions, so that the match can be abandoned.</summary>
+    /// <summary>Whether the script has reached its instruction limit, so that matching should be abandoned.</summary>
     public readonly bool IsOver => _isOver;
 
-    /// <summary>Captures of the last match.</summary>
+    /// <summary>The number of captures in the last match.</summary>
     public int Count { get; private set; }
 
-    /// <summary>The match at exactly <paramref name="start"/>: where it ends, or -1.</summary>
+    /// <summary>Matches at exactly <paramref name="start"/>. Returns the end of the match, or -1.</summary>
     public int MatchAt(int start, int patternStart)
     {
         Count = 0;
@@ -52,8 +52,8 @@ internal ref struct PatternMatch
     }
 
     /// <summary>
-    /// Capture <paramref name="index"/> of a match; 0 is the whole match where there are none. A position has Length
-    /// -1.
+    /// Returns the range of a capture. If the pattern has no captures, index 0 is the whole match. A position capture
+    /// has length -1.
     /// </summary>
     public readonly (int Start, int Length) Capture(int index, int start, int end)
     {
@@ -240,7 +240,7 @@ internal ref struct PatternMatch
         return -1;
     }
 
-    /// <summary>%f[set]: where the pattern goes on, or -1.</summary>
+    /// <summary>Matches the frontier pattern %f[set]. Returns the next position in the pattern, or -1.</summary>
     private readonly int MatchFrontier(int s, int p)
     {
         if (p >= _pattern.Length || _pattern[p] != '[')

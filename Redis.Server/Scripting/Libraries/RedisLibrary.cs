@@ -6,13 +6,13 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting.Libraries;
 
-/// <summary>The managed functions of the table redis, above all redis.call.</summary>
+/// <summary>The managed functions of the Lua "redis" table, such as redis.call.</summary>
 internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, Action<int, string> log) : IDisposable
 {
-    // How many instructions a command counts as, besides its reply.
+    // The instructions charged for each command, in addition to the charge for the size of its reply.
     private const int CallCost = 100;
 
-    // How many more bytes than it needs a writer may ask for.
+    // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
     private const int SpareBytes = 64;
 
     private readonly RespWriter _frame = new() { MayGrowTo = length => length - SpareBytes <= machine.LongestResult };
@@ -26,13 +26,13 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         ("setresp", SetVersion), ("set_repl", SetReplication), ("acl_check_cmd", CheckPermission),
     ];
 
-    /// <summary>The protocol in which the script gets replies.</summary>
+    /// <summary>The RESP version in which the script receives replies (redis.setresp).</summary>
     public int Version { get; private set; } = 2;
 
-    /// <summary>What the running script is allowed.</summary>
+    /// <summary>The restrictions on the running script.</summary>
     public ScriptRun Run { get; private set; }
 
-    /// <summary>A script begins.</summary>
+    /// <summary>Resets the per-script state.</summary>
     public void Begin(ScriptRun run)
     {
         Run = run;
@@ -46,7 +46,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         _reply.Dispose();
     }
 
-    /// <summary>redis.call and redis.pcall</summary>
+    /// <summary>Implements redis.call and redis.pcall.</summary>
     private int Call(LuaThread lua, bool raises)
     {
         if (!TryReadArguments(lua, out string problem))
@@ -112,7 +112,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         }
         catch (Exception exception)
         {
-            throw NodeFaultException.Of(exception); // whoever hears of calls is this node's own business
+            throw NodeFaultException.Of(exception); // observers are node-local, so this is not a script error
         }
     }
 
@@ -131,16 +131,18 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         ReplyAgreed(own);
     }
 
-    /// <summary>A script that runs on all nodes gets the leader's reply on each of them.</summary>
+    /// <summary>Writes the leader's reply in place of the local one, so that all replicas see the same value.</summary>
     private void ReplyAgreed(RespWriter own)
     {
         if (context.Scripts.Watch.Agree(own.Written.ToArray()) is { } agreed)
             _reply.Raw(agreed);
         else
-            _reply.Error("ERR this node gets a snapshot instead"u8); // and the script ends
+            _reply.Error("ERR this node gets a snapshot instead"u8); // the script is abandoned
     }
 
-    /// <summary>Tells of a call to those on this node who want to know.</summary>
+    /// <summary>
+    /// Reports a completed call to this node's observers: key tracking, MONITOR and command statistics.
+    /// </summary>
     private void Tell(Command command, CommandArgs args, long started)
     {
         if (command.Has(CommandFlags.ReadOnly) && !context.IsRunAgain)
@@ -150,7 +152,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         context.CallMeter?.Ran(command, args, started, _reply.Written);
     }
 
-    /// <summary>Why the command may not be called, or null.</summary>
+    /// <summary>Looks up the command. Returns the error if the script may not call it, or null if it may.</summary>
     private string? Refusal(CommandArgs args, out Command? command)
     {
         command = context.Table.Find(args[0]);
@@ -184,7 +186,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     private bool IsAboutNode(Command command) =>
         context.Version >= GroupVersion.NodeAnswers && context.Scripts.NodeAnswers(command) is not null;
 
-    /// <summary>Makes a request of the arguments, as if a client had sent it.</summary>
+    /// <summary>Encodes the Lua arguments as a RESP request, as if a client had sent it.</summary>
     private bool TryReadArguments(LuaThread lua, out string problem)
     {
         int count = lua.Top;
@@ -219,8 +221,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     }
 
     /// <summary>
-    /// Whether the reply is longer than the script may hold. IsCutOff alone is not enough: it depends on the buffers at
-    /// hand.
+    /// Whether the written data exceeds the script's size limit. IsCutOff alone is not deterministic, because it
+    /// depends on the capacity of the writer's current buffer.
     /// </summary>
     private bool IsTooLong(RespWriter written) => written.IsCutOff || written.Length > machine.LongestResult;
 
@@ -237,7 +239,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     }
 
     /// <summary>
-    /// The error of a wrong use of the library (luaPushError): raised, or for redis.pcall the result.
+    /// Reports incorrect use of the library (luaPushError). The error is raised, or returned by redis.pcall.
     /// </summary>
     private int Fail(LuaThread lua, string problem, bool raises = true)
     {
@@ -294,7 +296,9 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         return 0;
     }
 
-    /// <summary>There is nothing to choose, because the script itself is replicated.</summary>
+    /// <summary>
+    /// Implements redis.set_repl, which only validates its argument: the script itself is replicated, not its effects.
+    /// </summary>
     private int SetReplication(LuaThread lua)
     {
         if (lua.Top != 1)
@@ -317,7 +321,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             command = context.Table.FindSubcommand(command, args[1]);
         if (command == null || command.Since > context.Version)
             return Fail(lua, "Invalid command passed to redis.acl_check_cmd()");
-        // this only asks, so it is not noted in ACL LOG
+        // This is only a query, so a denial is not recorded in ACL LOG.
         lua.Push(context.Caller?.May(command, args) != false);
         return 1;
     }

@@ -4,7 +4,7 @@ using Redis.Server.Scripting.Lua;
 namespace Redis.Server.Scripting.Libraries;
 
 /// <summary>
-/// A text that a managed function builds piece by piece before Lua gets it. Its length is limited by
+/// A buffer in which a managed function builds a string for Lua. Its length is limited by
 /// <see cref="LuaMachine.LongestResult"/>.
 /// </summary>
 internal sealed class ResultText(LuaMachine machine)
@@ -18,7 +18,7 @@ internal sealed class ResultText(LuaMachine machine)
 
     public ReadOnlySpan<byte> Written => _buffer.AsSpan(0, Length);
 
-    /// <summary>Begins anew; memory that a long text took is given back.</summary>
+    /// <summary>Empties the buffer, and returns it to the pool if it has grown large.</summary>
     public void Clear()
     {
         Length = 0;
@@ -38,7 +38,7 @@ internal sealed class ResultText(LuaMachine machine)
         Length += bytes.Length;
     }
 
-    /// <summary>Pushes the text and begins anew.</summary>
+    /// <summary>Pushes the contents as a Lua string and clears the buffer.</summary>
     public void MoveTo(LuaThread lua)
     {
         machine.CheckResult(Length);

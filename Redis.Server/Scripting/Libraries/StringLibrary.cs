@@ -5,10 +5,10 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting.Libraries;
 
-/// <summary>The functions of Lua 5.1's string library that are not Lua 5.4's.</summary>
+/// <summary>The Lua 5.1 string functions that behave differently in Lua 5.4.</summary>
 internal sealed class StringLibrary(LuaMachine machine)
 {
-    // proto-max-bulk-len's default, which no result of a command exceeds either.
+    // The default of proto-max-bulk-len, which also limits the strings that commands produce.
     private const long LongestText = 512L << 20;
 
     private readonly ResultText _result = new(machine);
@@ -19,7 +19,7 @@ internal sealed class StringLibrary(LuaMachine machine)
 
     private static readonly SearchValues<byte> Specials = SearchValues.Create("^$*+?.([%-"u8);
 
-    /// <summary>string.find and string.match</summary>
+    /// <summary>Implements string.find and string.match.</summary>
     private int Find(LuaThread lua, bool isFind)
     {
         string name = isFind ? "find" : "match";
@@ -27,7 +27,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         long init = LuaArguments.Integer(lua, 3, name, 1);
         init = init < 0 ? Math.Max(text.Length + init, 0) : Math.Max(init - 1, 0);
         if (init > text.Length)
-            init = text.Length; // as Lua 5.1
+            init = text.Length; // Lua 5.1 clamps the start position
         if (isFind && (lua.IsTrue(4) || pattern.IndexOfAny(Specials) < 0))
         {
             machine.Spend(lua, (text.Length - init) / 16);
@@ -65,8 +65,8 @@ internal sealed class StringLibrary(LuaMachine machine)
     }
 
     /// <summary>
-    /// (text, pattern, from[, neverAnchored]): the first match from there: its first and last position, the whole
-    /// match, the captures (the whole match if there are none).
+    /// Implements the prelude's match_at(text, pattern, from[, neverAnchored]). For the first match at or after "from",
+    /// returns its start, its end, the matched text and the captures (or the matched text again if there are none).
     /// </summary>
     private int MatchAt(LuaThread lua)
     {
@@ -91,7 +91,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         return PushNil(lua);
     }
 
-    /// <summary>string.gsub with a text as replacement.</summary>
+    /// <summary>Implements string.gsub with a string replacement.</summary>
     private int Substitute(LuaThread lua)
     {
         ReadOnlySpan<byte> text = LuaArguments.Text(lua, 1, "gsub"), pattern = LuaArguments.Text(lua, 2, "gsub");
@@ -144,7 +144,7 @@ internal sealed class StringLibrary(LuaMachine machine)
             i++;
             if (i >= replacement.Length || !char.IsAsciiDigit((char)replacement[i]))
             {
-                _result.Write(i < replacement.Length ? replacement.Slice(i, 1) : "\0"u8); // C reads the final zero
+                _result.Write(i < replacement.Length ? replacement.Slice(i, 1) : "\0"u8); // Lua 5.1 copies the NUL
             }
             else if (replacement[i] == '0')
             {
@@ -187,7 +187,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         return 1;
     }
 
-    /// <summary>%u of a negative number.</summary>
+    /// <summary>Formats a negative number for %u, as an unsigned 64-bit integer.</summary>
     private static int Unsigned(LuaThread lua)
     {
         lua.Push(((ulong)LuaNumbers.Truncate(lua.Number(1))).ToString(CultureInfo.InvariantCulture));

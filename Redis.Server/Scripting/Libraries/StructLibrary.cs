@@ -2,7 +2,7 @@ using Redis.Server.Scripting.Lua;
 
 namespace Redis.Server.Scripting.Libraries;
 
-/// <summary>struct: Roberto Ierusalimschy's library for packing, as Redis has it.</summary>
+/// <summary>The struct library for binary packing, compatible with Redis's copy of Roberto Ierusalimschy's.</summary>
 internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
 {
     private const int MaxIntegerSize = 32;
@@ -13,7 +13,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
         [("pack", Pack), ("unpack", Unpack), ("size", Size)];
 
-    /// <summary>Reads a format option by option.</summary>
+    /// <summary>Parses a format string one option at a time.</summary>
     private ref struct Format(ReadOnlySpan<byte> text)
     {
         private readonly ReadOnlySpan<byte> _text = text;
@@ -44,7 +44,9 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
             return true;
         }
 
-        /// <summary>Bytes to skip at <paramref name="position"/> before the option's value.</summary>
+        /// <summary>
+        /// Returns the alignment padding needed at <paramref name="position"/> before the current option's value.
+        /// </summary>
         public readonly int Padding(long position)
         {
             if (Size == 0 || Option == 'c')
@@ -53,7 +55,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
             return align > 1 ? (int)(align - (position & (align - 1))) & (align - 1) : 0;
         }
 
-        /// <summary>An option that is no value.</summary>
+        /// <summary>Applies an option that consumes no value: a space, a byte order or an alignment.</summary>
         public void Control(string function)
         {
             switch (Option)
@@ -104,7 +106,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
     {
         Format format = new(LuaArguments.Text(lua, 1, "pack"));
         _output.Clear();
-        lua.PushNil(); // stands for a missing argument, as in the original
+        lua.PushNil(); // a missing argument is reported as nil, as in the C library
         int argument = 2;
         while (format.Next())
         {
@@ -149,7 +151,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
 
     private void Zero() => _output.Write("\0"u8);
 
-    /// <summary>A cast to 64 bits without sign, as compilers for x86-64 do it.</summary>
+    /// <summary>Casts to an unsigned 64-bit integer as C compilers for x86-64 do.</summary>
     private static ulong Unsigned(double value) =>
         double.IsNaN(value) ? 1UL << 63 : value >= 18446744073709551616.0 ? 0 : (ulong)value;
 
@@ -169,7 +171,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
         if (position == -1)
             throw LuaErrorException.Argument(3, "unpack", "offset must be 1 or greater");
         if (position < 0)
-            position = long.MaxValue / 2; // like C, which counts without sign
+            position = long.MaxValue / 2; // the C library's offset is unsigned, so it wraps to a huge value
         int results = 0;
         while (format.Next())
         {

@@ -3,19 +3,18 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Scripting.Lua;
 
 /// <summary>
-/// Takes the randomness out of a new Lua state: Lua 5.4 hashes strings with a seed made of addresses and the clock, so
-/// that the order of pairs() differs from process to process, and with it what a script writes. Replicas have to agree.
-/// With the seed 0 the hash of a string of less than 32 bytes is that of Lua 5.1, and so the order of a table's keys is
-/// that of Redis as well.
+/// Sets the string hash seed of a new Lua state to 0. Lua 5.4 derives the seed from addresses and the clock, so the
+/// order of pairs(), and therefore a script's writes, would differ between replicas. With seed 0, strings shorter than
+/// 32 bytes hash as in Lua 5.1, so the key order also matches Redis.
 /// </summary>
 /// <remarks>
-/// The API has no way to set the seed. The layout below is that of lstate.h and lobject.h of Lua 5.4 on 64-bit systems;
-/// every step is checked against what is known (our allocator, the hash of every string there is) before anything is
-/// changed.
+/// The C API cannot set the seed, so this class writes to Lua's internal structures (lstate.h and lobject.h of Lua 5.4,
+/// 64-bit). Before it changes anything, it verifies the layout against known values: the allocator pointer and the hash
+/// of every interned string.
 /// </remarks>
 internal static unsafe class HashSeed
 {
-    /// <summary>lua_State: header (next, tt, marked), status, allowhook, nci, top, then l_G.</summary>
+    /// <summary>The offset of l_G in lua_State, after next, tt, marked, status, allowhook, nci and top.</summary>
     private const int GlobalStateAt = 24;
 
     [StructLayout(LayoutKind.Sequential)]
@@ -46,8 +45,8 @@ internal static unsafe class HashSeed
         public LuaString* NextInBucket;
     }
 
-    /// <summary>Sets the seed of a state in which nothing but Lua itself has made strings.</summary>
-    /// <exception cref="PlatformNotSupportedException">The state does not look as expected.</exception>
+    /// <summary>Sets the seed and rehashes the interned strings. Call before creating any other string.</summary>
+    /// <exception cref="PlatformNotSupportedException">The state does not have the expected layout.</exception>
     public static void Fix(nint state, nint allocate, nint allocateData)
     {
         GlobalState* global = *(GlobalState**)(state + GlobalStateAt);
@@ -88,7 +87,7 @@ internal static unsafe class HashSeed
         return strings;
     }
 
-    /// <summary>luaS_hash</summary>
+    /// <summary>Computes a string's hash as luaS_hash does.</summary>
     private static uint Hash(LuaString* text, uint seed)
     {
         byte* bytes = (byte*)(text + 1);

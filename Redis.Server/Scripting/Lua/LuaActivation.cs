@@ -2,10 +2,10 @@ using System.Runtime.InteropServices;
 
 namespace Redis.Server.Scripting.Lua;
 
-/// <summary>lua_Debug of Lua 5.4: what lua_getinfo fills in.</summary>
+/// <summary>Reads Lua 5.4's activation record (lua_Debug), which lua_getinfo fills in.</summary>
 internal static unsafe class LuaActivation
 {
-    /// <summary>Larger than the structure on every platform.</summary>
+    /// <summary>A buffer size that is large enough for lua_Debug on every platform.</summary>
     public const int Size = 512;
 
     [StructLayout(LayoutKind.Sequential)]
@@ -29,7 +29,7 @@ internal static unsafe class LuaActivation
         public byte ShortSource;
     }
 
-    /// <summary>Chunk name and current line; -1 in functions that are not Lua's.</summary>
+    /// <summary>Returns the chunk name and current line. The line is -1 in a C function.</summary>
     public static LuaPlace Read(byte* activation)
     {
         Layout* layout = (Layout*)activation;
@@ -38,7 +38,7 @@ internal static unsafe class LuaActivation
             false, null);
     }
 
-    /// <summary>What the caller calls the function; null when it has no name for it.</summary>
+    /// <summary>Returns the name by which the function was called, or null if it is unknown.</summary>
     public static string? NameOf(byte* activation) => Marshal.PtrToStringUTF8((nint)((Layout*)activation)->Name);
 
     /// <summary>Whether the function was called as object:function().</summary>
@@ -46,11 +46,10 @@ internal static unsafe class LuaActivation
         MemoryMarshal.CreateReadOnlySpanFromNullTerminated(((Layout*)activation)->NameWhat).SequenceEqual("method"u8);
 }
 
-/// <summary>A place in a script.</summary>
-/// <param name="Source">Name of the chunk, with its first mark.</param>
-/// <param name="Shown">The name as messages have it.</param>
-/// <param name="Line">Line in it.</param>
-/// <param name="IsMethodCall">Whether what it called there was called as object:function().</param>
-/// <param name="CalledName">By which name it called that; null when a tail call has taken the place of the
-/// call.</param>
+/// <summary>A source location in a script, and the call made there.</summary>
+/// <param name="Source">The chunk name, including its '@' or '=' prefix.</param>
+/// <param name="Shown">The chunk name as it appears in error messages.</param>
+/// <param name="Line">The line number.</param>
+/// <param name="IsMethodCall">Whether the call used method syntax, object:function().</param>
+/// <param name="CalledName">The name of the called function, or null if a tail call has replaced its frame.</param>
 internal readonly record struct LuaPlace(string Source, string Shown, int Line, bool IsMethodCall, string? CalledName);

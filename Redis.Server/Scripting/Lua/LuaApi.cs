@@ -3,10 +3,9 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Scripting.Lua;
 
 /// <summary>
-/// The functions of Lua 5.4's C API that the script engine uses, from the native library that KeraLua brings. Bound
-/// directly, as KeraLua's own wrappers copy every string. <b>No function that may raise a Lua error is called from
-/// managed code</b> other than under <see cref="lua_resume"/> or <see cref="lua_pcallk"/>: a longjmp over managed
-/// frames would break the runtime.
+/// Bindings to the Lua 5.4 C API in KeraLua's native library. KeraLua's own wrappers are not used because they copy
+/// every string. <b>Managed code must not call a function that can raise a Lua error</b>, except through
+/// <see cref="lua_resume"/> or <see cref="lua_pcallk"/>: a longjmp across managed frames corrupts the runtime.
 /// </summary>
 internal static unsafe partial class LuaApi
 {
@@ -153,7 +152,9 @@ internal static unsafe partial class LuaApi
     [LibraryImport(Library)]
     public static partial void luaL_unref(nint state, int index, int reference);
 
-    /// <summary>Takes more arguments for other purposes than <see cref="CollectAll"/>.</summary>
+    /// <summary>
+    /// lua_gc is variadic. This overload is for options without arguments, such as <see cref="CollectAll"/>.
+    /// </summary>
     [LibraryImport(Library)]
     public static partial int lua_gc(nint state, int what);
 

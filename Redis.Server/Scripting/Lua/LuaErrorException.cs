@@ -1,15 +1,15 @@
 namespace Redis.Server.Scripting.Lua;
 
 /// <summary>
-/// An error of a function of ours. It is raised as a Lua error, with the place of the call before it, once the function
-/// has returned.
+/// An error in a managed function called from Lua. After the function has returned, the prelude raises it as a Lua
+/// error, prefixed with the location of the call.
 /// </summary>
 internal sealed class LuaErrorException(string message) : Exception(message)
 {
     public static LuaErrorException Argument(int index, string function, string problem) =>
         new($"bad argument #{index} to '{function}' ({problem})");
 
-    /// <summary>Argument <paramref name="index"/> is not what <paramref name="function"/> expects.</summary>
+    /// <summary>Creates the error for an argument of the wrong type.</summary>
     public static LuaErrorException Type(LuaThread lua, int index, string function, string expected) =>
         Argument(index, function, $"{expected} expected, got {lua.TypeName(index)}");
 }

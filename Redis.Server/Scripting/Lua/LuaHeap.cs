@@ -4,24 +4,26 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Scripting.Lua;
 
 /// <summary>
-/// The memory of one Lua state. What it takes depends on what ran before and on when garbage was collected, so it
-/// differs from node to node and may not decide anything. What decides when a script has to ask for leave is what it
-/// <see cref="Charged"/>: long strings, tables, functions and coroutines as it makes them, which is the same wherever
-/// it runs. (Short strings are shared, tables and stacks grow and shrink at the collector's times: they are covered by
-/// what an instruction counts as.)
+/// The allocator of one Lua state. Actual heap usage depends on earlier scripts and on garbage collection, so it
+/// differs between replicas and must not determine when a script pauses. Pauses depend on <see cref="Charged"/>
+/// instead, which deterministically counts the long strings, tables, functions and coroutines that the script creates.
 /// </summary>
+/// <remarks>
+/// Short strings (which are interned) and the resizing of tables and stacks depend on the collector, so they are not
+/// charged. A fixed cost per instruction covers them.
+/// </remarks>
 internal sealed unsafe class LuaHeap : IDisposable
 {
-    // Kinds of new objects, as Lua tells its allocator (lua.h).
+    // The type tags (lua.h) that Lua passes to the allocator for a new object.
     private const nuint String = 4;
     private const nuint Table = 5;
     private const nuint Function = 6;
     private const nuint Thread = 8;
 
-    // A string of 40 bytes with its header: up to here strings are shared.
+    // The allocation size of a 40-byte string with its header. Lua interns strings up to this size.
     private const nuint LongestShortString = 65;
 
-    /// <summary>For a string of this size a script asks before it is made, not at the next check.</summary>
+    /// <summary>From this size on, a script pauses before allocating a string, not at the next count hook.</summary>
     private const nuint LargeString = 1 << 20;
 
     private readonly State* _state;
@@ -39,10 +41,10 @@ internal sealed unsafe class LuaHeap : IDisposable
     {
         First,
 
-        /// <summary>Lua was told that there is no memory, so that it collects garbage before the decision.</summary>
+        /// <summary>The first attempt was failed on purpose, so that Lua collects garbage before the verdict.</summary>
         AfterCollection,
 
-        /// <summary>It was refused, so Lua's second attempt must fail as well.</summary>
+        /// <summary>The allocation was refused, so Lua's retry must fail too.</summary>
         Refused,
     }
 
@@ -56,51 +58,54 @@ internal sealed unsafe class LuaHeap : IDisposable
         public nint Owner;
     }
 
-    /// <summary>lua_Alloc.</summary>
+    /// <summary>The allocator function (lua_Alloc).</summary>
     public static delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> Allocator => &Allocate;
 
-    /// <summary>What the allocator is given; also an address that nothing else has.</summary>
+    /// <summary>The allocator's user data pointer, which also serves as a unique address.</summary>
     public nint Data => (nint)_state;
 
-    /// <summary>Bytes that objects take, garbage included. Any thread.</summary>
+    /// <summary>The allocated bytes, including garbage. Thread-safe.</summary>
     public long Used => Volatile.Read(ref _state->Used);
 
-    /// <summary>Bytes that the script has asked for so far, as every node counts them.</summary>
+    /// <summary>The bytes charged to the running script. Identical on every replica.</summary>
     public long Charged
     {
         get => _state->Charged;
         set => _state->Charged = value;
     }
 
-    /// <summary>Bytes of a large string that is about to be made.</summary>
+    /// <summary>The size of the large string allocation that is awaiting a verdict, or 0.</summary>
     public long Wanted => _state->Wanted;
 
-    /// <summary>Whether Lua's own code runs, which can handle a refusal; managed code in between cannot.</summary>
+    /// <summary>
+    /// Whether an allocation may be refused. True only while Lua code runs, because the resulting Lua error must not
+    /// unwind through managed frames.
+    /// </summary>
     public bool IsGuarded
     {
         get => _state->IsGuarded != 0;
         set => _state->IsGuarded = value ? 1 : 0;
     }
 
-    /// <summary>A script begins; its objects are made from now on. False: garbage has to be collected first.</summary>
+    /// <summary>
+    /// Starts charging allocations to a new script. Returns false if garbage must be collected first.
+    /// </summary>
     public bool TryBeginScript()
     {
         Charged = 0;
         return _objects?.TryBegin() ?? true;
     }
 
-    /// <summary>Objects made from now on belong to no script.</summary>
+    /// <summary>Stops placing new objects in the script's <see cref="ObjectSpace"/>.</summary>
     public void EndScript() => _objects?.IsOpen = false;
 
-    /// <summary>A large string is about to be made: whether the script has to ask now.</summary>
+    /// <summary>Called before a large string is allocated. Returns whether the script is due to pause.</summary>
     public Func<bool> HasToAsk { get; set; } = () => false;
 
-    /// <summary>Asks; false: it is refused.</summary>
+    /// <summary>Pauses the script for a verdict. Returns false to refuse the allocation.</summary>
     public Func<bool> Ask { get; set; } = () => true;
 
-    /// <summary>
-    /// Whether more is in use than the script may hold, as far as that can be told without a collection.
-    /// </summary>
+    /// <summary>Returns whether the script exceeds its memory limit, counting uncollected garbage.</summary>
     public Func<bool> IsOver { get; set; } = () => false;
 
     public void Dispose()
@@ -145,7 +150,7 @@ internal sealed unsafe class LuaHeap : IDisposable
         }
         catch (OutOfMemoryException)
         {
-            // The script would fail on this node and on no other.
+            // Failing the allocation would fail the script on this replica only, and the replicas would diverge.
             Environment.FailFast("The system has no memory left for a script that the other nodes run as well.");
             return 0;
         }

@@ -5,9 +5,9 @@ using Microsoft.Win32.SafeHandles;
 namespace Redis.Server.Scripting.Lua;
 
 /// <summary>
-/// Where the native library of <see cref="LuaApi"/> comes from in a server published as a single file: a resource of
-/// the program, loaded when the first script runs. The runtime's own way, to unpack native libraries at each start,
-/// takes time and wants a writable home directory, which a service's user does not have.
+/// Loads the native Lua library from an embedded resource when the server is published as a single file. The library is
+/// loaded when the first script runs. The runtime's own extraction of native libraries slows startup and needs a
+/// writable home directory, which service accounts lack.
 /// </summary>
 internal static partial class LuaLibrary
 {
@@ -19,7 +19,7 @@ internal static partial class LuaLibrary
     /// <summary>LoadLibrary appends ".dll" to a name without an extension.</summary>
     private const string WindowsFileName = LuaApi.Library + ".dll";
 
-    /// <summary>To be called before the first script; does nothing where the library lies beside the program.</summary>
+    /// <summary>Call before the first script runs. Does nothing if the library is not embedded.</summary>
     public static void UseEmbedded()
     {
         Assembly program = typeof(LuaLibrary).Assembly;
@@ -34,7 +34,7 @@ internal static partial class LuaLibrary
     }
 
     /// <summary>
-    /// A file without a place in any directory: nothing has to be writable, and nothing is left behind.
+    /// Loads the library from an anonymous file (memfd), which needs no writable directory and leaves nothing on disk.
     /// </summary>
     private static nint LoadFromMemory(Stream library)
     {
@@ -51,7 +51,7 @@ internal static partial class LuaLibrary
 
     private static nint LoadFromFile(Stream library)
     {
-        string directory = Directory.CreateTempSubdirectory(FolderPrefix).FullName; // for this user alone
+        string directory = Directory.CreateTempSubdirectory(FolderPrefix).FullName; // private to this user
         string path = Path.Combine(directory, OperatingSystem.IsWindows() ? WindowsFileName : LuaApi.Library);
         using (FileStream file = File.Create(path))
             library.CopyTo(file);
@@ -60,7 +60,7 @@ internal static partial class LuaLibrary
         if (OperatingSystem.IsWindows())
             RemoveUnusedCopies();
         else
-            Directory.Delete(directory, recursive: true); // a loaded library needs no file
+            Directory.Delete(directory, recursive: true); // the library stays mapped after its file is deleted
 
         return loaded;
     }
@@ -83,7 +83,7 @@ internal static partial class LuaLibrary
             }
             catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
             {
-                // It is still in use, or another user's.
+                // The copy is still in use, or belongs to another user.
             }
         }
     }

@@ -6,42 +6,44 @@ using Redis.Server.Data;
 namespace Redis.Server.Scripting.Lua;
 
 /// <summary>
-/// A managed function that Lua calls. Its arguments are on the stack; it returns the number of results on top of it.
+/// A managed function that Lua can call. It reads its arguments from the stack, pushes its results and returns their
+/// count.
 /// </summary>
 internal delegate int LuaFunction(LuaThread lua);
 
 /// <summary>How a script ended.</summary>
 internal enum LuaOutcome
 {
-    /// <summary>Its results are on the thread's stack.</summary>
+    /// <summary>The script returned. Its results are on the thread's stack.</summary>
     Returned,
 
-    /// <summary>The error is on top of the thread's stack, which still shows where it was raised.</summary>
+    /// <summary>The script raised an error, which is on top of the stack. The call stack is not unwound.</summary>
     Failed,
 
-    /// <summary>It used up its instructions, or was told to stop.</summary>
+    /// <summary>The script reached its instruction limit or was stopped by a callback.</summary>
     Stopped,
 }
 
 /// <summary>
-/// One Lua state with limits on memory and on executed instructions. A script runs in a coroutine: the count hook stops
-/// it by a yield, which no pcall of the script can catch and which, unlike an error, may be done from managed code.
+/// A Lua state with limits on memory and executed instructions. Scripts run in a coroutine, so that the count hook can
+/// stop them by yielding. Unlike an error, a yield cannot be caught by pcall and is safe from managed code.
 /// </summary>
 internal sealed unsafe class LuaMachine : IDisposable
 {
-    /// <summary>Chunk of our own Lua code.</summary>
+    /// <summary>The chunk name of Prelude.lua.</summary>
     public const string PreludeChunk = "=redis";
 
     // Instructions between two checks of the limits.
     private const int HookInterval = 1000;
 
-    // How many bytes an instruction counts for: its time, and memory that LuaHeap does not charge.
+    // Work is measured in bytes. This is the cost of one instruction: its time, plus the memory that LuaHeap does not
+    // charge.
     private const int InstructionBytes = 25;
 
-    // Work between two pauses, whatever memory the script may use: five million instructions.
+    // The maximum work between two pauses, regardless of the memory limit: five million instructions.
     private const long LongestStretch = 5_000_000 * InstructionBytes;
 
-    // With more garbage than this from one script, it is collected before the next.
+    // If a script grows the heap by more than this, a full collection runs before the next script.
     private const long LargeGarbage = 16 << 20;
 
     private readonly List<LuaFunction> _functions = [];
@@ -73,35 +75,37 @@ internal sealed unsafe class LuaMachine : IDisposable
         _heap.IsOver = () => Held > _memory;
         _heap.Ask = () => Guarded(_pause);
         *ExtraSpace(_main) = GCHandle.ToIntPtr(_self);
-        nint script = LuaApi.lua_newthread(_main); // on the main thread's stack, which keeps it alive
+        nint script = LuaApi.lua_newthread(_main); // the main thread's stack keeps it from being collected
         _script = new LuaThread(script);
     }
 
-    /// <summary>The main thread: for setting up. Its stack keeps the script's thread at 1.</summary>
+    /// <summary>The main Lua thread, used for setup. Index 1 of its stack holds the script thread.</summary>
     public LuaThread Main => new(_main);
 
     /// <summary>The thread in which scripts run.</summary>
     public LuaThread Script => _script;
 
     /// <summary>
-    /// Light userdata that a managed function returns, followed by a message or an error table, to raise an error.
+    /// A sentinel light userdata. To raise an error, a managed function returns it followed by a message or error
+    /// table.
     /// </summary>
     public nint FailureMark => _heap.Data;
 
-    /// <summary>Bytes that Lua's objects take. Any thread.</summary>
+    /// <summary>The size of the Lua heap in bytes. Thread-safe.</summary>
     public long UsedMemory => _heap.Used;
 
-    /// <summary>Called now and then while a script runs: whether it goes on.</summary>
+    /// <summary>Called periodically while a script runs. Returns false to stop the script.</summary>
     public Func<bool> Interrupted { get; set; } = () => true;
 
     /// <summary>
-    /// Called after each stretch of work, the same on every node: whether the script goes on. Work is instructions and
-    /// new objects.
+    /// Called after each fixed amount of work (instructions and allocations), at the same point on every replica.
+    /// Returns false to stop the script.
     /// </summary>
     public Func<bool> Paused { get; set; } = () => true;
 
     /// <summary>
-    /// Whether the script holds more memory than it may. A figure of this node alone: for <see cref="Paused"/>.
+    /// Whether the script exceeds its memory limit after garbage collection. The result differs between nodes, so use
+    /// it only to propose a verdict in <see cref="Paused"/>.
     /// </summary>
     public bool IsOverMemory
     {
@@ -109,22 +113,22 @@ internal sealed unsafe class LuaMachine : IDisposable
         {
             if (Held <= _memory)
                 return false;
-            if (_heap.Wanted == 0) // during an allocation Lua has just collected
+            if (_heap.Wanted == 0) // inside an allocation, Lua has just run a collection
                 _ = LuaApi.lua_gc(_current, LuaApi.CollectAll);
             return Held > _memory;
         }
     }
 
-    /// <summary>Whether managed functions respect <see cref="LongestResult"/>.</summary>
+    /// <summary>Whether <see cref="LongestResult"/> is enforced.</summary>
     public bool BoundsResults { get; set; } = true;
 
     /// <summary>
-    /// The most bytes that a managed function may collect outside of Lua's memory, for an argument or a result. The
-    /// same on every node.
+    /// The maximum size of an argument or result that a managed function may buffer outside the Lua heap. Identical on
+    /// every replica.
     /// </summary>
     public long LongestResult => BoundsResults ? _memory : long.MaxValue;
 
-    /// <summary>What the script has done so far, in instructions: the same on every node.</summary>
+    /// <summary>The instructions charged to the script so far. Identical on every replica.</summary>
     public long Spent => _instructions - _left;
 
     private long Held => _heap.Used + _heap.Wanted - _usedAtStart;
@@ -139,9 +143,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         LuaApi.lua_pushcclosure(lua.Handle, &Dispatch, 1);
     }
 
-    /// <summary>
-    /// Opens a standard library of Lua, found in the native library by name, and leaves it on the main thread's stack.
-    /// </summary>
+    /// <summary>Opens a Lua standard library by name and registers it as a global.</summary>
     public void OpenLibrary(string name)
     {
         nint library = NativeLibrary.Load("lua54", typeof(LuaApi).Assembly, null);
@@ -151,19 +153,21 @@ internal sealed unsafe class LuaMachine : IDisposable
         Main.Pop();
     }
 
-    /// <summary>Compiles Lua 5.4 text and pushes the function; false: the message is pushed.</summary>
+    /// <summary>Compiles Lua 5.4 source and pushes the function. On failure, pushes the error message.</summary>
     public static bool Load(LuaThread lua, ReadOnlySpan<byte> text, string chunk)
     {
         fixed (byte* source = text, name = Encoding.Latin1.GetBytes(chunk + '\0'), mode = "t\0"u8)
             return LuaApi.luaL_loadbufferx(lua.Handle, source, (nuint)text.Length, name, mode) == LuaApi.Ok;
     }
 
-    /// <summary>Everything so far stays, so the collector looks at new objects first.</summary>
+    /// <summary>
+    /// Switches to generational garbage collection after setup, because all objects created so far are permanent.
+    /// </summary>
     public void Settle()
     {
         if (!OperatingSystem.IsLinux())
-        // elsewhere nothing waits for the collector (ObjectSpace), and not everywhere can variable arguments be
-        // passed like this
+        // Only Linux has an ObjectSpace, which depends on prompt collection. Also, this way of calling the variadic
+        // lua_gc does not work on every platform.
         {
             return;
         }
@@ -172,12 +176,12 @@ internal sealed unsafe class LuaMachine : IDisposable
         _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
     }
 
-    /// <summary>A script begins, which can see what is pushed from now on.</summary>
+    /// <summary>Prepares the heap for a script. Call before pushing any value that the script can see.</summary>
     public void Begin()
     {
         if (_heap.TryBeginScript())
             return;
-        _ = LuaApi.lua_gc(_main, LuaApi.CollectStep, 0, 0); // what scripts leave is mostly garbage
+        _ = LuaApi.lua_gc(_main, LuaApi.CollectStep, 0, 0); // a minor collection usually frees earlier scripts' objects
         if (_heap.TryBeginScript())
             return;
         _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
@@ -185,10 +189,10 @@ internal sealed unsafe class LuaMachine : IDisposable
             throw new NodeFaultException("Objects of scripts that have ended are still in use.");
     }
 
-    /// <summary>Calls the function below its arguments on the script's stack.</summary>
-    /// <param name="arguments">How many.</param>
-    /// <param name="instructions">After about so many it is stopped.</param>
-    /// <param name="memory">Bytes that it may hold beyond what there is.</param>
+    /// <summary>Calls the function that lies below its arguments on the script thread's stack.</summary>
+    /// <param name="arguments">The number of arguments.</param>
+    /// <param name="instructions">The approximate instruction limit.</param>
+    /// <param name="memory">The number of bytes by which the script may grow the heap.</param>
     public LuaOutcome Run(int arguments, long instructions, long memory)
     {
         _left = _instructions = instructions;
@@ -212,7 +216,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         };
     }
 
-    /// <summary>Makes the script's thread ready for the next script, whatever became of the last.</summary>
+    /// <summary>Resets the script thread for the next script, however the last one ended.</summary>
     public void Reset()
     {
         _heap.EndScript();
@@ -223,7 +227,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     }
 
     /// <summary>
-    /// Counts work of a managed function as instructions. False if the function should end, because the script will.
+    /// Charges a managed function's work as instructions. Returns false if the instruction limit is reached; the
+    /// function should then return early, because the script is about to be stopped.
     /// </summary>
     public bool Spend(LuaThread lua, long instructions)
     {
@@ -234,8 +239,8 @@ internal sealed unsafe class LuaMachine : IDisposable
         return false;
     }
 
-    /// <exception cref="LuaErrorException">A result of <paramref name="length"/> bytes is longer than
-    /// <see cref="LongestResult"/>.</exception>
+    /// <summary>Checks the size of a result against <see cref="LongestResult"/>.</summary>
+    /// <exception cref="LuaErrorException">The result is too large.</exception>
     public void CheckResult(long length)
     {
         if (length > LongestResult)
@@ -243,12 +248,14 @@ internal sealed unsafe class LuaMachine : IDisposable
     }
 
     /// <summary>
-    /// The innermost function of a script's chunk, also in a thread that an error has ended; null when there is none.
+    /// Returns the location of the innermost script frame, or null if there is none. Also works after an error has
+    /// ended the thread.
     /// </summary>
     public static LuaPlace? FindPlace(LuaThread lua) => FindPlace(lua, crossesNative: true);
 
     /// <summary>
-    /// The same for a function of ours that runs: null as well when something native called it, such as pcall.
+    /// Returns the script location that called the running library function, or null if the caller is a C function such
+    /// as pcall.
     /// </summary>
     public static LuaPlace? FindCaller(LuaThread lua) => FindPlace(lua, crossesNative: false);
 
@@ -280,7 +287,9 @@ internal sealed unsafe class LuaMachine : IDisposable
         _self.Free();
     }
 
-    /// <summary>LUA_EXTRASPACE lies before the state; new threads get a copy of the main thread's.</summary>
+    /// <summary>
+    /// Returns the LUA_EXTRASPACE area, which precedes the state. New threads copy the main thread's.
+    /// </summary>
     private static nint* ExtraSpace(nint state) => (nint*)(state - sizeof(nint));
 
     private static LuaMachine Of(nint state) => (LuaMachine)GCHandle.FromIntPtr(*ExtraSpace(state)).Target!;
@@ -295,7 +304,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         int results;
         try
         {
-            // after a failure the script may catch the error and go on for a moment, and must not do anything
+            // A script can catch a node fault with pcall and run briefly afterwards, so refuse all further calls.
             results = machine._failure is not null ? machine.RaiseFailure(lua)
                 : machine._functions[(int)LuaApi.lua_tointegerx(state, LuaApi.RegistryIndex - 1, null)](lua);
         }
@@ -309,7 +318,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         }
         catch (Exception exception)
         {
-            machine._failure = NodeFaultException.Of(exception); // thrown once no frame of Lua's is in the way
+            machine._failure = NodeFaultException.Of(exception); // Run throws it once no Lua frames remain
             results = machine.RaiseFailure(lua);
         }
 
@@ -325,7 +334,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         return 2;
     }
 
-    /// <summary>The node fails, which ends the script whatever it does about the error.</summary>
+    /// <summary>Stops the script after a node fault, even if the script catches the error.</summary>
     private int RaiseFailure(LuaThread lua)
     {
         _isStopping = true;
@@ -342,7 +351,9 @@ internal sealed unsafe class LuaMachine : IDisposable
         return Paused();
     }
 
-    /// <summary>Calls managed code from the middle of Lua's. False: the script ends.</summary>
+    /// <summary>
+    /// Invokes a managed callback from a Lua hook or the allocator. Returns false to stop the script.
+    /// </summary>
     private bool Guarded(Func<bool> ask)
     {
         _heap.IsGuarded = false;
@@ -352,7 +363,8 @@ internal sealed unsafe class LuaMachine : IDisposable
         }
         catch (Exception exception)
         {
-            // It must not pass through Lua's frames. What the script is asked for here is this node's own business.
+            // An exception must not unwind through Lua frames. The callbacks do node-local work, so a failure is a node
+            // fault and not a script error.
             _failure = NodeFaultException.Of(exception);
             _isStopping = true;
         }

@@ -2,12 +2,12 @@ using System.Text;
 
 namespace Redis.Server.Scripting.Lua;
 
-/// <summary>The stack of one Lua thread (lua_State*). Strings are bytes.</summary>
+/// <summary>Wraps the stack of one Lua thread (lua_State*). Lua strings are byte strings.</summary>
 internal readonly unsafe struct LuaThread(nint handle)
 {
     public nint Handle => handle;
 
-    /// <summary>Number of values on the stack: in a function, its arguments.</summary>
+    /// <summary>The number of values on the stack. On entry to a function, this is its argument count.</summary>
     public int Top
     {
         get => LuaApi.lua_gettop(handle);
@@ -22,7 +22,7 @@ internal readonly unsafe struct LuaThread(nint handle)
 
     public double Number(int index) => LuaApi.lua_tonumberx(handle, index, null);
 
-    /// <summary>A number, or a string that is one.</summary>
+    /// <summary>Reads a number, or a string that converts to a number.</summary>
     public bool TryNumber(int index, out double value)
     {
         int isNumber;
@@ -31,8 +31,8 @@ internal readonly unsafe struct LuaThread(nint handle)
     }
 
     /// <summary>
-    /// The bytes of the string at <paramref name="index"/>, valid while it is on the stack. Only for strings: a number
-    /// would be changed in place.
+    /// Returns the string at <paramref name="index"/>. The span is valid while the string is on the stack. Do not call
+    /// this for a number, which Lua would convert in place.
     /// </summary>
     public ReadOnlySpan<byte> Bytes(int index)
     {
@@ -58,7 +58,7 @@ internal readonly unsafe struct LuaThread(nint handle)
             LuaApi.lua_pushlstring(handle, bytes, (nuint)text.Length);
     }
 
-    /// <summary>Text whose chars are bytes (Latin-1).</summary>
+    /// <summary>Pushes a string encoded as Latin-1, one byte per char.</summary>
     public void Push(string text) => Push(Encoding.Latin1.GetBytes(text));
 
     public void PushPointer(nint value) => LuaApi.lua_pushlightuserdata(handle, value);
@@ -82,7 +82,7 @@ internal readonly unsafe struct LuaThread(nint handle)
     public void NewTable(int elements = 0, int fields = 0) => LuaApi.lua_createtable(handle, elements, fields);
 
     /// <summary>
-    /// Replaces the key on top by its value in the table at <paramref name="index"/>; no metamethods.
+    /// Replaces the key on top of the stack with its value in the table at <paramref name="index"/> (lua_rawget).
     /// </summary>
     public LuaType GetRaw(int index) => (LuaType)LuaApi.lua_rawget(handle, index);
 
@@ -95,13 +95,15 @@ internal readonly unsafe struct LuaThread(nint handle)
         return GetRaw(index < 0 && index > LuaApi.RegistryIndex ? index - 1 : index);
     }
 
-    /// <summary>Pops value and key: sets them in the table at <paramref name="index"/>.</summary>
+    /// <summary>Pops a value and a key, and stores the pair in the table at <paramref name="index"/>.</summary>
     public void SetRaw(int index) => LuaApi.lua_rawset(handle, index);
 
-    /// <summary>Pops a value: sets it in the table at <paramref name="index"/>.</summary>
+    /// <summary>
+    /// Pops a value and stores it under <paramref name="key"/> in the table at <paramref name="index"/>.
+    /// </summary>
     public void SetRaw(int index, long key) => LuaApi.lua_rawseti(handle, index, key);
 
-    /// <summary>Pops a value: sets it as a field of the table at <paramref name="index"/>.</summary>
+    /// <summary>Pops a value and stores it in a field of the table at <paramref name="index"/>.</summary>
     public void SetField(int index, ReadOnlySpan<byte> name)
     {
         Push(name);
@@ -110,24 +112,28 @@ internal readonly unsafe struct LuaThread(nint handle)
     }
 
     /// <summary>
-    /// Pushes the metatable of the value at <paramref name="index"/>; false, and nothing, if it has none.
+    /// Pushes the metatable of the value at <paramref name="index"/>. Pushes nothing and returns false if it has none.
     /// </summary>
     public bool TryPushMetatable(int index) => LuaApi.lua_getmetatable(handle, index) != 0;
 
-    /// <summary>Pops a table: makes it the metatable of the table at <paramref name="index"/>.</summary>
+    /// <summary>Pops a table and makes it the metatable of the table at <paramref name="index"/>.</summary>
     public void SetMetatable(int index) => _ = LuaApi.lua_setmetatable(handle, index);
 
-    /// <summary>Replaces the key on top by the next key and its value; false, with neither, at the end.</summary>
+    /// <summary>
+    /// Pops a key and pushes the next key and value (lua_next). Returns false at the end of the table.
+    /// </summary>
     public bool Next(int index) => LuaApi.lua_next(handle, index) != 0;
 
-    /// <summary>Pops the value on top and keeps it in the registry.</summary>
+    /// <summary>Pops a value, stores it in the registry and returns its reference (luaL_ref).</summary>
     public int Keep() => LuaApi.luaL_ref(handle, LuaApi.RegistryIndex);
 
     public void PushKept(int reference) => _ = LuaApi.lua_rawgeti(handle, LuaApi.RegistryIndex, reference);
 
     public void Release(int reference) => LuaApi.luaL_unref(handle, LuaApi.RegistryIndex, reference);
 
-    /// <summary>Lua's name of the type at <paramref name="index"/>, as its messages have it.</summary>
+    /// <summary>
+    /// Returns the type name of the value at <paramref name="index"/>, as used in Lua's error messages.
+    /// </summary>
     public string TypeName(int index) => TypeOf(index) switch
     {
         LuaType.None => "no value",

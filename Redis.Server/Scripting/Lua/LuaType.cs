@@ -1,6 +1,6 @@
 namespace Redis.Server.Scripting.Lua;
 
-/// <summary>Types of Lua values, with Lua's numbers.</summary>
+/// <summary>The types of Lua values. The numbers match the LUA_T* constants of lua.h.</summary>
 internal enum LuaType
 {
     None = -1,

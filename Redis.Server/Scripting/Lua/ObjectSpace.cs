@@ -3,14 +3,14 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Scripting.Lua;
 
 /// <summary>
-/// Decides the addresses of tables, functions and coroutines. Lua finds such a key in a table by the low 32 bits of its
-/// address, so the order of pairs(), and when the table grows, would differ from node to node. Here the objects of a
-/// script get addresses in the order in which they are made, counted from a multiple of 2^32: the same low bits on
-/// every node.
+/// Allocates tables, functions and coroutines at deterministic addresses. Lua hashes such a table key by the low 32
+/// bits of its address, so with a normal allocator the order of pairs() and the timing of table growth would differ
+/// between replicas. Here each script allocates sequentially from a 4 GiB-aligned window, which gives its objects the
+/// same low 32 bits on every replica.
 /// </summary>
 /// <remarks>
-/// Memory is not used twice within a script, as that would depend on the collector; chunks in which nothing lives go
-/// back to the system. Windows are reserved addresses, not memory.
+/// Addresses are not reused within a script, because reuse would depend on the garbage collector. Chunks without live
+/// objects are returned to the operating system. A window reserves address space only, not memory.
 /// </remarks>
 internal sealed unsafe partial class ObjectSpace : IDisposable
 {
@@ -31,11 +31,12 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
             _windows[i] = new Window();
     }
 
-    /// <summary>Whether new objects belong to a script, or to the environment of all scripts.</summary>
+    /// <summary>Whether new objects are allocated here: true during setup and while a script runs.</summary>
     public bool IsOpen { get; set; } = true;
 
     /// <summary>
-    /// Null if the system cannot reserve addresses in this way: then the order of such keys differs between nodes.
+    /// Reserves the address space. Returns null except on 64-bit Linux; the order of object keys can then differ
+    /// between replicas.
     /// </summary>
     public static ObjectSpace? TryReserve()
     {
@@ -48,7 +49,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
                 "Scripts need 256 GB of addresses (not of memory), and the system does not give them. Is there a limit on virtual memory (ulimit -v)?");
     }
 
-    /// <summary>A script begins, in a window without objects. False: garbage must be collected first.</summary>
+    /// <summary>Selects an empty window for a new script. Returns false if garbage must be collected first.</summary>
     public bool TryBegin()
     {
         IsOpen = true;
@@ -65,7 +66,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         return false;
     }
 
-    /// <summary>Room for an object; 0: there is none.</summary>
+    /// <summary>Allocates an object. Returns 0 if no window has space.</summary>
     public nint Take(long size)
     {
         size = (size + 7) & ~7L;
@@ -94,7 +95,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         return at;
     }
 
-    /// <summary>False when the object does not lie here.</summary>
+    /// <summary>Frees an object. Returns false if the address was not allocated here.</summary>
     public bool TryRelease(nint at)
     {
         long offset = at - _start;
@@ -139,16 +140,16 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         DoNotNeed = 4,
     }
 
-    /// <summary>Four gigabytes of addresses.</summary>
+    /// <summary>A 4 GiB range of addresses.</summary>
     private sealed class Window
     {
         /// <summary>Offset of the next object.</summary>
         public long Next { get; set; }
 
-        /// <summary>Objects that were not freed.</summary>
+        /// <summary>The number of live objects in the window.</summary>
         public int Living { get; set; }
 
-        /// <summary>The same for each chunk that was ever used.</summary>
+        /// <summary>The number of live objects in each chunk that has been used.</summary>
         public List<int> Chunks { get; } = [];
     }
 }
