@@ -1,11 +1,11 @@
 namespace Redis.Server.Entries;
 
-/// <summary>The payload of a client that has sent ASKING before: kind, then that payload.</summary>
+/// <summary>Marks the request of a client that sent ASKING. Layout: kind, inner payload.</summary>
 internal static class AskingPayload
 {
     public static byte[] Wrap(ReadOnlySpan<byte> payload) => [EntryPayload.Asking, .. payload];
 
-    /// <summary>Removes the mark, and returns whether there was one.</summary>
+    /// <summary>Strips the ASKING marker, and returns whether it was present.</summary>
     public static bool Take(ref ReadOnlySpan<byte> payload)
     {
         bool isAsking = payload[0] == EntryPayload.Asking;

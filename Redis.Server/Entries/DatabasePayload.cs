@@ -4,11 +4,14 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// A payload about another database than 0: <c>SELECT number payload</c> as a request, the number in 4 bytes,
-/// little-endian. What is about database 0 goes without. Release 0.1.0 takes it for a SELECT with too many
-/// arguments, which does nothing: so where such an entry stands in the log decides whether it counts
-/// (<see cref="Data.GroupVersion.Databases"/>), and nobody has to know beforehand.
+/// Wraps a payload for a database other than 0, as the RESP request <c>SELECT number payload</c>. The number is 4
+/// bytes, little-endian.
 /// </summary>
+/// <remarks>
+/// Release 0.1.0 reads this as a SELECT with too many arguments, which is a no-op. The group version at the entry's log
+/// position therefore decides whether it takes effect (<see cref="Data.GroupVersion.Databases"/>), and the proposer
+/// need not know that version.
+/// </remarks>
 internal static class DatabasePayload
 {
     private static ReadOnlySpan<byte> Begin => "*3\r\n$6\r\nSELECT\r\n$4\r\n"u8;
@@ -22,14 +25,14 @@ internal static class DatabasePayload
     /// <summary>Whether a payload names its database.</summary>
     public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Begin);
 
-    /// <summary>The length of a payload with its database.</summary>
+    /// <summary>The length of a payload after wrapping.</summary>
     public static int LengthOf(int payload)
     {
         Span<byte> digits = stackalloc byte[Numbers.MaxIntegerLength];
         return LengthAt + Numbers.FormatInteger(payload, digits) + End.Length + payload + End.Length;
     }
 
-    /// <summary>The payload, with its database unless that is 0.</summary>
+    /// <summary>Wraps the payload, or returns it unchanged for database 0.</summary>
     public static ReadOnlyMemory<byte> Wrap(int database, ReadOnlyMemory<byte> payload)
     {
         if (database == 0)
@@ -40,7 +43,7 @@ internal static class DatabasePayload
         return wrapped;
     }
 
-    /// <summary>Writes the payload with its database, which is not 0.</summary>
+    /// <summary>Writes the wrapped payload. The database must not be 0.</summary>
     public static void Write(Span<byte> to, int database, ReadOnlySpan<byte> payload)
     {
         int digits = Numbers.FormatInteger(payload.Length, to[LengthAt..]);
@@ -48,7 +51,7 @@ internal static class DatabasePayload
         new ByteWriter(to[(LengthAt + digits)..]).Put(End).Put(payload).Put(End);
     }
 
-    /// <summary>Removes the database from the payload and returns its number.</summary>
+    /// <summary>Strips the wrapper and returns the database number; 0 if there is no wrapper.</summary>
     public static int Take(ref ReadOnlySpan<byte> payload)
     {
         if (!Is(payload))

@@ -3,9 +3,8 @@ using Redis.Server.Data;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// All that members put around a request on its way into the log, in its order from the outside in. Each is left out
-/// where it has nothing to say. Whoever looks at a request in a payload finds it by this; the name of its proposer
-/// (<see cref="NamedPayload"/>), which is outermost, has been taken off before.
+/// Parses the optional headers that wrap a request in a log entry. The fields are listed from the outermost header to
+/// the innermost. The proposal id (<see cref="NamedPayload"/>) precedes all of them and must already be stripped.
 /// </summary>
 internal readonly ref struct Envelope
 {
@@ -17,32 +16,32 @@ internal readonly ref struct Envelope
 
     public readonly RequestUser User;
 
-    /// <summary>Until when a command that has waited before goes on waiting; 0: it has not.</summary>
+    /// <summary>The original deadline of a resumed blocking command; 0 for any other request.</summary>
     public readonly long ResumedDeadline;
 
-    /// <summary>The fingerprint that such a command had when it first came with its token, if known.</summary>
+    /// <summary>The original fingerprint of a resumed command that has an idempotency token, if known.</summary>
     public readonly ulong? ResumedSum;
 
     public readonly int Database;
 
-    /// <summary>Whether its client has sent ASKING before.</summary>
+    /// <summary>Whether the client sent ASKING before the request.</summary>
     public readonly bool IsAsking;
 
     public readonly ScriptLimits Limits;
 
-    /// <summary>Whether it runs on behalf of a restricted user.</summary>
+    /// <summary>Whether the request runs on behalf of a restricted user.</summary>
     public readonly bool HasCaller;
 
-    /// <summary>That user's name and rules.</summary>
+    /// <summary>The restricted user's name and ACL rules.</summary>
     public readonly ReadOnlySpan<byte> Caller;
 
-    /// <summary>The version of RESP in which a request with a token is answered; 0: it does not say.</summary>
+    /// <summary>The RESP version of the stored reply to a request with a token; 0 if unspecified.</summary>
     public readonly int AnswerVersion;
 
-    /// <summary>Of a transaction; empty: it has none.</summary>
+    /// <summary>The idempotency token of a transaction; empty if it has none.</summary>
     public readonly ReadOnlySpan<byte> Token;
 
-    /// <summary>The command or the transaction; all of a payload that is neither.</summary>
+    /// <summary>The innermost payload: a command, a transaction or an internal entry.</summary>
     public readonly ReadOnlySpan<byte> Request;
 
     public Envelope(ReadOnlySpan<byte> payload)
@@ -58,11 +57,11 @@ internal readonly ref struct Envelope
         Request = payload;
     }
 
-    /// <summary>Whether there is nothing around a command, as with most: then nobody needs to look.</summary>
+    /// <summary>Whether the payload is a command without headers. This common case needs no envelope parsing.</summary>
     public static bool IsBareCommand(ReadOnlySpan<byte> payload) =>
         payload[0] == EntryPayload.Command && !DatabasePayload.Is(payload) && !OncePayload.Is(payload);
 
-    /// <summary>A payload without the headers that have a meaning in this group's log only.</summary>
+    /// <summary>Strips the headers that are meaningful only in this group's log.</summary>
     public static ReadOnlySpan<byte> WithoutLogHeaders(ReadOnlySpan<byte> payload)
     {
         WatchedPayload.Take(ref payload);
@@ -71,7 +70,9 @@ internal readonly ref struct Envelope
         return payload;
     }
 
-    /// <summary>One of these parts, to be kept for as long as its payload.</summary>
+    /// <summary>
+    /// Converts a span within <paramref name="payload"/> to a memory slice that can be stored, without copying.
+    /// </summary>
     public static ReadOnlyMemory<byte> Keep(ReadOnlySpan<byte> part, ReadOnlyMemory<byte> payload) =>
         payload.Span.Overlaps(part, out int start) ? payload.Slice(start, part.Length) : default;
 }

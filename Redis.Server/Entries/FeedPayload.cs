@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// Some node feeds plain replicas: kind, the cluster time until when (8 bytes, little-endian), and the replication id
-/// that the feed gets if it begins with this entry (20 bytes).
+/// Announces that a node is streaming to Redis replicas. Layout: kind, the cluster time until which the stream is kept
+/// (8 bytes, little-endian), and the replication id to use if this entry starts the stream (20 bytes).
 /// </summary>
 internal static class FeedPayload
 {

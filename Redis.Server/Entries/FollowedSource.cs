@@ -1,22 +1,22 @@
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// The Redis that the cluster follows, and how far it got: the same on every node after the same entry.
+/// The upstream Redis that the cluster replicates from, and the progress so far. Part of the replicated state.
 /// </summary>
-/// <param name="Number">Index of the entry by which REPLICAOF chose it.</param>
-/// <param name="Host">Name or address.</param>
-/// <param name="Port">Its port.</param>
+/// <param name="Number">The log index of the REPLICAOF entry that selected the source.</param>
+/// <param name="Host">The source's host name or address.</param>
+/// <param name="Port">The source's port.</param>
 internal sealed record FollowedSource(long Number, string Host, int Port)
 {
-    /// <summary>Replication id of what has been applied; empty before the first full copy.</summary>
+    /// <summary>The replication id of the applied data; empty before the first full sync.</summary>
     public string History { get; init; } = "";
 
-    /// <summary>Replication offset up to which it has been applied.</summary>
+    /// <summary>The replication offset that has been applied.</summary>
     public long Offset { get; init; }
 
-    /// <summary>The database that the next command is for.</summary>
+    /// <summary>The database selected in the replication stream.</summary>
     public int Database { get; init; }
 
-    /// <summary>Why it is followed no further; empty: it is.</summary>
+    /// <summary>Why replication has stopped; empty while it is running.</summary>
     public string Refusal { get; init; } = "";
 }

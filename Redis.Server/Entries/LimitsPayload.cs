@@ -4,15 +4,15 @@ using Redis.Server.Data;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// Limits of the scripts in another payload, where they are not the usual: kind, whether memory was full, instructions,
-/// bytes (8 each, little-endian), then that payload. What a script may use is part of its entry, so that options of
-/// nodes may differ.
+/// Wraps a payload with non-default script limits. Layout: kind, out-of-memory flag (1 byte), instruction limit and
+/// memory limit (8 bytes each, little-endian), inner payload. The limits are in the entry so that all nodes enforce the
+/// same ones, even if their options differ.
 /// </summary>
 internal static class LimitsPayload
 {
     private const int HeaderSize = 18;
 
-    /// <summary>The payload, with limits before it if they are not the usual.</summary>
+    /// <summary>Wraps the payload, or returns it unchanged if the limits are the defaults.</summary>
     public static ReadOnlyMemory<byte> Wrap(in ScriptLimits limits, ReadOnlyMemory<byte> payload)
     {
         if (limits == ScriptLimits.Default)

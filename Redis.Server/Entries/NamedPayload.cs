@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// Another payload, and which node's client asked for it: outermost, from <see cref="Data.GroupVersion.Names"/> on. All
-/// nodes know by it whose commands wait.
+/// The outermost header of a payload: the proposal id, which identifies the node whose client sent the request. It
+/// tells every node who owns a blocked command. Requires <see cref="Data.GroupVersion.Names"/>.
 /// </summary>
 internal static class NamedPayload
 {

@@ -3,9 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// A payload on behalf of a restricted user: kind, length of a text (4 bytes, little-endian), the text, which is the
-/// user's name and ACL rules (<see cref="Security.CallerRights"/>), then the actual payload. Only for commands that
-/// check rights while they are applied: scripts, SORT.
+/// Wraps a payload with the permissions of a restricted user. Layout: kind, text length (4 bytes, little-endian), the
+/// user's name and ACL rules as text (<see cref="Security.CallerRights"/>), inner payload. Used only for scripts and
+/// SORT, which check permissions while they are applied.
 /// </summary>
 internal static class OnBehalfPayload
 {

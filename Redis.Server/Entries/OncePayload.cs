@@ -5,11 +5,15 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// A request with a token and the version of RESP in which it is answered: <c>RAFT.ANSWER version token payload</c> as
-/// a request. A single command says its token itself, so here that is empty, and in RESP2 it goes without
-/// this. Members of earlier releases take it for an unknown command, which does nothing: so where it stands in the log
-/// decides whether it counts (<see cref="GroupVersion.Once"/>), and nobody has to know beforehand.
+/// Wraps an idempotent request with its token and the RESP version of its reply, as the request <c>RAFT.ANSWER version
+/// token payload</c>. A single command carries its own token, so the token here is empty, and in RESP2 the wrapper is
+/// omitted.
 /// </summary>
+/// <remarks>
+/// Older releases read this as an unknown command, which is a no-op. The group version at the entry's log position
+/// therefore decides whether it takes effect (<see cref="GroupVersion.Once"/>), and the proposer need not know that
+/// version.
+/// </remarks>
 internal static class OncePayload
 {
     private static ReadOnlySpan<byte> Begin => "*4\r\n$11\r\nRAFT.ANSWER\r\n$1\r\n"u8;
@@ -29,7 +33,7 @@ internal static class OncePayload
 
     public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Begin);
 
-    /// <summary>Removes version and token from the payload, and returns the version; 0: it does not say.</summary>
+    /// <summary>Strips the wrapper and returns the RESP version; 0 if there is no wrapper.</summary>
     public static int Take(scoped ref ReadOnlySpan<byte> payload, out ReadOnlySpan<byte> token)
     {
         token = default;
@@ -43,7 +47,7 @@ internal static class OncePayload
         return version;
     }
 
-    /// <summary>The text whose length is said at a place.</summary>
+    /// <summary>The range of the contents of the bulk string that starts at <paramref name="at"/>.</summary>
     private static Range BulkAt(ReadOnlySpan<byte> payload, int at)
     {
         _ = Utf8Parser.TryParse(payload[(at + 1)..], out int length, out int digits);

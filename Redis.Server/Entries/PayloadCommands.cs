@@ -3,7 +3,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Entries;
 
-/// <summary>Reads which commands a payload holds, and where they belong. One thread at a time.</summary>
+/// <summary>Inspects the commands in an entry payload. Not thread-safe.</summary>
 internal sealed class PayloadCommands(CommandTable table)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
@@ -36,7 +36,7 @@ internal sealed class PayloadCommands(CommandTable table)
     }
 
     /// <summary>
-    /// The database that a client is in after a transaction that got this answer: only a SELECT that succeeded counts.
+    /// The client's selected database after a transaction, given its reply. Only a successful SELECT changes it.
     /// </summary>
     public int DatabaseAfter(ReadOnlySpan<byte> payload, ReadOnlySpan<byte> answer, int before)
     {
@@ -65,7 +65,7 @@ internal sealed class PayloadCommands(CommandTable table)
         return before;
     }
 
-    /// <summary>Whether one of the commands is of a kind.</summary>
+    /// <summary>Whether any command in the payload matches the predicate.</summary>
     public bool Any(ReadOnlySpan<byte> payload, Predicate<Command> kind)
     {
         payload = FramesIn(payload);
@@ -89,7 +89,9 @@ internal sealed class PayloadCommands(CommandTable table)
         }
     }
 
-    /// <summary>Whether it has a token: then it may have run before, and only its answer is wanted.</summary>
+    /// <summary>
+    /// Whether the request has an idempotency token. If so it may be a retry that only needs its stored reply.
+    /// </summary>
     public bool HasToken(ReadOnlySpan<byte> payload)
     {
         payload = FramesIn(payload);

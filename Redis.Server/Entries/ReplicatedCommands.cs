@@ -4,10 +4,11 @@ using Redis.Server.Scripting;
 
 namespace Redis.Server.Entries;
 
-/// <summary>What clients call and every node runs: data, messages, scripts.</summary>
+/// <summary>
+/// The client commands that every node's state machine can run: data, publishing, scripts and functions.
+/// </summary>
 internal static class ReplicatedCommands
 {
-    /// <summary>All rows.</summary>
     public static IEnumerable<Command> Rows =>
         [.. DataCommands.Rows, .. PublishCommands.Rows, .. ScriptCommands.Rows, .. FunctionCommands.Rows];
 }

@@ -5,16 +5,18 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// A command that goes on waiting after its wait was ended without need, until the time that it was to wait for first:
-/// kind, that time (8 bytes), the payload. Behind the name and the user. From <see cref="GroupVersion.StrictTokens"/>
-/// on, a command with a token has the fingerprint of the original request (8 bytes) after the time, because a waiter's
-/// arguments may have been rewritten (the <c>$</c> of XREAD).
+/// Proposes a blocking command again, with its original deadline, after its node was wrongly presumed dead and its
+/// waiter removed. Layout: kind, deadline (8 bytes), inner payload. The header follows the proposal id and the user.
 /// </summary>
+/// <remarks>
+/// From <see cref="GroupVersion.StrictTokens"/> on, a command with a token has the fingerprint of the original request
+/// (8 bytes) after the deadline, because a waiter's arguments may have been rewritten (the <c>$</c> of XREAD).
+/// </remarks>
 internal static class ResumedPayload
 {
     private const int HeaderSize = 1 + sizeof(long);
 
-    /// <summary>What the waiter's client asked, as it entered the log: with its token, and how that is answered.</summary>
+    /// <summary>Rebuilds the waiter's request, including its token, RESP version and database.</summary>
     public static byte[] Build(BlockedClient waiter, int groupVersion = GroupVersion.Newest)
     {
         ReadOnlyMemory<byte> payload = waiter.Frame;
@@ -40,7 +42,7 @@ internal static class ResumedPayload
         return resumed;
     }
 
-    /// <summary>Removes the header and returns its time; 0: there is none.</summary>
+    /// <summary>Strips the header and returns the deadline; 0 if there is no header.</summary>
     public static long Take(ref ReadOnlySpan<byte> payload, out ulong? sum)
     {
         sum = null;

@@ -3,9 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// Ends the waits of a node's clients, because the node is gone or has started again: kind, its id (4 bytes), the run
-/// whose clients go on waiting, or 0 (8 bytes). From <see cref="Data.GroupVersion.Names"/> on. It also confirms the
-/// suspended waiters of that run (<see cref="Data.GroupVersion.SuspendedWaits"/>).
+/// Removes the blocked clients of a node that has left or restarted. Layout: kind, node id (4 bytes), and the node's
+/// current session, whose clients stay blocked, or 0 (8 bytes). Requires <see cref="Data.GroupVersion.Names"/>. The
+/// entry also confirms that session's suspended waiters (<see cref="Data.GroupVersion.SuspendedWaits"/>).
 /// </summary>
 internal static class RunOverPayload
 {

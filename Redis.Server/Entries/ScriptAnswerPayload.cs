@@ -4,9 +4,9 @@ using Redis.Server.Scripting;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// The leader's answer to a script that has run for a while, or that asks about the node: kind, the script's entry (8
-/// bytes, little-endian), number of the question (4), what becomes of the script (1), and the reply that it gets (the
-/// rest). The first answer in the log counts.
+/// The leader's decision about a long-running script, or its reply to a node-local command called by a script. Layout:
+/// kind, the script's log index (8 bytes, little-endian), query number (4), verdict (1), reply (the rest). If the log
+/// has several answers to a query, the first wins.
 /// </summary>
 internal static class ScriptAnswerPayload
 {

@@ -3,38 +3,41 @@ using Raft.Storage;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// What an entry says about the Redis that the cluster follows. On disk and on the wire: the numbers never change.
+/// A step of replicating from an upstream Redis. The values are part of the disk and wire formats and must never
+/// change.
 /// </summary>
 internal enum SourceStep : byte
 {
-    /// <summary>A full copy begins, and replaces an unfinished one.</summary>
+    /// <summary>A full sync begins, replacing any unfinished one.</summary>
     CopyBegins = 1,
 
-    /// <summary>The next bytes of its RDB file.</summary>
+    /// <summary>The next chunk of the RDB file.</summary>
     CopyPiece = 2,
 
-    /// <summary>The file is complete; the bytes are the replication id of the commands behind it.</summary>
+    /// <summary>The RDB file is complete. The data is the replication id of the command stream that follows.</summary>
     CopyEnds = 3,
 
-    /// <summary>Commands as they were received. Those of a transaction are all in one entry.</summary>
+    /// <summary>Commands from the replication stream. A transaction is never split across entries.</summary>
     Commands = 4,
 
-    /// <summary>The source goes on under another replication id.</summary>
+    /// <summary>The source continues under a new replication id.</summary>
     Renamed = 5,
 
-    /// <summary>It cannot be followed; the bytes say why.</summary>
+    /// <summary>Replication has stopped. The data is the reason.</summary>
     Refused = 6,
 
-    /// <summary>The connection ended before the copy was complete.</summary>
+    /// <summary>The connection was lost before the full sync completed.</summary>
     CopyBreaksOff = 7,
 
-    /// <summary>It has its data from this cluster, which is its own master again.</summary>
+    /// <summary>
+    /// The source itself replicates from this cluster. The cluster breaks the loop by becoming a master again.
+    /// </summary>
     LeadsBack = 8,
 }
 
 /// <summary>
-/// A step in following a Redis: kind, <see cref="SourceStep"/>, number of the source and its replication offset before
-/// the step (8 bytes each, little-endian), then the bytes that belong to it.
+/// The payload of a <see cref="SourceStep"/>. Layout: kind, step, source number and replication offset before the step
+/// (8 bytes each, little-endian), the step's data.
 /// </summary>
 internal static class SourcePayload
 {

@@ -3,15 +3,15 @@ using Raft.Storage;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// The payload of EXEC: kind, number of commands (4 bytes, little-endian), their RESP arrays. An EXEC with conditions
-/// stands before them, uncounted, from <see cref="Data.GroupVersion.Redis88"/> on.
+/// The payload of EXEC. Layout: kind, number of commands (4 bytes, little-endian), their RESP arrays. From
+/// <see cref="Data.GroupVersion.Redis88"/> on, a conditional EXEC precedes the commands and is not counted.
 /// </summary>
 internal static class TransactionPayload
 {
     private const int HeaderSize = 5;
 
-    /// <param name="frames">What was queued.</param>
-    /// <param name="exec">EXEC itself, if it has conditions.</param>
+    /// <param name="frames">The queued commands.</param>
+    /// <param name="exec">The EXEC frame if it has conditions; otherwise empty.</param>
     public static byte[] Build(IReadOnlyCollection<byte[]> frames, ReadOnlySpan<byte> exec = default)
     {
         byte[] payload = new byte[HeaderSize + exec.Length + frames.Sum(frame => frame.Length)];

@@ -6,8 +6,8 @@ using Redis.Server.Data;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// The payload that ends a wait: kind, the waiter's term and index (8 bytes each, little-endian), reason. With the
-/// reason <see cref="UnblockReason.Refused"/> the error follows.
+/// Unblocks a client. Layout: kind, the term and index of the waiter's entry (8 bytes each, little-endian), reason (1
+/// byte). For <see cref="UnblockReason.Refused"/> the error text follows.
 /// </summary>
 internal static class UnblockPayload
 {
@@ -15,8 +15,10 @@ internal static class UnblockPayload
 
     public static byte[] Build(EntryId waiter, UnblockReason reason) => Build(waiter, reason, "");
 
-    /// <param name="waiter">Which.</param>
-    /// <param name="error">The reply it gets when its turn comes; empty: it is served after all.</param>
+    /// <summary>
+    /// Builds an entry that makes the waiter fail with <paramref name="error"/> when it would be served. An empty error
+    /// lifts the refusal.
+    /// </summary>
     public static byte[] BuildRefusal(EntryId waiter, string error) => Build(waiter, UnblockReason.Refused, error);
 
     /// <summary>The error of a refusal.</summary>

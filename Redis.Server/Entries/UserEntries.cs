@@ -6,9 +6,9 @@ using Redis.Server.Security;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// ACL SETUSER and DELUSER as entries of the log. A user may so far stand only in the leader's configuration, and new
-/// users depend on its acl-pubsub-default: the entry says what it found there, so that applying it is the same
-/// everywhere. Clients cannot call these commands.
+/// Rewrites ACL SETUSER and DELUSER into internal log commands, and applies those. The result depends on local
+/// configuration: locally defined users and acl-pubsub-default. The entry records these inputs, so that every node
+/// applies it identically. Clients cannot call the internal commands.
 /// </summary>
 internal sealed class UserEntries(UserDirectory users)
 {
@@ -20,8 +20,8 @@ internal sealed class UserEntries(UserDirectory users)
     private static readonly byte[] Yes = "1"u8.ToArray();
     private static readonly byte[] No = "0"u8.ToArray();
 
-    // Behind the name: user, new users see all channels, stands in the configuration, its rules, then the rules to
-    // apply.
+    // Arguments of raft.setuser: user name, acl-pubsub-default is allchannels, user is configured locally, its local
+    // rules, then the rules to apply.
     private const int FirstRule = 5;
 
     public IReadOnlyList<Command> Rows => field ??=
@@ -49,12 +49,14 @@ internal sealed class UserEntries(UserDirectory users)
         args.Is(1, "setuser"u8) ? (Rows[0], RewriteSet(args, groupVersion)) : (Rows[1], RewriteDelete(args));
 
     /// <summary>
-    /// Whether ACL SETUSER has a rule that is wrong for every user. Such a request changes nothing and stays out of the
-    /// log: people forget the sign before a password.
+    /// Whether ACL SETUSER has a rule that is invalid for any user. Such a request is kept out of the log, because the
+    /// invalid rule may be a plaintext password whose prefix was forgotten.
     /// </summary>
     public bool IsInVain(CommandArgs args) => users.Rules.AreWrong(AclText.Of(args, 3));
 
-    /// <summary>The rules of ACL SETUSER that errors may quote and that are not in the log as they were typed.</summary>
+    /// <summary>
+    /// Maps each hashed password-removal rule back to the rule as typed, so that errors can quote the original.
+    /// </summary>
     public static Dictionary<string, string> HiddenRules(CommandArgs args)
     {
         Dictionary<string, string> hidden = [];
@@ -68,11 +70,9 @@ internal sealed class UserEntries(UserDirectory users)
     }
 
     /// <summary>
-    /// Why a change would keep nodes from logging in to each other, or null. Such a change could not be taken back,
-    /// because that needs a majority.
+    /// Returns an error if ACL SETUSER or DELUSER would stop nodes from authenticating to each other; otherwise null.
+    /// Such a change could not be undone, because undoing it needs a quorum.
     /// </summary>
-    /// <param name="args">ACL SETUSER or ACL DELUSER.</param>
-    /// <param name="options">How nodes log in.</param>
     public string? CutsNodesOff(CommandArgs args, ServerOptions options)
     {
         string nodes = AclText.OfOption(options.Raft.ClusterUser);
@@ -100,7 +100,7 @@ internal sealed class UserEntries(UserDirectory users)
         && users.Table.Find("raft.peer"u8) is { } peer
         && rights.Selectors.Exists(selector => selector.Commands.Has(peer));
 
-    /// <summary>The rights after ACL SETUSER; the present ones if it fails.</summary>
+    /// <summary>The rights after ACL SETUSER, or the current rights if it would fail.</summary>
     private AclRights Changed(AclRights before, CommandArgs args) =>
         users.Rules.Apply(before, AclText.Of(args, 3), out AclRights after) is null ? after : before;
 
@@ -121,7 +121,7 @@ internal sealed class UserEntries(UserDirectory users)
     }
 
     /// <summary>
-    /// Passwords must not get into the log, so a rule that adds or removes one gets its hash.
+    /// Replaces the password in a rule with its hash, so that plaintext passwords never enter the log.
     /// </summary>
     private static byte[] WithoutPassword(ReadOnlySpan<byte> rule) => rule switch
     {
@@ -156,7 +156,7 @@ internal sealed class UserEntries(UserDirectory users)
         }
         else if (rules.Apply(before ?? rules.NewUser(), AclText.Of(args, FirstRule), out AclRights after) is { } error)
         {
-            // Only this node knows the typed password, so an answer that all nodes store quotes its hash.
+            // Only this node knows the typed password, so a reply that all nodes store must quote the hash.
             IRefusalWitness? witness = context.Once.IsRecording ? null : context.Witness;
             context.Reply.Error($"ERR {witness?.AsTyped(error) ?? error}");
         }

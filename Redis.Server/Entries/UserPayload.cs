@@ -4,10 +4,10 @@ using Redis.Server.Security;
 
 namespace Redis.Server.Entries;
 
-/// <summary>Which user sent a request, and which state of the replicated users its node checked it against.</summary>
+/// <summary>The user who sent a request, and the ACL revision against which the receiving node checked it.</summary>
 /// <param name="revision">See <see cref="SharedUsers.Revision"/>.</param>
-/// <param name="isShared">Whether the user was one of the replicated users then.</param>
-/// <param name="name">The name of the user.</param>
+/// <param name="isShared">Whether the user was a replicated user at that revision.</param>
+/// <param name="name">The user name.</param>
 internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlySpan<byte> name)
 {
     public long Revision { get; } = revision;
@@ -16,17 +16,28 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
 
     public ReadOnlySpan<byte> Name { get; } = name;
 
-    /// <summary>When it was let in without a password (<see cref="SharedUsers.LocksOut"/>); 0: irrelevant.</summary>
+    /// <summary>
+    /// When the connection was admitted without a password (<see cref="SharedUsers.LocksOut"/>); 0 if not applicable.
+    /// </summary>
     public long AdmittedAt { get; init; }
 }
 
 /// <summary>
-/// The header that names a request's user (<see cref="RequestUser"/>), from <see cref="GroupVersion.OrderedRights"/> on:
-/// kind, revision (8 bytes), whether shared (1 byte), length of the name (4 bytes), the name. For the default user of a
-/// cluster whose users have never changed, it is a single byte. For a connection that was let in without a password
-/// after the last entry that its node has applied, it is: kind, revision, that time (8 bytes each).
-/// The payload follows.
+/// The header that identifies a request's user (<see cref="RequestUser"/>). Requires
+/// <see cref="GroupVersion.OrderedRights"/>.
 /// </summary>
+/// <remarks>
+/// <para>
+/// General layout: kind, revision (8 bytes), replicated flag (1), name length (4), name, inner payload.
+/// </para>
+/// <para>
+/// For the default user of a cluster whose users have never changed, the header is the kind alone.
+/// </para>
+/// <para>
+/// For a connection admitted without a password after the last entry that its node has applied, the header is: kind,
+/// revision, admission time (8 bytes each).
+/// </para>
+/// </remarks>
 internal static class UserPayload
 {
     private const int NameAt = 1 + 8 + 1 + 4;
@@ -53,7 +64,7 @@ internal static class UserPayload
         return header;
     }
 
-    /// <summary>The length of a header that can only name the default user; otherwise 0.</summary>
+    /// <summary>The header length for the two kinds that imply the default user; otherwise 0.</summary>
     public static int LengthIfDefault(byte kind) =>
         kind == EntryPayload.DefaultUser ? 1 : kind == EntryPayload.Anonymous ? AnonymousSize : 0;
 

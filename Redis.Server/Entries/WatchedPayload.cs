@@ -4,17 +4,17 @@ using Redis.Server.Data;
 namespace Redis.Server.Entries;
 
 /// <summary>
-/// The header of a transaction that depends on WATCH (<see cref="WatchClause"/>), from
-/// <see cref="GroupVersion.ReplicatedWatches"/> on: kind, attempt (1 byte), index, earliest expiry (8 bytes each), length
-/// of the keys (4 bytes), the keys. The payload follows.
+/// The header of a transaction that depends on WATCH (<see cref="WatchClause"/>). Layout: kind, attempt (1 byte), index
+/// and earliest expiry (8 bytes each), length of the keys (4 bytes), keys, inner payload. Requires
+/// <see cref="GroupVersion.ReplicatedWatches"/>.
 /// </summary>
 internal static class WatchedPayload
 {
     private const int KeysAt = 1 + 1 + 8 + 8 + 4;
 
-    /// <summary>The header of the first attempt.</summary>
-    /// <param name="watches">The client's keys.</param>
-    /// <param name="applied">An index up to which none of them has changed.</param>
+    /// <summary>Builds the header of the first attempt.</summary>
+    /// <param name="watches">The client's watched keys.</param>
+    /// <param name="applied">A log index up to which no watched key has changed.</param>
     public static byte[] Header(WatchSet watches, long applied)
     {
         byte[] keys = watches.EncodeKeys();
@@ -24,7 +24,7 @@ internal static class WatchedPayload
         return header;
     }
 
-    /// <summary>The payload that follows an undecided attempt, whose entry has <paramref name="index"/>.</summary>
+    /// <summary>Builds the retry of an undecided attempt that was applied at <paramref name="index"/>.</summary>
     public static byte[] NextAttempt(ReadOnlySpan<byte> payload, long index)
     {
         byte[] next = payload.ToArray();

@@ -3,41 +3,41 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.PubSub;
 
-/// <summary>Takes a message that was published.</summary>
+/// <summary>Receives a published message.</summary>
 internal delegate void ChannelMessage(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message);
 
 /// <summary>
-/// The subscriptions of this node's clients, and the delivery of messages to them. Application's turn only. Not part of
-/// the replicated state: each node has its own subscribers.
+/// Tracks the subscriptions of this node's clients and delivers messages to them. Subscriptions are node-local, not
+/// replicated. Apply thread only.
 /// </summary>
 internal sealed class Channels
 {
     private readonly Dict<HashSet<ISubscriber>>[] _tables = [new(), new(), new()];
     private readonly RespWriter[] _writers = [new() { Version = 2 }, new() { Version = 3 }];
 
-    /// <summary>Publishes what happens to keys; null while nobody wants to know.</summary>
+    /// <summary>The publisher of keyspace notifications; null while they are disabled.</summary>
     public KeyspaceNotifications? Notifications { get; set; }
 
-    /// <summary>Tells the subscribers of other groups what PUBLISH says here.</summary>
+    /// <summary>Forwards each PUBLISH to the other shard groups.</summary>
     public ChannelMessage? Beyond { get; set; }
 
-    /// <summary>Whether nobody has subscribed to anything.</summary>
+    /// <summary>Whether there are no subscriptions of any kind.</summary>
     public bool IsEmpty => _tables[0].Count + _tables[1].Count + _tables[2].Count == 0;
 
-    /// <summary>Channels, patterns or shard channels that have subscribers.</summary>
+    /// <summary>The number of channels, patterns or shard channels that have subscribers.</summary>
     public int Count(SubscriptionKind kind) => _tables[(int)kind].Count;
 
-    /// <summary>Channels of a kind that have subscribers.</summary>
+    /// <summary>The name at <paramref name="index"/> among the subscribed names of one kind.</summary>
     public byte[] NameAt(SubscriptionKind kind, int index) => _tables[(int)kind].KeyArrayAt(index);
 
-    /// <summary>Subscribers of one channel.</summary>
+    /// <summary>The number of subscribers of one channel or pattern.</summary>
     public int SubscribersOf(SubscriptionKind kind, ReadOnlySpan<byte> name)
     {
         int index = _tables[(int)kind].IndexOf(name);
         return index < 0 ? 0 : _tables[(int)kind].ValueAt(index).Count;
     }
 
-    /// <summary>Adds a subscription; nothing happens when the client has it.</summary>
+    /// <summary>Adds a subscription, unless the client already has it.</summary>
     public void Subscribe(ISubscriber subscriber, SubscriptionKind kind, ReadOnlySpan<byte> name)
     {
         if (!subscriber.Subscriptions.Add(kind, name))
@@ -48,7 +48,7 @@ internal sealed class Channels
         subscribers.Add(subscriber);
     }
 
-    /// <summary>Takes a subscription away; nothing happens when the client does not have it.</summary>
+    /// <summary>Removes a subscription, if the client has it.</summary>
     public void Unsubscribe(ISubscriber subscriber, SubscriptionKind kind, ReadOnlySpan<byte> name)
     {
         if (!subscriber.Subscriptions.Remove(kind, name))
@@ -61,7 +61,7 @@ internal sealed class Channels
             table.RemoveAt(index);
     }
 
-    /// <summary>Takes all subscriptions of a client away (RESET, its end).</summary>
+    /// <summary>Removes all subscriptions of a client, on RESET or disconnect.</summary>
     public void UnsubscribeAll(ISubscriber subscriber)
     {
         foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
@@ -72,19 +72,19 @@ internal sealed class Channels
     }
 
     /// <summary>
-    /// PUBLISH: sends a message to the subscribers of the channel and of every matching pattern. Returns how many there
-    /// are.
+    /// PUBLISH: sends a message to the subscribers of the channel and of every matching pattern. Returns the number of
+    /// receivers.
     /// </summary>
     public int Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
         Publish(channel, message, isNews: false, of: null);
 
     /// <summary>
-    /// Publishes an event of the node itself, such as +switch-master. Subscribers of patterns that begin with a
-    /// wildcard do not get it: they want what applications publish.
+    /// Publishes a server event such as +switch-master. Patterns that begin with a wildcard do not match it, because
+    /// their subscribers expect only application messages.
     /// </summary>
-    /// <param name="channel">Its name.</param>
-    /// <param name="message">What is said.</param>
-    /// <param name="of">To whom; null: to all.</param>
+    /// <param name="channel">The event name.</param>
+    /// <param name="message">The event details.</param>
+    /// <param name="of">Selects the receivers; null selects all.</param>
     public void PublishNews(
         ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, Predicate<ISubscriber>? of = null) =>
         Publish(channel, message, isNews: true, of);
@@ -113,13 +113,13 @@ internal sealed class Channels
     }
 
     /// <summary>
-    /// SPUBLISH: sends a message to the subscribers of the shard channel. Returns how many there are.
+    /// SPUBLISH: sends a message to the subscribers of the shard channel. Returns the number of receivers.
     /// </summary>
     public int PublishToShard(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
         Deliver(SubscriptionKind.ShardChannel, "smessage"u8, channel, message, of: null);
 
     /// <summary>
-    /// Ends the subscriptions to shard channels whose slot is another group's now. Their clients are told, as by Redis.
+    /// Unsubscribes clients from shard channels whose slot has moved to another group, and notifies them as Redis does.
     /// </summary>
     public void EndShardChannels(Predicate<byte[]> isGone)
     {
@@ -145,7 +145,8 @@ internal sealed class Channels
     }
 
     /// <summary>
-    /// Ends the connections of all subscribers, because messages may have been published that this node never delivers.
+    /// Disconnects all subscribers. Used when this node may have skipped published messages, so that clients notice the
+    /// gap.
     /// </summary>
     public void DismissAll()
     {

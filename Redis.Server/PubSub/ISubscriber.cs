@@ -1,22 +1,22 @@
 namespace Redis.Server.PubSub;
 
-/// <summary>A connection that messages are pushed to. Application's turn only.</summary>
+/// <summary>A connection that receives push messages. Apply thread only.</summary>
 internal interface ISubscriber
 {
-    /// <summary>The RESP version of its messages.</summary>
+    /// <summary>The RESP version of the connection.</summary>
     int ProtocolVersion { get; }
 
-    /// <summary>Whether it came by TLS.</summary>
+    /// <summary>Whether the connection uses TLS.</summary>
     bool UsesTls { get; }
 
     Subscriptions Subscriptions { get; }
 
     /// <summary>
-    /// Sends a message, between replies and never inside one. What the client's own request causes comes behind the
-    /// reply to it, unless <paramref name="isAhead"/>.
+    /// Sends a message between replies, never inside one. A message caused by the client's own request follows that
+    /// request's reply, unless <paramref name="isAhead"/> is set.
     /// </summary>
     void Push(ReadOnlySpan<byte> message, bool isAhead = false);
 
-    /// <summary>Ends the connection after the messages that it has, because it may have missed others.</summary>
+    /// <summary>Closes the connection after sending its queued messages, because it may have missed others.</summary>
     void Dismiss();
 }

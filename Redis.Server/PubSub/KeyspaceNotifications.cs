@@ -5,8 +5,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.PubSub;
 
 /// <summary>
-/// notify-keyspace-events: each node publishes what happens to keys when it applies the change.
-/// https://redis.io/docs/latest/develop/use/keyspace-notifications/
+/// Implements notify-keyspace-events. Each node publishes key events to its own subscribers as it applies the change.
+/// See https://redis.io/docs/latest/develop/use/keyspace-notifications/
 /// </summary>
 internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEventClasses> classes) : IKeyspaceObserver
 {
@@ -51,10 +51,10 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
 
     public void FieldExpires(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field) => FieldChanged(field);
 
-    /// <summary>A read begins. Its key misses are published at its end, because it may have to be repeated.</summary>
+    /// <summary>Starts buffering key-miss events, so that a read that is retried does not publish them twice.</summary>
     public void BeginRead() => _isReading = true;
 
-    /// <summary>A read has ended; one that will be repeated publishes nothing yet.</summary>
+    /// <summary>Publishes the buffered key-miss events, or discards them if the read will be retried.</summary>
     public void EndRead(bool isRepeated)
     {
         _isReading = false;
@@ -85,7 +85,9 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
             channels.Publish(Channel("__keyevent@"u8, database, name), key);
     }
 
-    /// <summary>Keys and fields may contain any byte, so in messages each follows its length: "3:red,4:blue".</summary>
+    /// <summary>
+    /// Publishes hash field events. Keys and fields may contain any byte, so they are length-prefixed: "3:red,4:blue".
+    /// </summary>
     private void PublishFields(
         KeyspaceEventClasses wanted, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {

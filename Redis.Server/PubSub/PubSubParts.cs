@@ -2,12 +2,12 @@ using Redis.Server.Data;
 
 namespace Redis.Server.PubSub;
 
-/// <summary>What channels add to the replicated state.</summary>
+/// <summary>The pub/sub components attached to a <see cref="CommandContext"/>.</summary>
 internal static class PubSubParts
 {
     extension(CommandContext context)
     {
-        /// <summary>Where PUBLISH delivers to; empty on nodes that have no subscribers.</summary>
+        /// <summary>This node's subscriptions, to which PUBLISH delivers.</summary>
         public Channels Channels => context.Parts.Get(static _ => new Channels());
     }
 }

@@ -3,8 +3,8 @@ using Redis.Server.Data;
 namespace Redis.Server.PubSub;
 
 /// <summary>
-/// PUBLISH and SPUBLISH. They go through the log, so that a message has its place among the writes: each node delivers
-/// it to its own subscribers when it applies it. They change no data.
+/// PUBLISH and SPUBLISH. They change no data, but go through the log so that messages are ordered with writes. Each
+/// node delivers a message to its own subscribers when it applies the entry.
 /// </summary>
 internal static class PublishCommands
 {

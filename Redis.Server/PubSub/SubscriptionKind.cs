@@ -1,6 +1,6 @@
 namespace Redis.Server.PubSub;
 
-/// <summary>What a name in a subscription stands for.</summary>
+/// <summary>The kind of a pub/sub subscription.</summary>
 internal enum SubscriptionKind
 {
     /// <summary>SUBSCRIBE: one channel.</summary>
@@ -9,6 +9,6 @@ internal enum SubscriptionKind
     /// <summary>PSUBSCRIBE: all channels that match.</summary>
     Pattern,
 
-    /// <summary>SSUBSCRIBE: one shard channel, a name space of its own.</summary>
+    /// <summary>SSUBSCRIBE: one shard channel. Shard channels have a separate namespace.</summary>
     ShardChannel,
 }

@@ -2,34 +2,33 @@ using Redis.Server.Data;
 
 namespace Redis.Server.PubSub;
 
-/// <summary>
-/// The subscriptions of one client. Changed on the application's turn only, by <see cref="Channels"/>.
-/// </summary>
+/// <summary>The subscriptions of one client. Modified only by <see cref="Channels"/>, on the apply thread.</summary>
 internal sealed class Subscriptions
 {
-    // Places in the client's table and in that of the channels.
+    // Estimated overhead of one subscription in the client's table and the channel table.
     private const int EntryBytes = 64;
 
     private readonly Dict<bool>?[] _names = new Dict<bool>?[3];
     private volatile int _total;
 
-    /// <summary>Memory of their names, roughly. Any thread.</summary>
+    /// <summary>The approximate memory used by the subscriptions. Readable from any thread.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>Subscriptions of all kinds. Any thread.</summary>
+    /// <summary>The number of subscriptions of all kinds. Readable from any thread.</summary>
     public int Total => _total;
 
     /// <summary>
-    /// The number that SUBSCRIBE and its variants answer: channels and patterns count together, shard channels alone.
+    /// The count in the reply to SUBSCRIBE and its variants. Channels and patterns are counted together, shard channels
+    /// separately.
     /// </summary>
     public int CountShownWith(SubscriptionKind kind) => kind == SubscriptionKind.ShardChannel
         ? Count(kind)
         : Count(SubscriptionKind.Channel) + Count(SubscriptionKind.Pattern);
 
-    /// <summary>Subscriptions of one kind.</summary>
+    /// <summary>The number of subscriptions of one kind.</summary>
     public int Count(SubscriptionKind kind) => _names[(int)kind]?.Count ?? 0;
 
-    /// <summary>The names of one kind, in a list of its own.</summary>
+    /// <summary>Returns a copy of the subscribed names of one kind.</summary>
     public byte[][] NamesOf(SubscriptionKind kind)
     {
         byte[][] names = new byte[Count(kind)][];
@@ -38,7 +37,7 @@ internal sealed class Subscriptions
         return names;
     }
 
-    /// <summary>False if the client had it already.</summary>
+    /// <summary>Adds a subscription. Returns false if it already exists.</summary>
     public bool Add(SubscriptionKind kind, ReadOnlySpan<byte> name)
     {
         (_names[(int)kind] ??= new Dict<bool>()).GetOrAdd(name, out bool existed);
@@ -47,7 +46,7 @@ internal sealed class Subscriptions
         return !existed;
     }
 
-    /// <summary>False if the client did not have it.</summary>
+    /// <summary>Removes a subscription. Returns false if it does not exist.</summary>
     public bool Remove(SubscriptionKind kind, ReadOnlySpan<byte> name)
     {
         if (_names[(int)kind]?.Remove(name) != true)

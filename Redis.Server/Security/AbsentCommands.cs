@@ -3,12 +3,13 @@ using System.Collections.Frozen;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// Commands and categories of Redis 8.8, its bundled modules and Valkey 9.1 that this server lacks. ACL rules may name
-/// them, so that existing users load. Such a rule allows and denies nothing here, and is kept for a return to Redis.
+/// Commands and categories of Redis 8.8, its bundled modules and Valkey 9.1 that this server does not implement. ACL
+/// rules may name them, so that existing ACL files load. Such a rule has no effect here, but is preserved for a
+/// migration back to Redis.
 /// </summary>
 internal static class AbsentCommands
 {
-    /// <summary>The only such category of Redis itself, which ACL CAT lists.</summary>
+    /// <summary>The only unimplemented category of core Redis. ACL CAT lists it.</summary>
     public const string ArrayCategory = "array";
 
     private static readonly string[] ModulePrefixes =
@@ -27,7 +28,9 @@ internal static class AbsentCommands
         client|capa client|import-source commandlog script|show
         """.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries).ToFrozenSet(StringComparer.OrdinalIgnoreCase);
 
-    /// <summary>Whether a rule such as +arset, -@array or -commandlog|get names one of them.</summary>
+    /// <summary>
+    /// Whether a rule such as +arset, -@array or -commandlog|get names an unimplemented command or category.
+    /// </summary>
     public static bool AreNamedBy(string rule)
     {
         if (rule is not ['+' or '-', .. var name] || name.AsSpan().ContainsAny(SelectorRules.Spaces))

@@ -5,11 +5,11 @@ using Redis.Server.Configuration;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// What a node demands of clients by its own configuration, in a form that other nodes can compare and that gives no
-/// password away.
+/// A summary of a node's locally configured authentication. Nodes compare these summaries to detect mismatched
+/// configurations without revealing passwords.
 /// </summary>
-/// <param name="Password">Whether whoever comes needs one.</param>
-/// <param name="Digest">Of its users and their passwords.</param>
+/// <param name="Password">Whether clients must authenticate.</param>
+/// <param name="Digest">SHA-256 of the node's local users and their password hashes.</param>
 internal sealed record AccessDemand(bool Password, string Digest)
 {
     private const string Yes = "password";
@@ -38,7 +38,8 @@ internal sealed record AccessDemand(bool Password, string Digest)
     }
 
     /// <summary>
-    /// Null if the answer does not contain it: the node has an older version, or does not know this one.
+    /// Parses a peer's reply. Returns null if the reply has no summary, because the peer runs an older release or does
+    /// not know this node.
     /// </summary>
     public static AccessDemand? Parse(IReadOnlyList<string> words) =>
         words is [Yes or No, var digest] ? new AccessDemand(words[0] == Yes, digest) : null;

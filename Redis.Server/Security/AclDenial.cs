@@ -4,8 +4,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// Why the ACL refused a request. If several selectors refuse it, the greatest reason counts: that selector came
-/// closest.
+/// Why the ACL denied a request. If several selectors deny it, the highest value is reported, because that selector
+/// came closest to allowing it.
 /// </summary>
 internal enum AclReason
 {
@@ -16,13 +16,16 @@ internal enum AclReason
     Channel = 4,
 }
 
-/// <summary>The result of a check: allowed (the default value), or the reason and the argument.</summary>
+/// <summary>
+/// The result of an ACL check: allowed (the default value), or the reason for the denial and the position of the
+/// offending argument.
+/// </summary>
 internal readonly record struct AclDenial(AclReason Reason, int Position)
 {
     public bool IsDenied => Reason != AclReason.None;
 
     /// <summary>
-    /// The reply to the request of <paramref name="user"/> itself, without its dash. It names no key and no channel.
+    /// The error reply for a denied client request, without the leading dash. It reveals no key or channel name.
     /// </summary>
     public string Reply(string user, Command command) => "NOPERM " + Why(user, command);
 
@@ -36,10 +39,12 @@ internal readonly record struct AclDenial(AclReason Reason, int Position)
             _ => "no permission to execute the command or subcommand",
         };
 
-    /// <summary>The error for a script that calls a command, without its code.</summary>
+    /// <summary>The error for a denied command inside a script, without the error code.</summary>
     public string ReplyInScript(string user, Command command) => "ACL failure in script: " + Why(user, command);
 
-    /// <summary>The same in the words of release 0.1.0, and of Redis 7.0, which need no name.</summary>
+    /// <summary>
+    /// The script error as worded by release 0.1.0 and Redis 7.0, which does not include the user name.
+    /// </summary>
     public string ReplyInOldScript() => "The user executing the script " + Reason switch
     {
         AclReason.Key => "can't access at least one of the keys mentioned in the command arguments",
@@ -47,7 +52,7 @@ internal readonly record struct AclDenial(AclReason Reason, int Position)
         _ => "can't run this command or subcommand",
     };
 
-    /// <summary>ACL DRYRUN's answer.</summary>
+    /// <summary>The reply of ACL DRYRUN.</summary>
     public string DryRun(string user, Command command, CommandArgs args) => Reason switch
     {
         AclReason.Key => $"User {user} has no permissions to access the '{AclText.Of(args[Position])}' key",
@@ -65,7 +70,7 @@ internal readonly record struct AclDenial(AclReason Reason, int Position)
     private static string NotToRun(string user, Command command) =>
         $"User {user} has no permissions to run the '{command.FullName}' command";
 
-    /// <summary>What ACL LOG shows as the object.</summary>
+    /// <summary>The "object" field of the ACL LOG entry: the denied command, key or channel.</summary>
     public string Object(Command command, CommandArgs args) =>
         Reason == AclReason.Command ? command.FullName : AclText.Of(args[Position]);
 }

@@ -4,14 +4,15 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Security;
 
-/// <summary>The aclfile: a line "user NAME rules" for each user.</summary>
+/// <summary>Loads and saves the aclfile, which has one line "user NAME rules" per user.</summary>
 internal static class AclFile
 {
-    /// <summary>Reads the whole file. Null and the users, including the default one; or all its errors.</summary>
-    /// <param name="path">The file.</param>
-    /// <param name="rules">What its rules mean.</param>
-    /// <param name="notUtf8">Gets the lines that are no UTF-8.</param>
-    /// <param name="users">By their names.</param>
+    /// <summary>Parses the whole file.</summary>
+    /// <param name="path">The path of the file.</param>
+    /// <param name="rules">The rule interpreter.</param>
+    /// <param name="notUtf8">Receives the location of each line that is not valid UTF-8.</param>
+    /// <param name="users">The loaded users by name, including the default user.</param>
+    /// <returns>Null on success; otherwise all errors in the file.</returns>
     public static string? Load(string path, AclRules rules, List<string> notUtf8,
         out Dictionary<string, AclRights> users)
     {
@@ -46,8 +47,8 @@ internal static class AclFile
         return null;
     }
 
-    /// <summary>Replaces the file by one with all users, whole or not at all.</summary>
-    /// <exception cref="IOException">It could not be written.</exception>
+    /// <summary>Writes all users to the file, replacing it atomically.</summary>
+    /// <exception cref="IOException">The file could not be written.</exception>
     public static void Save(string path, UserDirectory users)
     {
         StringBuilder text = new();
@@ -93,9 +94,9 @@ internal static class AclFile
     }
 
     /// <summary>
-    /// Redis splits at spaces, and a quote is a character like any other. Here a quote that begins a word or a rule's
-    /// value also groups, as in the files that <see cref="Save"/> writes. False if a word begins with an unbalanced
-    /// one.
+    /// Splits a line into words. Redis splits at spaces and treats quotes as ordinary characters. Here a quote at the
+    /// start of a word or of a rule's value also groups, because <see cref="Save"/> writes such quotes. Returns false
+    /// if a word begins with an unbalanced quote.
     /// </summary>
     private static bool TrySplit(string line, out List<byte[]> words)
     {
@@ -111,8 +112,8 @@ internal static class AclFile
     }
 
     /// <summary>
-    /// False after an error. An unknown name is reported each time, other errors only once, because one may cause the
-    /// next.
+    /// Applies a user's rules; returns false if any is invalid. Every unknown command is reported, but only the first
+    /// of the other errors, because later ones may be caused by it.
     /// </summary>
     private static bool TryApply(string place, List<string> merged, AclRules rules, AclRights rights,
         StringBuilder errors)

@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Security;
 
-/// <summary>Where a command was refused.</summary>
+/// <summary>The context in which a command was denied.</summary>
 internal enum AclContext
 {
     TopLevel,
@@ -11,15 +11,15 @@ internal enum AclContext
     Lua,
 }
 
-/// <summary>One line of ACL LOG.</summary>
+/// <summary>One entry of ACL LOG.</summary>
 internal sealed record AclLogEntry(AclReason Reason, AclContext Context, string Object, string User, string Client)
 {
-    /// <summary>Its number on this node, counted from 0.</summary>
+    /// <summary>The node-local entry id, starting at 0.</summary>
     public long Id { get; set; }
 
     public long Count { get; set; } = 1;
 
-    /// <summary>First and last time, as Unix time in milliseconds.</summary>
+    /// <summary>When the denial first occurred, in Unix milliseconds.</summary>
     public long CreatedAt { get; set; } = Platform.UtcNow.ToUnixTimeMilliseconds();
 
     public long UpdatedAt { get; } = Platform.UtcNow.ToUnixTimeMilliseconds();
@@ -28,16 +28,18 @@ internal sealed record AclLogEntry(AclReason Reason, AclContext Context, string 
 
     public TimeSpan Age => Platform.ElapsedSince(At);
 
-    /// <summary>Whether another refusal is the same: then it is counted, not repeated.</summary>
+    /// <summary>
+    /// Whether another denial repeats this one, and so increments its count instead of adding an entry.
+    /// </summary>
     public bool IsLike(AclLogEntry other) =>
         Reason == other.Reason && Context == other.Context && Object == other.Object && User == other.User
         && Stopwatch.GetElapsedTime(At, other.At) <= AclLog.Together;
 }
 
-/// <summary>ACL LOG: what was refused on this node, latest first. Any thread.</summary>
+/// <summary>ACL LOG: the denials on this node, newest first. Thread-safe.</summary>
 internal sealed class AclLog(Func<long> maxLength)
 {
-    /// <summary>Equal refusals within this time are one entry.</summary>
+    /// <summary>Identical denials within this interval are merged into one entry.</summary>
     public static readonly TimeSpan Together = TimeSpan.FromSeconds(60);
 
     private const int LookedAt = 10;
@@ -46,7 +48,7 @@ internal sealed class AclLog(Func<long> maxLength)
     private readonly long[] _refusals = new long[Enum.GetValues<AclReason>().Length];
     private long _nextId;
 
-    /// <summary>How often something was refused for this reason since start.</summary>
+    /// <summary>The number of denials for this reason since startup or CONFIG RESETSTAT.</summary>
     public long CountOf(AclReason reason) => Volatile.Read(ref _refusals[(int)reason]);
 
     public void Add(AclLogEntry entry)
@@ -82,7 +84,7 @@ internal sealed class AclLog(Func<long> maxLength)
             return [.. _entries.Take((int)Math.Min(count, int.MaxValue))];
     }
 
-    /// <summary>CONFIG RESETSTAT.</summary>
+    /// <summary>Resets the denial counters (CONFIG RESETSTAT).</summary>
     public void ResetCounts()
     {
         lock (_entries)

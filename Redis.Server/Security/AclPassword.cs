@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 
 namespace Redis.Server.Security;
 
-/// <summary>Passwords are kept as SHA-256 in hexadecimal digits, as Redis keeps them.</summary>
+/// <summary>Hashes and verifies passwords. As in Redis, a password is stored as its SHA-256 in hexadecimal.</summary>
 internal static class AclPassword
 {
     public const int HashLength = 64;
@@ -15,11 +15,11 @@ internal static class AclPassword
     public static bool IsHash(ReadOnlySpan<char> text) =>
         text.Length == HashLength && !text.ContainsAnyExcept(Digits);
 
-    /// <summary>Takes the same time wherever they differ.</summary>
+    /// <summary>Compares two passwords in constant time, to prevent timing attacks.</summary>
     public static bool AreEqual(ReadOnlySpan<byte> one, ReadOnlySpan<byte> other) =>
         CryptographicOperations.FixedTimeEquals(SHA256.HashData(one), SHA256.HashData(other));
 
-    /// <summary>Takes the same time however much of the password is right.</summary>
+    /// <summary>Checks a password against all of a user's hashes in constant time.</summary>
     public static bool Matches(AclRights rights, ReadOnlySpan<byte> password)
     {
         byte[] given = AclText.Bytes(Hash(password));

@@ -4,7 +4,7 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// How a user logs in, and what it may do. Built by <see cref="AclRules"/>, and never changed once a user has it.
+/// A user's credentials and permissions. Built by <see cref="AclRules"/>, and immutable once assigned to a user.
 /// </summary>
 internal sealed class AclRights
 {
@@ -13,25 +13,27 @@ internal sealed class AclRights
 
     private byte[]? _rules;
 
-    /// <summary>on: it may authenticate.</summary>
+    /// <summary>The "on" flag: the user may authenticate.</summary>
     public bool IsEnabled { get; set; }
 
-    /// <summary>nopass: any password will do.</summary>
+    /// <summary>The "nopass" flag: any password is accepted.</summary>
     public bool NeedsNoPassword { get; set; }
 
-    /// <summary>skip-sanitize-payload. Kept and shown: here RESTORE checks every payload.</summary>
+    /// <summary>
+    /// The "skip-sanitize-payload" flag. It is stored and listed only: RESTORE always validates its payload.
+    /// </summary>
     public bool SkipsPayloadCheck { get; set; }
 
     /// <summary>SHA-256 of each password, 64 hexadecimal digits.</summary>
     public List<string> Passwords { get; private init; } = [];
 
-    /// <summary>The user's own first, then those in parentheses.</summary>
+    /// <summary>The root selector, followed by the selectors given in parentheses.</summary>
     public List<AclSelector> Selectors { get; private init; } = [new AclSelector()];
 
     /// <summary>Everything is allowed, so no further check is needed.</summary>
     public bool IsUnrestricted { get; private set; }
 
-    /// <summary>To be called when the last rule has been applied.</summary>
+    /// <summary>Computes <see cref="IsUnrestricted"/>. Must be called after the last rule has been applied.</summary>
     public AclRights Complete()
     {
         IsUnrestricted = Selectors.Exists(selector => selector.IsUnrestricted);
@@ -47,7 +49,9 @@ internal sealed class AclRights
         Selectors = [.. Selectors.Select(selector => selector.Copy())],
     };
 
-    /// <summary>Whether the command may run with these arguments: one selector has to allow all of it.</summary>
+    /// <summary>
+    /// Checks a command call. A single selector must allow the command and all of its keys and channels.
+    /// </summary>
     public AclDenial Check(Command command, CommandArgs args, int version = GroupVersion.Newest)
     {
         if (IsUnrestricted)
@@ -98,7 +102,7 @@ internal sealed class AclRights
         return false;
     }
 
-    /// <summary>The rules as bytes, for entries that say on whose behalf they run.</summary>
+    /// <summary>The serialized rules, for log entries that carry their caller's permissions.</summary>
     public byte[] RulesBytes() => _rules ??= AclText.Bytes(AclText.Rules(this));
 
     private static List<KeyPosition> FindKeys(Command command, CommandArgs args, int version)
@@ -107,8 +111,8 @@ internal sealed class AclRights
         keys.Clear();
         if (command.Keys.Count > 0)
         {
-            // False if the arguments are wrong, which the command will report. The keys found so far are checked all
-            // the same.
+            // TryFind fails on malformed arguments, which the command itself reports. The keys found so far are still
+            // checked.
             _ = KeyFinder.TryFind(command, args, keys, version);
         }
 

@@ -1,6 +1,6 @@
 namespace Redis.Server.Security;
 
-/// <summary>What is wrong with a rule.</summary>
+/// <summary>Why an ACL rule is invalid.</summary>
 internal enum AclRuleError
 {
     None,
@@ -16,7 +16,7 @@ internal enum AclRuleError
 
 internal static class AclRuleErrorText
 {
-    /// <summary>Redis's words for it.</summary>
+    /// <summary>The error message, worded as in Redis.</summary>
     public static string Text(this AclRuleError error) => error switch
     {
         AclRuleError.UnknownCommand => "Unknown command or category name in ACL",

@@ -5,12 +5,12 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// Applies ACL rules to rights that are being built:
+/// Applies ACL rules to an <see cref="AclRights"/> under construction. See
 /// https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl/
 /// </summary>
-/// <param name="table">The commands by their own names: rename-command does not reach the ACL.</param>
-/// <param name="newSeeAllChannels">acl-pubsub-default allchannels.</param>
-/// <param name="groupVersion">What all members understand, where the rules come from the log.</param>
+/// <param name="table">The commands under their original names: rename-command does not affect the ACL.</param>
+/// <param name="newSeeAllChannels">Whether acl-pubsub-default is allchannels.</param>
+/// <param name="groupVersion">The group version, when the rules come from a log entry.</param>
 internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int groupVersion = GroupVersion.Newest)
 {
     public const string InvalidName = "ERR Usernames can't contain spaces or null characters";
@@ -20,7 +20,7 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
 
     public static bool IsValidName(ReadOnlySpan<byte> name) => !name.ContainsAny(Spaces);
 
-    /// <summary>A user before its first rule: off, without passwords and permissions.</summary>
+    /// <summary>The rights of a newly created user: disabled, with no passwords and no permissions.</summary>
     public AclRights NewUser()
     {
         AclRights rights = new();
@@ -28,7 +28,9 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
         return rights;
     }
 
-    /// <summary>ACL SETUSER's rules, all or none. Null and the new rights; otherwise what is wrong.</summary>
+    /// <summary>
+    /// Applies the rules of ACL SETUSER to a copy of the rights. Returns null on success, or else the error.
+    /// </summary>
     public string? Apply(AclRights before, IReadOnlyList<string> rules, out AclRights after)
     {
         after = before.Copy();
@@ -46,15 +48,13 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
         return null;
     }
 
-    /// <summary>Whether one of the rules is wrong, whatever user it is for: then none takes effect.</summary>
+    /// <summary>Whether any rule is invalid regardless of the user it is applied to.</summary>
     public bool AreWrong(IReadOnlyList<string> rules) =>
         !TryMerge(rules, out List<string> merged, out _) || merged.Exists(rule => Apply(NewUser(), rule)
             is AclRuleError.Syntax or AclRuleError.UnknownCommand or AclRuleError.BadHash
             or AclRuleError.FirstArgumentOfSubcommand or AclRuleError.Databases);
 
-    /// <summary>
-    /// Rights from a text of rules, as <see cref="AclText.Rules(AclRights)"/> wrote it.
-    /// </summary>
+    /// <summary>Parses rules serialized by <see cref="AclText.Rules(AclRights)"/>.</summary>
     public AclRights Parse(string text)
     {
         List<string> words = [];
@@ -64,8 +64,8 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
             if (words is [.., "~*" or "(~*"] && word.TrimStart('"') is ['~' or '%', ..])
                 words[^1] = words[^1].Replace("~*", KeyPattern.ReadWriteAll, StringComparison.Ordinal);
 
-            // Version 0.1.0 wrote a first argument with its spaces: "+select|a b". Only commands and selectors can
-            // follow one.
+            // Version 0.1.0 did not escape spaces in a first argument: "+select|a b". Only commands and selectors can
+            // follow such a rule, so any other word is part of the argument.
             if (words is [.., ['+', ..] last] && last.Contains('|') && word[0] is not ('+' or '-' or '(' or '"'))
                 words[^1] = $"{last} {word}";
             else
@@ -79,7 +79,8 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
     }
 
     /// <summary>
-    /// Puts the words of a selector in parentheses together. False and where it began, when one is not closed.
+    /// Joins the words of each parenthesized selector into one rule. If a selector is not closed, returns false and its
+    /// first word in <paramref name="unmatched"/>.
     /// </summary>
     public static bool TryMerge(IReadOnlyList<string> rules, out List<string> merged, out string unmatched)
     {
@@ -184,7 +185,7 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
     {
         AclSelector selector = new() { AllChannels = newSeeAllChannels };
         if (!InlineCommand.TrySplit(AclText.Bytes(rule[1..^1]), out List<byte[]> words))
-            words = []; // as in Redis, a line with an open quote counts as empty
+            words = []; // as in Redis, a line with an unbalanced quote counts as empty
 
         SelectorRules rules = new(table, groupVersion);
         foreach (byte[] word in words)

@@ -4,8 +4,7 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// Commands, keys and channels that are allowed together: those of a user, or of a selector in parentheses. Not changed
-/// once a user has it.
+/// An ACL selector: a set of commands, keys and channels that are allowed together. Immutable once assigned to a user.
 /// </summary>
 internal sealed class AclSelector
 {
@@ -23,7 +22,7 @@ internal sealed class AclSelector
 
     public bool IsUnrestricted => AllKeys && AllChannels && Commands.IsAll;
 
-    /// <summary>Whether it may read every key.</summary>
+    /// <summary>Whether the selector allows reading every key.</summary>
     public bool ReadsAllKeys => AllKeys
         || Keys.Exists(pattern => (pattern.Permissions & KeyPermissions.Read) != 0 && pattern.Glob is [(byte)'*']);
 
@@ -36,9 +35,7 @@ internal sealed class AclSelector
         Channels = [.. Channels],
     };
 
-    /// <param name="command">What is to run.</param>
-    /// <param name="args">With these arguments.</param>
-    /// <param name="keys">Its keys.</param>
+    /// <summary>Checks the command, then its keys, then its channels, and returns the first denial.</summary>
     public AclDenial Check(Command command, CommandArgs args, List<KeyPosition> keys)
     {
         if (!Commands.Allows(command, args))
@@ -73,8 +70,10 @@ internal sealed class AclSelector
         return false;
     }
 
-    /// <param name="channel">A channel, or a pattern of PSUBSCRIBE.</param>
-    /// <param name="isPattern">A pattern is allowed only by the very same pattern.</param>
+    /// <summary>
+    /// Whether the selector allows a channel. As in Redis, a PSUBSCRIBE pattern must equal an allowed pattern
+    /// literally.
+    /// </summary>
     public bool AllowsChannel(ReadOnlySpan<byte> channel, bool isPattern)
     {
         if (AllChannels)
@@ -89,7 +88,7 @@ internal sealed class AclSelector
         return false;
     }
 
-    /// <summary>Publishing and subscribing need the channel; unsubscribing is always allowed.</summary>
+    /// <summary>Publishing and subscribing need permission for the channel; unsubscribing is always allowed.</summary>
     private AclDenial CheckChannels(Command command, CommandArgs args)
     {
         int last = command.Has(CommandTraits.NamesChannels) ? args.Count - 1

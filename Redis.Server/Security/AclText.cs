@@ -5,8 +5,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// Users as text: the form of ACL LIST, of configuration files, and of messages between nodes. Chars are bytes
-/// (Latin-1).
+/// Serializes users for ACL LIST, configuration files and messages between nodes. The strings are Latin-1, so each char
+/// represents one byte.
 /// </summary>
 internal static class AclText
 {
@@ -24,31 +24,31 @@ internal static class AclText
         return words;
     }
 
-    /// <summary>The value of an option as text of this kind.</summary>
+    /// <summary>Converts the value of a configuration option to the Latin-1 representation.</summary>
     public static string OfOption(string value) => Of(ByteText.Bytes(value));
 
-    /// <summary>
-    /// What <see cref="AclRules.Parse"/> reads: applied to a new user the rules give it these rights. No rule has a
-    /// space in it.
-    /// </summary>
+    /// <summary>Serializes rights for <see cref="AclRules.Parse"/>. Spaces inside a rule are escaped.</summary>
     public static string Rules(AclRights rights) => Joined(List(rights, isStored: true));
 
-    /// <summary>The same without the rules about absent commands, which release 0.2.0 cannot read.</summary>
+    /// <summary>
+    /// Serializes rights without the rules about unimplemented commands, which release 0.2.0 cannot parse.
+    /// </summary>
     public static string PortableRules(AclRights rights) =>
         Joined(List(rights, static commands => commands.Rules.Where(rule => !AbsentCommands.AreNamedBy(rule)),
             isStored: true));
 
     /// <summary>
-    /// Only what the user may do, without on, off and passwords; the same text for users who may do the same.
+    /// The canonical form of a user's permissions, without flags and passwords. Users with equal permissions get equal
+    /// text.
     /// </summary>
     public static string Permissions(AclRights rights, CommandTable table) =>
         Joined(Permitted(rights, commands => CommandRules.Of(commands, table), isStored: false));
 
-    /// <summary>A user's name and rules as a line of a file.</summary>
+    /// <summary>Formats a user as a line of an aclfile or configuration file.</summary>
     public static string Line(string name, AclRights rights) =>
         $"user {string.Join(' ', List(rights, isStored: true).SelectMany(WordsOf).Prepend(name).Select(word => IsPlain(word) ? word : Quoted(word)))}";
 
-    /// <summary>All rules of a user, as ACL LIST shows them. A selector is one of them.</summary>
+    /// <summary>A user's rules as ACL LIST shows them. Each parenthesized selector is one item.</summary>
     public static IEnumerable<string> List(AclRights rights, bool isStored = false) =>
         List(rights, static commands => commands.Rules, isStored);
 
@@ -92,13 +92,14 @@ internal static class AclText
     ];
 
     /// <summary>
-    /// A rule in parentheses, where quotes have a meaning and a closing parenthesis would end the selector.
+    /// Quotes a rule inside a selector if it contains quotes or spaces, or ends with a parenthesis that would close the
+    /// selector.
     /// </summary>
     private static string InSelector(string rule) => IsPlain(rule) && !rule.EndsWith(')') ? rule : Quoted(rule);
 
     private static bool IsSelector(string rule) => rule.StartsWith('(');
 
-    /// <summary>In a file a selector is several words.</summary>
+    /// <summary>Splits a selector into words, as it is written in a file.</summary>
     private static string[] WordsOf(string rule) => IsSelector(rule) ? rule.Split(' ') : [rule];
 
     private static bool IsPlain(string word) =>
@@ -107,7 +108,7 @@ internal static class AclText
     private static bool HasSpace(string word) => word.AsSpan().ContainsAny(SelectorRules.Spaces);
 
     /// <summary>
-    /// Quoted, and with spaces escaped, so that a reader can split words without knowing about quotes.
+    /// Quotes a word and escapes its spaces, so that a parser can split at spaces without tracking quotes.
     /// </summary>
     private static string Quoted(string word)
     {

@@ -1,7 +1,8 @@
 namespace Redis.Server.Security;
 
 /// <summary>
-/// A user that connections belong to. Its rights may change under them: they count from the next command on.
+/// An ACL user, shared by all connections authenticated as it. A change of its rights applies from each connection's
+/// next command.
 /// </summary>
 internal sealed class AclUser(string name, AclRights rights)
 {
@@ -16,7 +17,7 @@ internal sealed class AclUser(string name, AclRights rights)
         set => _rights = value;
     }
 
-    /// <summary>Whether it was deleted. A later user of the same name is another object. Any thread.</summary>
+    /// <summary>Whether the user was deleted. Recreating the name creates a new object. Thread-safe.</summary>
     public bool IsDeleted
     {
         get => _isDeleted;

@@ -4,9 +4,9 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Security;
 
 /// <summary>The user on whose behalf a command runs.</summary>
-/// <param name="Name">Null in entries that members of release 0.1.0 can read.</param>
-/// <param name="Rights">What it might do when it called.</param>
-/// <param name="Context">Where it runs: the group's version decides which arguments are keys.</param>
+/// <param name="Name">The user name; null in entries written for members of release 0.1.0.</param>
+/// <param name="Rights">The user's permissions when the request was received.</param>
+/// <param name="Context">Supplies the group version, which determines which arguments are keys.</param>
 internal sealed record Caller(string? Name, AclRights Rights, CommandContext Context) : ICaller
 {
     public ulong NameHash { get; } = SipHash.Hash(AclText.Bytes(Name ?? ""));
@@ -28,8 +28,9 @@ internal sealed record Caller(string? Name, AclRights Rights, CommandContext Con
 }
 
 /// <summary>
-/// Reads rights that entries contain as text, for commands that run others or use keys that no argument names. An entry
-/// is the same for all nodes, even if each has its own file of users. Application's turn only.
+/// Parses and caches the caller permissions embedded in log entries. Scripts and SORT check permissions while they are
+/// applied. Embedding the permissions gives every node the same result, even if each has its own aclfile. Apply thread
+/// only.
 /// </summary>
 internal sealed class CallerRights(CommandContext context)
 {
@@ -41,7 +42,9 @@ internal sealed class CallerRights(CommandContext context)
     private byte[] _lastText = [];
     private Caller? _last;
 
-    /// <summary>The text of an entry about this user: "user NAME RULES", and to older members its rules alone.</summary>
+    /// <summary>
+    /// Serializes a caller for a log entry: "user NAME RULES", or only the rules if the group has older members.
+    /// </summary>
     public static byte[] TextOf(AclUser user, int groupVersion)
     {
         byte[] rules = user.Rights.RulesBytes();
@@ -74,7 +77,7 @@ internal sealed class CallerRights(CommandContext context)
         if (!text.StartsWith(NameFollows, StringComparison.Ordinal))
             return new Caller(null, _rules.Parse(text), context);
 
-        int end = text.IndexOf(' ', NameFollows.Length); // no name has a space in it
+        int end = text.IndexOf(' ', NameFollows.Length); // user names contain no spaces
         return new Caller(text[NameFollows.Length..end], _rules.Parse(text[(end + 1)..]), context);
     }
 }

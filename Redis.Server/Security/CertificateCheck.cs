@@ -4,13 +4,12 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Redis.Server.Security;
 
-/// <summary>Says in words what is wrong with a certificate.</summary>
+/// <summary>Turns certificate validation errors into messages for operators.</summary>
 internal static class CertificateCheck
 {
-    /// <summary>Null where it will do, or where none was shown.</summary>
-    /// <param name="certificate">What was shown.</param>
-    /// <param name="chain">As the runtime has built and judged it.</param>
-    /// <param name="errors">What it found.</param>
+    /// <summary>
+    /// Describes why a peer's certificate was rejected. Returns null if it is valid or if none was presented.
+    /// </summary>
     public static string? Objection(X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
     {
         if (certificate is null || errors == SslPolicyErrors.None)
@@ -37,7 +36,7 @@ internal static class CertificateCheck
             : $"its certificate '{certificate.Subject}' will not do: {(found == 0 ? errors : found)}";
     }
 
-    /// <summary>In UTC, to the minute.</summary>
+    /// <summary>Formats a time in UTC, to the minute.</summary>
     public static string Moment(DateTime time) =>
         time.ToUniversalTime().ToString("yyyy-MM-dd HH:mm 'UTC'", CultureInfo.InvariantCulture);
 

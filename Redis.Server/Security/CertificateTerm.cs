@@ -3,17 +3,18 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Redis.Server.Security;
 
-/// <summary>When a certificate of this node, or one that signed it, expires.</summary>
-/// <param name="Option">Which it is: tls-cert-file or tls-client-cert-file.</param>
-/// <param name="Subject">Whose certificate expires first, of these.</param>
-/// <param name="End">When.</param>
+/// <summary>The earliest expiry in one of this node's certificate chains.</summary>
+/// <param name="Option">The option that names the chain: tls-cert-file or tls-client-cert-file.</param>
+/// <param name="Subject">The subject of the certificate that expires first.</param>
+/// <param name="End">The expiry time of that certificate, in UTC.</param>
 internal sealed record CertificateTerm(string Option, string Subject, DateTime End)
 {
     public static CertificateTerm Of(string option, SslStreamCertificateContext identity, X509ChainPolicy trust)
     {
         X509Certificate2[] shown = [identity.TargetCertificate, .. identity.IntermediateCertificates];
 
-        // While an authority is renewed there are two with its name; one valid one is enough.
+        // During CA rotation two certificates have the CA's name. One valid certificate is enough, so use the later
+        // expiry.
         X509Certificate2? authority = trust.CustomTrustStore
             .Where(one => one.SubjectName.RawData.AsSpan().SequenceEqual(shown[^1].IssuerName.RawData))
             .MaxBy(one => one.NotAfter);

@@ -4,7 +4,7 @@ using Raft.Storage;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// Logs when a certificate of this node has expired or is about to: at the start, with new files, and daily.
+/// Warns when a certificate of this node has expired or expires soon: at startup, after a reload, and daily.
 /// </summary>
 internal sealed class CertificateWatch(Func<IReadOnlyList<CertificateTerm>> terms, ILogger logger) : IDisposable
 {
@@ -21,7 +21,7 @@ internal sealed class CertificateWatch(Func<IReadOnlyList<CertificateTerm>> term
 
     public void Dispose() => _timer?.Dispose();
 
-    /// <summary>One after the other.</summary>
+    /// <summary>Logs any warnings that are due. Not thread-safe.</summary>
     public void Look(DateTime now)
     {
         IReadOnlyList<CertificateTerm> current = terms();

@@ -2,12 +2,12 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Security;
 
-/// <summary>The user of a client, and the password with which it logged in.</summary>
-/// <param name="User">Whose rights count.</param>
-/// <param name="Password">The hash of the password it gave; empty where it gave none.</param>
-/// <param name="Commands">That its rights speak of.</param>
+/// <summary>The user and credentials with which a client authenticated.</summary>
+/// <param name="User">The authenticated user.</param>
+/// <param name="Password">The hash of the password that the client sent; empty if it sent none.</param>
+/// <param name="Commands">The command table that the user's permissions refer to.</param>
 internal sealed record ClientLogin(AclUser User, string Password, CommandTable Commands)
 {
-    /// <summary>The same in a form for other nodes.</summary>
+    /// <summary>Describes the login for the node to which the client's requests are forwarded.</summary>
     public RemoteLogin Describe() => new(User.Name, Password, AclText.Permissions(User.Rights, Commands));
 }

@@ -3,8 +3,8 @@ using Redis.Server.Data;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// Describes a set of commands in the same words however it came about, so that nodes can compare what their users may
-/// do: everything or nothing, then the categories that fit best, then single commands for the rest.
+/// Computes canonical ACL rules for a command set, so that nodes can compare permissions however they were written. The
+/// rules are +@all or -@all, then the best-fitting categories, then individual commands.
 /// </summary>
 internal static class CommandRules
 {
@@ -34,7 +34,8 @@ internal static class CommandRules
         CommandInfo.Categories.First(one => one.Category == category).Name;
 
     /// <summary>
-    /// The category with the fewest wrong commands, and among those the one with the most right ones.
+    /// Picks the category that covers the fewest unwanted commands. Ties go to the one that covers the most wanted
+    /// commands.
     /// </summary>
     private static AclCategories? BestCategory(CommandSet left, CommandTable table, bool adds,
         HashSet<AclCategories> used)

@@ -10,18 +10,18 @@ internal sealed class CommandSet
     private Dictionary<Command, List<byte[]>> _firstArguments = [];
     private List<string> _rules = [];
 
-    /// <summary>Everything was allowed and nothing taken away since.</summary>
+    /// <summary>Whether +@all was applied and no command has been removed since.</summary>
     public bool IsAll { get; private set; }
 
-    /// <summary>It began with all commands, so commands that a later version adds are allowed too.</summary>
+    /// <summary>Whether the set started from +@all, so that commands added by later releases are allowed too.</summary>
     public bool IncludesFuture { get; private set; }
 
     /// <summary>
-    /// The rules that made it, as ACL LIST shows them: everything or nothing, then those that were given after that.
+    /// The rules that built the set, as ACL LIST shows them: +@all or -@all, then the later rules in order.
     /// </summary>
     public IEnumerable<string> Rules => _rules.Prepend(IncludesFuture ? "+@all" : "-@all");
 
-    /// <summary>Keeps a rule that was applied, in place of those about the same command or category.</summary>
+    /// <summary>Records an applied rule, replacing earlier rules about the same command or category.</summary>
     public void Keep(string rule)
     {
         string kept = string.Create(rule.Length, rule, static (lower, given) =>
@@ -37,7 +37,7 @@ internal sealed class CommandSet
     /// <summary>nocommands, -@all</summary>
     public void DenyAll() => Reset(all: false);
 
-    /// <summary>+command, -command: with it go its subcommands.</summary>
+    /// <summary>Applies +command or -command, including to the command's subcommands.</summary>
     public void Change(Command command, bool allow)
     {
         Set(command, allow);
@@ -95,7 +95,7 @@ internal sealed class CommandSet
         return false;
     }
 
-    /// <summary>The first arguments that are allowed of a command that is not allowed as a whole.</summary>
+    /// <summary>The allowed first arguments of a command that is otherwise denied.</summary>
     public IEnumerable<string> FirstArguments(Command command) =>
         _firstArguments.TryGetValue(command, out List<byte[]>? allowed)
             ? allowed.Select(argument => AclText.Of(argument)) : [];

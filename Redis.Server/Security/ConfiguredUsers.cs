@@ -3,14 +3,16 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Security;
 
-/// <summary>The users that a node begins with: from requirepass, the user directives, or the aclfile.</summary>
+/// <summary>Loads a node's local users from requirepass, the user directives or the aclfile.</summary>
 internal static class ConfiguredUsers
 {
     private const string Both =
         "Configuring Redis with users defined in redis.conf and at the same setting an ACL file path is invalid. This setup is very likely to " +
         "lead to configuration errors and security holes, please define either an ACL file or declare users directly in your redis.conf, but not both.";
 
-    /// <exception cref="ConfigurationException">A rule is wrong, or there is a file and directives.</exception>
+    /// <exception cref="ConfigurationException">
+    /// A rule is invalid, or both an aclfile and user directives are configured.
+    /// </exception>
     public static void Load(UserDirectory users, ServerOptions options)
     {
         SecuritySection section = options.Security;
@@ -42,7 +44,8 @@ internal static class ConfiguredUsers
     }
 
     /// <summary>
-    /// requirepass changes the default user of this node. Once the cluster has changed that user, only the cluster can.
+    /// Applies a changed requirepass to this node's default user. Returns an error once the default user is replicated,
+    /// because from then on only ACL SETUSER may change it.
     /// </summary>
     public static string? Reconfigure(UserDirectory users, SecuritySection section)
     {
@@ -56,8 +59,8 @@ internal static class ConfiguredUsers
     }
 
     /// <summary>
-    /// The user directives for CONFIG REWRITE: the node's own users, as the cluster has changed them since. Null if
-    /// they are in an aclfile.
+    /// The user directives for CONFIG REWRITE: the node's local users with their current rights, including replicated
+    /// changes. Null if an aclfile is used.
     /// </summary>
     public static IReadOnlyList<string>? Lines(UserDirectory users, SecuritySection section)
     {
@@ -70,7 +73,7 @@ internal static class ConfiguredUsers
         string usual = AclText.Rules(plain.Default.Rights);
         return
         [
-            .. users.Own.Select(own => users.Find(own.Name)).OfType<AclUser>() // the cluster has deleted the others
+            .. users.Own.Select(own => users.Find(own.Name)).OfType<AclUser>() // skips users deleted through the log
                 .Where(user => user.Name != UserDirectory.DefaultName || AclText.Rules(user.Rights) != usual)
                 .Select(user => ByteText.Of(AclText.Bytes(AclText.Line(user.Name, user.Rights)))),
         ];
@@ -101,7 +104,8 @@ internal static class ConfiguredUsers
     }
 
     /// <summary>
-    /// Rules are not shown, because they may contain passwords, even ones whose leading > was forgotten.
+    /// Builds the error for an invalid user directive. The rules are redacted because they may contain passwords,
+    /// including ones whose leading > was forgotten.
     /// </summary>
     private static ConfigurationException Refused(Directive directive, string word, string reason)
     {

@@ -2,11 +2,9 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Security;
 
-/// <summary>Notes what a client was refused after its request was taken.</summary>
+/// <summary>Records ACL denials that occur after a request was admitted, for example inside a script.</summary>
 internal interface IDenialWitness : IRefusalWitness
 {
-    /// <param name="reason">Why.</param>
-    /// <param name="context">Where.</param>
-    /// <param name="what">The command, key or channel.</param>
+    /// <summary>Records a denial of the command, key or channel named by <paramref name="what"/>.</summary>
     void Denied(AclReason reason, AclContext context, string what);
 }

@@ -10,15 +10,15 @@ internal enum KeyPermissions
     All = Read | Write,
 }
 
-/// <summary>~pattern, %R~pattern, %W~pattern.</summary>
-/// <param name="Glob">The pattern's bytes.</param>
-/// <param name="Permissions">What it allows.</param>
+/// <summary>An ACL key pattern: ~pattern, %R~pattern or %W~pattern.</summary>
+/// <param name="Glob">The glob-style pattern.</param>
+/// <param name="Permissions">The access granted to matching keys.</param>
 internal sealed record KeyPattern(byte[] Glob, KeyPermissions Permissions)
 {
-    /// <summary>Allows what ~* does, but is a pattern among others.</summary>
+    /// <summary>Grants the same access as ~*, but other patterns may follow it.</summary>
     public const string ReadWriteAll = "%RW~*";
 
-    /// <summary>The rule that gives exactly this pattern when it is read again.</summary>
+    /// <summary>The rule to persist: parsing it yields exactly this pattern.</summary>
     public string StoredRule => Rule is "~*" ? ReadWriteAll : Rule;
 
     /// <summary>The pattern as an ACL rule.</summary>

@@ -4,11 +4,13 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// Lets nodes log in to each other with raft.cluster-user and raft.cluster-password, whatever users there are. After a
-/// restart a node knows only the users of its file until it has applied the log, and after a restore those of the
-/// backup. If nodes were refused then, a cluster whose password has changed could elect no leader, and so never learn
-/// of the change.
+/// Authenticates peers with raft.cluster-user and raft.cluster-password, independently of the ACL users.
 /// </summary>
+/// <remarks>
+/// After a restart a node knows only its configured users until it has applied the log, and after a restore only those
+/// of the backup. If peers were checked against these stale users, a cluster whose password had changed could not elect
+/// a leader, and so would never apply the change.
+/// </remarks>
 internal sealed class NodeLogin(RaftSection options, UserDirectory users)
 {
     private const string Rules =
@@ -18,7 +20,7 @@ internal sealed class NodeLogin(RaftSection options, UserDirectory users)
     private AclRights Rights => field ??= users.Rules.Parse(Rules);
 
     /// <summary>
-    /// A user that may do what nodes do and nothing else; null if name and password are not those of this node's own
+    /// Returns a user restricted to the inter-node commands, or null if the credentials do not match this node's
     /// options.
     /// </summary>
     public AclUser? Find(ReadOnlySpan<byte> name, ReadOnlySpan<byte> password) =>

@@ -1,18 +1,18 @@
 namespace Redis.Server.Security;
 
-/// <summary>The login of a client whose requests another node passes on, as that node describes it.</summary>
-/// <param name="User">The user's name.</param>
-/// <param name="Password">The hash of the password that the client gave; empty where it gave none.</param>
-/// <param name="Permissions">What the user may do there (<see cref="AclText.Permissions"/>).</param>
+/// <summary>The login of a client whose requests are forwarded, as reported by the forwarding node.</summary>
+/// <param name="User">The user name.</param>
+/// <param name="Password">The hash of the password that the client sent; empty if it sent none.</param>
+/// <param name="Permissions">The user's permissions on the forwarding node (<see cref="AclText.Permissions"/>).</param>
 internal sealed record RemoteLogin(string User, string Password, string Permissions)
 {
     /// <summary>
-    /// Null if this node would accept the client too; otherwise the error that it gets. Users of the cluster are the
-    /// same on all nodes, so the other node's check of the password counts. But if it asked for none, it may not have
-    /// known of the password yet.
+    /// Returns null if this node also accepts the client, or else the error reply. Replicated users are identical on
+    /// all nodes, so the forwarding node's password check is trusted. A login without a password is not trusted,
+    /// because that node may not have applied the entry that set one.
     /// </summary>
-    /// <param name="users">Of this node.</param>
-    /// <param name="isOfCluster">Whether the other node is of the same cluster.</param>
+    /// <param name="users">This node's users.</param>
+    /// <param name="isOfCluster">Whether the forwarding node belongs to this cluster.</param>
     public string? Refusal(UserDirectory users, bool isOfCluster)
     {
         if (users.Find(User) is not { } account || (!account.Rights.NeedsNoPassword && Password.Length == 0))
@@ -31,8 +31,8 @@ internal sealed record RemoteLogin(string User, string Password, string Permissi
     }
 
     /// <summary>
-    /// Compares the rights as this node writes them: another version may have other commands, and write the same rights
-    /// differently.
+    /// Whether the remote permissions equal the local ones. They are normalized with this node's command table first,
+    /// because another release may serialize the same permissions differently.
     /// </summary>
     private bool IsAllowed(AclRights rights, UserDirectory users)
     {

@@ -3,11 +3,11 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Security;
 
-/// <summary>rename-command: clients call a command by another name, or not at all.</summary>
+/// <summary>Implements rename-command, which renames or disables commands for clients.</summary>
 internal static class RenamedCommands
 {
-    /// <summary>The table as the directives leave it for clients; an empty new name takes a command away.</summary>
-    /// <exception cref="ConfigurationException">A command is unknown, or a name is taken.</exception>
+    /// <summary>Builds the command table that clients see. An empty new name disables a command.</summary>
+    /// <exception cref="ConfigurationException">A command is unknown, or a new name is already in use.</exception>
     public static CommandTable Of(CommandTable table, IReadOnlyList<Directive> renames)
     {
         if (renames.Count == 0)

@@ -5,8 +5,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// Finds arguments that are passwords and hides them. People mistype words in front of passwords, so everything after
-/// an unknown word counts as one.
+/// Finds and redacts passwords in command arguments. The keyword before a password may be mistyped, so everything after
+/// an unknown keyword is treated as secret.
 /// </summary>
 internal sealed class SecretArguments(OptionTable options)
 {
@@ -16,12 +16,12 @@ internal sealed class SecretArguments(OptionTable options)
         [new("copy", 0, false), new("replace", 0, false), new("auth", 1, true), new("auth2", 2, true),
             new("keys", int.MaxValue, false)];
 
-    /// <summary>What is shown instead.</summary>
+    /// <summary>The placeholder that replaces a secret.</summary>
     public static byte[] Shown { get; } = "(redacted)"u8.ToArray();
 
     public bool IsSecret(Command command, CommandArgs args, int index) => IsSecret(command.FullName, args, index);
 
-    /// <summary>The request with all passwords hidden.</summary>
+    /// <summary>Returns a copy of the request with all passwords redacted.</summary>
     public byte[] Hide(Command command, byte[] frame)
     {
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
@@ -46,7 +46,7 @@ internal sealed class SecretArguments(OptionTable options)
         "raft.config" =>
             index > 1 && IsSecretOfRaft(Find(args[2]) ?? options.Find($"raft.{ByteText.Of(args[2])}"), index),
 
-        // What follows is another command, whichever.
+        // The remaining arguments are an arbitrary nested command, which may contain a password.
         "raft.debug" => index > 2 && !args.Is(1, "nodecfg"u8),
         "command|getkeys" or "command|getkeysandflags" => index > 2,
         "acl|dryrun" => index > 3,
@@ -81,6 +81,6 @@ internal sealed class SecretArguments(OptionTable options)
         return false;
     }
 
-    /// <summary>A word in a command, and how many arguments follow it.</summary>
+    /// <summary>A keyword of a command and the number of arguments that follow it.</summary>
     private sealed record Clause(string Word, int Arguments, bool IsSecret);
 }

@@ -2,12 +2,12 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Security;
 
-/// <summary>What users add to the replicated state.</summary>
+/// <summary>The ACL components attached to a <see cref="CommandContext"/>.</summary>
 internal static class SecurityParts
 {
     extension(CommandContext context)
     {
-        /// <summary>Rights that come with entries.</summary>
+        /// <summary>The cache of caller permissions parsed from log entries.</summary>
         public CallerRights CallerRights => context.Parts.Get(static own => new CallerRights(own));
     }
 }

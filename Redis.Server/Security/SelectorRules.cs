@@ -3,9 +3,11 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Security;
 
-/// <summary>Applies the rules of one selector: keys, channels, commands.</summary>
-/// <param name="table">The commands.</param>
-/// <param name="groupVersion">Older members refuse Valkey's rules and those about absent commands.</param>
+/// <summary>Applies the key, channel and command rules of one selector.</summary>
+/// <param name="table">The command table.</param>
+/// <param name="groupVersion">
+/// The group version. Older members reject Valkey's rules and rules about unimplemented commands.
+/// </param>
 internal sealed class SelectorRules(CommandTable table, int groupVersion)
 {
     /// <summary>Characters that no pattern may contain.</summary>
@@ -38,7 +40,7 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
                 selector.Commands.DenyAll();
                 return AclRuleError.None;
             case "alldbs" when groupVersion >= GroupVersion.Redis88Details:
-                return AclRuleError.None; // Valkey writes it for every user; here it is always so
+                return AclRuleError.None; // Valkey writes it for every user; it is always true here
             case "resetdbs" or ['d', 'b', '=', ..] when groupVersion >= GroupVersion.Redis88Details:
                 return AclRuleError.Databases;
         }
@@ -159,7 +161,9 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
         return AclRuleError.None;
     }
 
-    /// <summary>+config|get, or +select|0: a first argument of a command that has no subcommands.</summary>
+    /// <summary>
+    /// Allows a subcommand (+config|get), or a first argument of a command without subcommands (+select|0).
+    /// </summary>
     private AclRuleError AllowPart(AclSelector selector, string name)
     {
         int bar = name.LastIndexOf('|');
@@ -186,7 +190,7 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
         return AclRuleError.None;
     }
 
-    /// <summary>"get" or "config|get"; a command without subcommands is found by its name only.</summary>
+    /// <summary>Looks up a name such as "get" or "config|get"; null if it is unknown.</summary>
     private Command? Find(string name) => name.Split('|') switch
     {
         [var one] => table.Find(AclText.Bytes(one)),

@@ -5,11 +5,12 @@ using Redis.Server.Data;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// The users that ACL SETUSER and DELUSER have made through the log: part of the replicated state, in every snapshot,
-/// and equal on all nodes. A user that nodes have in their configuration and that was deleted stays here as deleted.
+/// The replicated users: those changed by ACL SETUSER and DELUSER through the log. They are identical on all nodes and
+/// saved in snapshots. Deleting a user that nodes also configure locally leaves a tombstone, which hides the local
+/// user.
 /// </summary>
-/// <param name="table">What their rights are about.</param>
-/// <param name="changed">Hears of each user that changed, on the application's turn.</param>
+/// <param name="table">The command table that permissions refer to.</param>
+/// <param name="changed">Called on the apply thread with the name of each changed user.</param>
 internal sealed class SharedUsers(CommandTable table, Action<string> changed) : ISnapshotPart
 {
     private const string Field = "raft-users";
@@ -19,7 +20,7 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
     private readonly SortedDictionary<string, SharedUser> _users = new(StringComparer.Ordinal);
     private long _revision;
 
-    // The cluster time at which the default user began to need a login; 0 while it needs none.
+    // The cluster time at which the default user began to require authentication; 0 while it requires none.
     private long _lockedAt;
 
     public bool IsContent => true;
@@ -28,8 +29,8 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
     public Func<long> EntryTime { get; set; } = static () => 0;
 
     /// <summary>
-    /// Counts changes since the group reached <see cref="GroupVersion.OrderedRights"/>. It rises after the new rights
-    /// are visible, so whoever reads it first and rights afterwards never sees older rights. Any thread.
+    /// The number of changes since the group reached <see cref="GroupVersion.OrderedRights"/>. It is incremented after
+    /// the new rights are published, so rights read after the revision are at least that recent. Thread-safe.
     /// </summary>
     public long Revision
     {
@@ -38,19 +39,25 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
     }
 
     /// <summary>
-    /// Whether a connection that was let in without a password at this time of the leader's clock came too late: its
-    /// node had not applied the change that asks for one. Earlier connections stay logged in, as in Redis. Any thread.
+    /// Whether a connection admitted without a password at <paramref name="admittedAt"/> (leader's clock) must be
+    /// rejected, because a password was already required and its node had not yet applied that change. Earlier
+    /// connections stay authenticated, as in Redis. Thread-safe.
     /// </summary>
     public bool LocksOut(long admittedAt) => Volatile.Read(ref _lockedAt) is > 0 and long at && admittedAt > at;
 
-    /// <summary>The group reaches <see cref="GroupVersion.OrderedRights"/>: all members start from zero.</summary>
+    /// <summary>
+    /// Resets the counters when the group reaches <see cref="GroupVersion.OrderedRights"/>, so that all members agree
+    /// on them.
+    /// </summary>
     public void BeginCounting()
     {
         Volatile.Write(ref _lockedAt, 0);
         Revision = 0;
     }
 
-    /// <summary>Whether the cluster knows the user: then its rights, or null if it was deleted.</summary>
+    /// <summary>
+    /// Looks up a replicated user. For a deleted user, returns true with null <paramref name="rights"/>.
+    /// </summary>
     public bool TryFind(string name, out AclRights? rights)
     {
         lock (_users)
@@ -61,7 +68,7 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
         }
     }
 
-    /// <summary>All that the cluster says something of, deleted ones included.</summary>
+    /// <summary>The names of all replicated users, including tombstones.</summary>
     public IReadOnlyList<string> Names
     {
         get
@@ -72,24 +79,26 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
     }
 
     /// <summary>
-    /// A user's rules for other groups, which may run an older release; null: it is none, or deleted.
+    /// Serializes a user's rules for other shard groups, which may run an older release. Null if the user is unknown or
+    /// deleted.
     /// </summary>
     public string? RulesOf(string name) => TryFind(name, out AclRights? rights) && rights is not null
         ? AclText.PortableRules(rights) : null;
 
-    /// <summary>Makes a user what another group says of it; null: it was deleted there.</summary>
+    /// <summary>Applies a user received from another shard group. Null rules mean that the user was deleted.</summary>
     public void Adopt(string name, string? rules)
     {
-        // nodes may have such a user in their configuration, here or there
+        // Nodes of either group may configure a local user of this name, so assume that one must be hidden.
         if (rules is null)
             Delete(name, isOwn: true);
         else
             Set(name, new AclRules(table, newSeeAllChannels: false).Parse(rules), wasOwn: true);
     }
 
-    /// <param name="name">Whose rights.</param>
-    /// <param name="rights">From now on.</param>
-    /// <param name="wasOwn">It was made from a user of a node's own, which it hides from now on.</param>
+    /// <summary>Creates or replaces a replicated user.</summary>
+    /// <param name="name">The user name.</param>
+    /// <param name="rights">The new rights.</param>
+    /// <param name="wasOwn">Whether the user derives from a locally configured user, which it now hides.</param>
     public void Set(string name, AclRights rights, bool wasOwn)
     {
         lock (_users)
@@ -102,9 +111,9 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
         CountChange();
     }
 
-    /// <summary>Deletes a user; false when there is none.</summary>
-    /// <param name="name">Which.</param>
-    /// <param name="isOwn">Nodes have it in their configuration.</param>
+    /// <summary>Deletes a user. Returns false if it does not exist.</summary>
+    /// <param name="name">The user name.</param>
+    /// <param name="isOwn">Whether nodes configure a local user of this name, so that a tombstone is needed.</param>
     public bool Delete(string name, bool isOwn)
     {
         lock (_users)
@@ -125,7 +134,8 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
     }
 
     /// <summary>
-    /// A line a user: its name, a mark (+ there, = there and hiding a node's own, - deleted), its rules.
+    /// Writes one line per user: the name, a marker (+ exists, = exists and hides a local user, - deleted) and the
+    /// rules.
     /// </summary>
     public void Save(RdbExtras extras)
     {
@@ -194,7 +204,7 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
             changed(name);
     }
 
-    /// <param name="Rights">Null: deleted.</param>
-    /// <param name="HidesOwn">Nodes may have a user of that name in their configuration.</param>
+    /// <param name="Rights">Null for a tombstone.</param>
+    /// <param name="HidesOwn">Whether nodes may configure a local user of the same name.</param>
     private sealed record SharedUser(AclRights? Rights, bool HidesOwn);
 }

@@ -2,7 +2,9 @@ using System.Net.Security;
 
 namespace Redis.Server.Security;
 
-/// <summary>tls-ciphers and tls-ciphersuites as a policy of .NET, which names suites one by one.</summary>
+/// <summary>
+/// Converts tls-ciphers and tls-ciphersuites to a <see cref="CipherSuitesPolicy"/>, which lists suites individually.
+/// </summary>
 internal static class TlsCiphers
 {
     // OpenSSL's names leave some words out and abbreviate others.
@@ -26,9 +28,10 @@ internal static class TlsCiphers
         [TlsCipherSuite.TLS_AES_256_GCM_SHA384, TlsCipherSuite.TLS_CHACHA20_POLY1305_SHA256,
             TlsCipherSuite.TLS_AES_128_GCM_SHA256];
 
-    /// <summary>The policy, or null where the system's own is wanted.</summary>
-    /// <exception cref="FormatException">A name is unknown, or what it asks for cannot be had here; the message says
-    /// which.</exception>
+    /// <summary>Returns the policy, or null to use the system default.</summary>
+    /// <exception cref="FormatException">
+    /// A cipher is unknown, or the platform does not support choosing ciphers.
+    /// </exception>
     public static CipherSuitesPolicy? Policy(string ciphers, string suites)
     {
         if (ciphers.Length == 0 && suites.Length == 0)
@@ -59,7 +62,10 @@ internal static class TlsCiphers
             ? suite
             : throw new FormatException($"{option}: '{name}' is not a known cipher. Name each one, such as ECDHE-RSA-AES128-GCM-SHA256; keywords such as HIGH or !aNULL are not supported");
 
-    /// <summary>ECDHE-RSA-AES128-GCM-SHA256 is TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256.</summary>
+    /// <summary>
+    /// Converts an OpenSSL name to its IANA name, such as ECDHE-RSA-AES128-GCM-SHA256 to
+    /// TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256.
+    /// </summary>
     private static string Iana(string name)
     {
         string text = name.ToUpperInvariant();

@@ -6,8 +6,8 @@ using Redis.Server.Configuration;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// TLS connections to and from this node. CONFIG SET tls-* takes effect with the next handshake, and is refused as a
-/// whole if a file is wrong.
+/// Establishes this node's inbound and outbound TLS connections. CONFIG SET tls-* applies from the next handshake, and
+/// is rejected as a whole if any file is invalid.
 /// </summary>
 internal sealed class TlsEndpoint
 {
@@ -18,7 +18,7 @@ internal sealed class TlsEndpoint
     private readonly ILogger _logger;
     private volatile TlsSettings? _settings;
 
-    /// <exception cref="ConfigurationException">TLS is wanted, and its options or files are no good.</exception>
+    /// <exception cref="ConfigurationException">TLS is enabled, but its options or files are invalid.</exception>
     public TlsEndpoint(ServerOptions options, ILogger logger)
     {
         (_options, _logger) = (options, logger);
@@ -39,29 +39,29 @@ internal sealed class TlsEndpoint
             || option.Name == "raft.tls-enabled", _ => Reconfigure());
     }
 
-    /// <summary>When the certificates expire; the same list as long as they are the same.</summary>
+    /// <summary>The expiry times of the certificates. The list instance changes only when they are reloaded.</summary>
     public IReadOnlyList<CertificateTerm> Terms => _settings?.Terms ?? [];
 
     private bool IsWanted => _options.Tls.Port > 0 || _options.PeersUseTls || _options.Replication.UsesTls;
 
     private TlsSettings Settings => _settings ?? throw new IOException("TLS is not configured");
 
-    /// <summary>Does the handshake with a client.</summary>
-    /// <exception cref="CertificateRefusedException">What it showed is not enough.</exception>
-    /// <exception cref="IOException">It does not speak TLS.</exception>
+    /// <summary>Performs the server side of the TLS handshake.</summary>
+    /// <exception cref="CertificateRefusedException">The client's certificate is missing or not trusted.</exception>
+    /// <exception cref="IOException">The client does not speak TLS.</exception>
     public async Task<Transport> AcceptAsync(Socket socket)
     {
         using CancellationTokenSource limit = new(HandshakeLimit);
         return await TlsHandshake.AcceptAsync(socket, Settings.Server, limit.Token).ConfigureAwait(false);
     }
 
-    /// <summary>A connection to another server, by TLS where that is wanted.</summary>
-    /// <param name="address">host:port</param>
-    /// <param name="timeout">For the connection, and again for the handshake.</param>
-    /// <param name="usesTls">Whether it is wanted.</param>
-    /// <param name="cancellation">Gives up.</param>
-    /// <exception cref="SocketException">Nobody listens there.</exception>
-    /// <exception cref="IOException">There was no answer in time, or the handshake failed.</exception>
+    /// <summary>Connects to another server, optionally with TLS.</summary>
+    /// <param name="address">The server's address as host:port.</param>
+    /// <param name="timeout">Applies separately to connecting and to the handshake.</param>
+    /// <param name="usesTls">Whether to use TLS.</param>
+    /// <param name="cancellation">Cancels the attempt.</param>
+    /// <exception cref="SocketException">The connection was refused.</exception>
+    /// <exception cref="IOException">The attempt timed out, or the handshake failed.</exception>
     public async Task<Transport> DialAsync(
         string address, TimeSpan timeout, bool usesTls, CancellationToken cancellation) =>
         HostPort.TryParse(address, out string host, out int port)

@@ -8,7 +8,7 @@ using Redis.Server.Configuration;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// The tls-* options and the content of their files, as read at one moment. Handshakes use them until they change.
+/// An immutable snapshot of the tls-* options and their files. Handshakes use it until the options change.
 /// </summary>
 internal sealed class TlsSettings
 {
@@ -25,10 +25,10 @@ internal sealed class TlsSettings
     /// <summary>When the certificates expire.</summary>
     public IReadOnlyList<CertificateTerm> Terms { get; }
 
-    /// <summary>For connections to other nodes; each sets its own target.</summary>
+    /// <summary>The template for outbound connections; <see cref="ClientTo"/> adds the target host.</summary>
     private SslClientAuthenticationOptions Client { get; }
 
-    /// <exception cref="FormatException">What is missing, unreadable or wrong.</exception>
+    /// <exception cref="FormatException">An option or file is missing, unreadable or invalid.</exception>
     public static TlsSettings Load(ServerOptions options)
     {
         TlsSection tls = options.Tls;
@@ -76,8 +76,7 @@ internal sealed class TlsSettings
                 CipherSuitesPolicy = ciphers,
                 AllowRenegotiation = false,
 
-                // As between nodes of Redis, the authority counts and not the name: members are known by addresses that
-                // change.
+                // As in Redis, peers are verified by their CA and not by host name, because members' addresses change.
                 RemoteCertificateValidationCallback = (stream, certificate, chain, errors) =>
                     IsTrusted(certificate, errors)
                     || Objects(stream,
@@ -91,10 +90,10 @@ internal sealed class TlsSettings
     }
 
     /// <summary>
-    /// For an operator's tool: the certificate is shown if there is one; the authorities are those of tls-ca-cert-*, or
-    /// else those that this machine trusts.
+    /// Builds client options for the command-line tools. They present a certificate if one is configured, and trust the
+    /// CAs of tls-ca-cert-*, or else the system's.
     /// </summary>
-    /// <exception cref="FormatException">What is missing, unreadable or wrong.</exception>
+    /// <exception cref="FormatException">An option or file is missing, unreadable or invalid.</exception>
     public static Func<string, SslClientAuthenticationOptions> OfTool(ServerOptions options, bool trustsAnyone)
     {
         TlsSection tls = options.Tls;
@@ -127,7 +126,7 @@ internal sealed class TlsSettings
     private static bool IsTrusted(X509Certificate? certificate, SslPolicyErrors errors) =>
         certificate is not null && (errors & ~SslPolicyErrors.RemoteCertificateNameMismatch) == SslPolicyErrors.None;
 
-    /// <summary>Always false, the answer of a callback that refuses; the stream keeps the reason.</summary>
+    /// <summary>Stores the rejection reason on the stream, and returns false for the validation callback.</summary>
     private static bool Objects(object stream, string? reason)
     {
         ((TlsStream)stream).Objection = reason;
@@ -135,7 +134,7 @@ internal sealed class TlsSettings
     }
 
     /// <summary>
-    /// Nothing is ever downloaded for a certificate: the addresses in it are chosen by whoever shows it.
+    /// A chain policy that never downloads anything, because the peer controls the URLs in its certificate.
     /// </summary>
     private static X509ChainPolicy Offline(X509ChainTrustMode trust) => new()
     {
@@ -187,7 +186,7 @@ internal sealed class TlsSettings
         return policy;
     }
 
-    /// <summary>PEM files by their usual names, and the names that openssl rehash gives.</summary>
+    /// <summary>Matches the usual PEM extensions and the names created by openssl rehash.</summary>
     private static bool IsCertificateFile(string path) =>
         Path.GetExtension(path) is ".pem" or ".crt" or ".cer" or [_, >= '0' and <= '9'];
 

@@ -4,9 +4,9 @@ using Redis.Server.Data;
 namespace Redis.Server.Security;
 
 /// <summary>
-/// The users of this node. Without an aclfile they are the cluster's (<see cref="SharedUsers"/>, part of the replicated
-/// state), and beneath them this node's own: the default user, and those of its configuration. With an aclfile all are
-/// the node's own. Changed by the application and at start; read by any thread.
+/// The effective users of this node. Replicated users (<see cref="SharedUsers"/>) override local users, which are the
+/// default user and those in the configuration. With an aclfile all users are local. Modified at startup and on the
+/// apply thread; readable from any thread.
 /// </summary>
 internal sealed class UserDirectory
 {
@@ -31,19 +31,19 @@ internal sealed class UserDirectory
         Default = _users[DefaultName] = new AclUser(DefaultName, rights);
     }
 
-    /// <summary>All commands under their own names.</summary>
+    /// <summary>The command table, ignoring rename-command.</summary>
     public CommandTable Table { get; }
 
-    /// <summary>The users that entries of the log have made.</summary>
+    /// <summary>The replicated users.</summary>
     public SharedUsers Shared { get; }
 
     /// <summary>The user of a connection before it logs in. Never deleted.</summary>
     public AclUser Default { get; }
 
-    /// <summary>The login of such a connection.</summary>
+    /// <summary>The login of a connection that has not authenticated.</summary>
     public ClientLogin Anonymous => new(Default, "", Table);
 
-    /// <summary>ACL rules with the present acl-pubsub-default.</summary>
+    /// <summary>A rule interpreter that uses the current acl-pubsub-default.</summary>
     public AclRules Rules => new(Table, _options.NewUsersSeeAllChannels);
 
     public bool NewUsersSeeAllChannels => _options.NewUsersSeeAllChannels;
@@ -54,13 +54,13 @@ internal sealed class UserDirectory
     /// <summary>Whether connections need no password.</summary>
     public bool LetsAnyoneIn => Default.Rights is { NeedsNoPassword: true, IsEnabled: true };
 
-    /// <summary>A user was deleted: its connections must end.</summary>
+    /// <summary>Raised when a user is deleted. Its connections must be closed.</summary>
     public event Action<AclUser>? Deleted;
 
-    /// <summary>A user's rights have changed; gives the earlier ones.</summary>
+    /// <summary>Raised when a user's rights change, with the previous rights.</summary>
     public event Action<AclUser, AclRights>? Changed;
 
-    /// <summary>All users in the order of their names' bytes.</summary>
+    /// <summary>All users, sorted by name in ordinal order.</summary>
     public IReadOnlyList<AclUser> All
     {
         get
@@ -70,7 +70,7 @@ internal sealed class UserDirectory
         }
     }
 
-    /// <summary>The node's own users, which its configuration file names.</summary>
+    /// <summary>The local users, from this node's configuration.</summary>
     public IReadOnlyList<(string Name, AclRights Rights)> Own
     {
         get
@@ -88,7 +88,7 @@ internal sealed class UserDirectory
 
     public AclUser? Find(ReadOnlySpan<byte> name) => Find(AclText.Of(name));
 
-    /// <summary>One of the node's own users, even if a user of the cluster hides it.</summary>
+    /// <summary>Looks up a local user, even if a replicated user hides it.</summary>
     public AclRights? FindOwn(string name)
     {
         lock (_lock)
@@ -100,12 +100,12 @@ internal sealed class UserDirectory
         Find(name) is { Rights: { IsEnabled: true } rights } user
             && (rights.NeedsNoPassword || AclPassword.Matches(rights, password)) ? user : null;
 
-    /// <summary>Whether CONFIG GET shows passwords to a user: only if it may also change them.</summary>
+    /// <summary>Whether the user may run CONFIG SET. CONFIG GET shows passwords only to such users.</summary>
     public bool MaySetOptions(AclUser user) =>
         Table.FindSubcommand(Table.Find("config"u8)!, "set"u8) is { } set
             && user.Rights.Selectors.Exists(selector => selector.Commands.Has(set));
 
-    /// <summary>Gives one of the node's own users these rights; creates it if necessary.</summary>
+    /// <summary>Creates or updates a local user.</summary>
     public void SetOwn(string name, AclRights rights)
     {
         lock (_lock)
@@ -114,7 +114,7 @@ internal sealed class UserDirectory
         Refresh(name);
     }
 
-    /// <summary>Deletes one of the node's own users.</summary>
+    /// <summary>Deletes a local user.</summary>
     public bool DeleteOwn(string name)
     {
         bool existed;
@@ -125,7 +125,7 @@ internal sealed class UserDirectory
         return existed;
     }
 
-    /// <summary>ACL LOAD: replaces the node's own users. Who is still there stays connected.</summary>
+    /// <summary>Replaces the local users (ACL LOAD). Users that still exist keep their connections.</summary>
     public void ReplaceOwn(IReadOnlyDictionary<string, AclRights> users)
     {
         foreach ((string name, _) in Own.Where(own => !users.ContainsKey(own.Name)))
@@ -135,7 +135,7 @@ internal sealed class UserDirectory
             SetOwn(name, rights);
     }
 
-    /// <summary>requirepass: the default user's only password; empty: it needs none.</summary>
+    /// <summary>Makes requirepass the default user's only password. An empty password means nopass.</summary>
     public void SetDefaultPassword(string password)
     {
         string[] rules = password.Length > 0 ? ["resetpass", ">" + AclText.OfOption(password)] : ["nopass"];
@@ -147,7 +147,7 @@ internal sealed class UserDirectory
         SetOwn(DefaultName, rights);
     }
 
-    /// <summary>Sets a user's rights to those of the cluster, or else of this node.</summary>
+    /// <summary>Recomputes a user's effective rights: the replicated ones if present, or else the local ones.</summary>
     private void Refresh(string name)
     {
         AclUser? deleted = null;

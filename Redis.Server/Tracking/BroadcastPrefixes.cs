@@ -4,7 +4,8 @@ using Redis.Server.PubSub;
 namespace Redis.Server.Tracking;
 
 /// <summary>
-/// BCAST: the prefixes that clients have asked for, and the keys under them that have changed since the last message.
+/// The state of CLIENT TRACKING BCAST: the registered prefixes, and the matching keys that changed since the last
+/// broadcast.
 /// </summary>
 internal sealed class BroadcastPrefixes
 {
@@ -14,13 +15,13 @@ internal sealed class BroadcastPrefixes
     {
         public HashSet<TrackingSession> Sessions { get; } = [];
 
-        /// <summary>Changed keys, and the client that changed them.</summary>
+        /// <summary>Maps each changed key to the client that last changed it, for NOLOOP.</summary>
         public SortedDictionary<byte[], ISubscriber?> Changed { get; } = new(ByteOrder.Instance);
     }
 
     public int Count => _prefixes.Count;
 
-    /// <summary>Whether there are changes to tell.</summary>
+    /// <summary>Whether any invalidations are pending.</summary>
     public bool HasChanged { get; private set; }
 
     public void Add(TrackingSession session, byte[] prefix)
@@ -60,9 +61,7 @@ internal sealed class BroadcastPrefixes
         }
     }
 
-    /// <summary>
-    /// Tells the clients what has changed: one message for each prefix, with the keys in the order of their bytes.
-    /// </summary>
+    /// <summary>Sends the pending invalidations: one message per prefix, with the keys in byte order.</summary>
     public void Tell(Action<TrackingSession, IReadOnlyList<byte[]>> tell)
     {
         HasChanged = false;

@@ -1,6 +1,6 @@
 namespace Redis.Server.Tracking;
 
-/// <summary>Keys in the order of their bytes, as Redis's radix tree has them.</summary>
+/// <summary>Orders keys lexicographically by their bytes, as Redis's radix tree does.</summary>
 internal sealed class ByteOrder : IComparer<byte[]>
 {
     public static ByteOrder Instance { get; } = new();

@@ -5,10 +5,13 @@ using Redis.Server.PubSub;
 namespace Redis.Server.Tracking;
 
 /// <summary>
-/// Client-side caching: remembers which of this node's clients read which keys, and tells them when one changes,
-/// expires or goes. Application's turn only, where reads and changes have one order, so no change is missed. Not part
-/// of the replicated state. https://redis.io/docs/latest/develop/reference/client-side-caching/
+/// The tracking table for client-side caching. It records which of this node's clients have read which keys, and sends
+/// an invalidation when a key changes, expires or is deleted.
 /// </summary>
+/// <remarks>
+/// The table is node-local, not replicated. It is used only on the apply thread, which orders reads and writes, so no
+/// change is missed. See https://redis.io/docs/latest/develop/reference/client-side-caching/
+/// </remarks>
 internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 {
     private readonly Dict<HashSet<TrackingSession>> _readers = new();
@@ -18,15 +21,15 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     private readonly List<(TrackingSession Session, byte[]? Key)> _ownChanges = [];
     private long _maxKeys;
 
-    /// <summary>The message that is being written.</summary>
+    /// <summary>The reusable buffer for outgoing messages.</summary>
     private RespWriter Message { get; } = new();
 
-    /// <summary>Finds the client of an id, to which messages are redirected; null if there is none.</summary>
+    /// <summary>Looks up a REDIRECT target by client id; null if the client is gone.</summary>
     public Func<long, ISubscriber?> Find { get; set; } = static _ => null;
 
     /// <summary>
-    /// The client whose command runs now. It is told of its own changes after the reply, so that no message cuts a
-    /// reply in two.
+    /// The client whose command is executing. Invalidations for its own changes are deferred, so that they are not
+    /// written into the middle of its reply.
     /// </summary>
     public ISubscriber? Running
     {
@@ -34,25 +37,25 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         set;
     }
 
-    /// <summary>The client whose command has waited, and runs now within an entry of another.</summary>
+    /// <summary>The blocked client that is being served while another client's entry is applied.</summary>
     public ISubscriber? Served { get; set; }
 
-    /// <summary>Clients with tracking on.</summary>
+    /// <summary>The number of clients with tracking enabled.</summary>
     public int Clients => _sessions.Count;
 
     /// <summary>Whether any client has tracking on.</summary>
     public bool IsActive => _sessions.Count > 0;
 
-    /// <summary>Keys that somebody has read.</summary>
+    /// <summary>The number of tracked keys.</summary>
     public int Keys => _readers.Count;
 
-    /// <summary>Keys times their readers.</summary>
+    /// <summary>The number of tracked (key, client) pairs.</summary>
     public long Items { get; private set; }
 
-    /// <summary>Prefixes of BCAST.</summary>
+    /// <summary>The number of BCAST prefixes.</summary>
     public int Prefixes => _prefixes.Count;
 
-    /// <summary>Whether <see cref="TellOfOwnChanges"/> or <see cref="Broadcast"/> has something to do.</summary>
+    /// <summary>Whether <see cref="TellOfOwnChanges"/> or <see cref="Broadcast"/> has invalidations to send.</summary>
     public bool HasUntold => _ownChanges.Count > 0 || _prefixes.HasChanged;
 
     public void Enable(TrackingSession session, IReadOnlyList<byte[]> prefixes)
@@ -78,7 +81,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         }
     }
 
-    /// <summary>A client has read the keys of its command.</summary>
+    /// <summary>Records that a client has read the keys of a command.</summary>
     public void Remember(TrackingSession session, Command command, CommandArgs args)
     {
         if (!session.RemembersReads || command.Has(CommandFlags.PubSub))
@@ -110,8 +113,10 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             _ownChanges.Add((session, args[position.Position].ToArray()));
     }
 
-    /// <summary>What does not fit any more is as good as changed: nobody could tell of its next change.</summary>
-    /// <param name="maxKeys">tracking-table-max-keys, from now on; 0: no limit.</param>
+    /// <summary>
+    /// Sets tracking-table-max-keys (0 means no limit) and evicts the excess. An evicted key is invalidated, because
+    /// its next change could not be reported.
+    /// </summary>
     public void KeepWithin(long maxKeys)
     {
         _maxKeys = maxKeys;
@@ -135,8 +140,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     }
 
     /// <summary>
-    /// Everything that clients cache may be stale: the data was replaced, or this node does not lead any more and
-    /// learns of changes late.
+    /// Invalidates every client's whole cache. Used when the data was replaced, or when this node lost leadership and
+    /// may learn of changes late.
     /// </summary>
     public void InvalidateAll()
     {
@@ -147,7 +152,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     }
 
     /// <summary>
-    /// Tells the running client of its own changes: behind its reply, or <paramref name="isAhead"/> of it.
+    /// Sends the deferred invalidations of the running client: after its reply, or before it if
+    /// <paramref name="isAhead"/> is set.
     /// </summary>
     public void TellOfOwnChanges(bool isAhead = false)
     {
@@ -157,7 +163,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         _ownChanges.Clear();
     }
 
-    /// <summary>BCAST: one message for all that changed since the last one.</summary>
+    /// <summary>Sends the batched BCAST invalidations.</summary>
     public void Broadcast()
     {
         if (_prefixes.HasChanged)
@@ -189,7 +195,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             Send(session, key is null ? null : [key]);
     }
 
-    /// <summary>Sends the keys, or null for all, to the client or to the one that it redirects to.</summary>
+    /// <summary>Sends an invalidation to the client or its REDIRECT target. Null keys invalidate everything.</summary>
     private void Send(TrackingSession session, IReadOnlyList<byte[]>? keys, bool isAhead = false)
     {
         ISubscriber receiver = session.Client;
@@ -231,7 +237,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     {
         if (keys is null)
         {
-            Message.Version = versionOfNull; // as in Redis, the version of the client that tracks
+            Message.Version = versionOfNull; // as in Redis, use the tracking client's version
             Message.Null();
             return;
         }

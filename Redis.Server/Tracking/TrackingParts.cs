@@ -2,12 +2,12 @@ using Redis.Server.Data;
 
 namespace Redis.Server.Tracking;
 
-/// <summary>What client-side caching adds to the replicated state.</summary>
+/// <summary>The client-side caching components attached to a <see cref="CommandContext"/>.</summary>
 internal static class TrackingParts
 {
     extension(CommandContext context)
     {
-        /// <summary>Tells clients what they cache no longer holds.</summary>
+        /// <summary>This node's tracking table.</summary>
         public Invalidations Invalidations => context.Parts.Get(static own =>
         {
             Invalidations made = new(own.Databases);

@@ -1,8 +1,9 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// ACL categories. A row names those that do not follow from its flags: write, read, admin, dangerous (of admin),
-/// pubsub, fast, slow and blocking follow (<see cref="Command.Categories"/>), as in Redis.
+/// ACL categories. As in Redis, a command declares only those that its flags do not imply.
+/// <see cref="Command.Categories"/> derives write, read, admin, dangerous, pubsub, fast, slow and blocking from the
+/// flags.
 /// </summary>
 [Flags]
 internal enum AclCategories

@@ -2,40 +2,42 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>Runs a data command: a pure function of the keyspace, the arguments and what the context gives.</summary>
+/// <summary>
+/// Executes a data command. It must be deterministic: it may depend only on the arguments and the context.
+/// </summary>
 internal delegate void CommandHandler(CommandContext context, CommandArgs args);
 
-/// <summary>Tells from the arguments of a call what it is going to do.</summary>
+/// <summary>A predicate on the arguments of a command call.</summary>
 internal delegate bool CallTest(CommandArgs args);
 
-/// <summary>Adds keys of a call to those that were found, or takes some away; false: its arguments are wrong.</summary>
+/// <summary>Adds or removes key positions for a command call. Returns false if the arguments are malformed.</summary>
 internal delegate bool KeySearch(CommandArgs args, List<KeyPosition> keys);
 
-/// <summary>Tells from the arguments of a call what it does with its keys.</summary>
+/// <summary>Determines from its arguments how a command call accesses its keys.</summary>
 internal delegate KeyFlags KeyUse(CommandArgs args);
 
-/// <summary>What the slow log shows of the arguments that a client gave, by those of the entry.</summary>
+/// <summary>Reconstructs the client's arguments from those of a rewritten log entry, for the slow log.</summary>
 internal delegate IEnumerable<byte[]> EntryArguments(CommandArgs args);
 
-/// <summary>A request that enters the log as another command: what it is to statistics and to the slow log.</summary>
+/// <summary>Maps an internal log command back to the client's command, for statistics and the slow log.</summary>
 /// <param name="Of">The command that the client called.</param>
-/// <param name="Arguments">What it called it with.</param>
+/// <param name="Arguments">Reconstructs the client's arguments.</param>
 internal sealed record EntryForm(Command Of, EntryArguments Arguments);
 
-/// <summary>One row of the command table: all that is known of a command.</summary>
+/// <summary>The definition of a command: one row of the command table.</summary>
 internal class Command
 {
     private static int _last;
 
     private readonly AclCategories _named;
 
-    /// <summary>A data command, or, with a null handler, one that the host answers itself.</summary>
-    /// <param name="name">Lower case; of a subcommand the second word alone.</param>
-    /// <param name="arity">Number of arguments with the name; negative: at least that many.</param>
-    /// <param name="flags">What it does and where it may run.</param>
-    /// <param name="categories">ACL categories that do not follow from the flags.</param>
-    /// <param name="handler">What runs it on the application thread.</param>
-    /// <param name="keys">Where its keys stand.</param>
+    /// <summary>Defines a command.</summary>
+    /// <param name="name">The lower-case name; for a subcommand, only the second word.</param>
+    /// <param name="arity">The argument count including the name; a negative value is a minimum.</param>
+    /// <param name="flags">The command flags.</param>
+    /// <param name="categories">The ACL categories that the flags do not imply.</param>
+    /// <param name="handler">Runs on the apply thread; null for a command handled outside the state machine.</param>
+    /// <param name="keys">The key specifications.</param>
     public Command(
         string name, int arity, CommandFlags flags, AclCategories categories, CommandHandler? handler,
         params IReadOnlyList<KeySpec> keys)
@@ -58,77 +60,76 @@ internal class Command
         Subcommands = subcommands;
     }
 
-    /// <summary>Lower case; of a subcommand the second word alone.</summary>
+    /// <summary>The lower-case name; for a subcommand, only the second word.</summary>
     public string Name { get; }
 
-    /// <summary>
-    /// The first word of a request for it, whatever rename-command calls it: its own name, or its container's.
-    /// </summary>
+    /// <summary>The first word of a request, ignoring rename-command: the command's name, or its container's.</summary>
     public byte[] OwnName => field ??= System.Text.Encoding.ASCII.GetBytes(Container?.Name ?? Name);
 
-    /// <summary>What stands for <see cref="OwnName"/> in the sum of a request.</summary>
+    /// <summary>The hash of <see cref="OwnName"/>, used in request fingerprints.</summary>
     public ulong NameSum => field == 0 ? field = SipHash.Hash(OwnName) : field;
 
-    /// <summary>"get", "object|encoding".</summary>
+    /// <summary>The name including the container, such as "get" or "object|encoding".</summary>
     public string FullName { get; private set; }
 
-    /// <summary>The full name as a client wrote it, where its own words are not kept.</summary>
+    /// <summary>
+    /// The full name in lower or upper case, to stand in for the client's spelling when that was not kept.
+    /// </summary>
     public byte[] FullNameIn(bool isLowerCase) =>
         System.Text.Encoding.ASCII.GetBytes(isLowerCase ? FullName : FullName.ToUpperInvariant());
 
     /// <summary>
-    /// A small number of its own, in the order in which rows were made: what statistics are filed under.
+    /// A small unique number, assigned in order of creation, that indexes statistics and ACL bit sets.
     /// </summary>
     public int Ordinal { get; } = Interlocked.Increment(ref _last);
 
-    /// <summary>Number of arguments with the name; negative: at least that many.</summary>
+    /// <summary>The argument count including the name; a negative value is a minimum.</summary>
     public int Arity { get; }
 
-    /// <summary>What it does and where it may run.</summary>
     public CommandFlags Flags { get; }
 
-    /// <summary>What else there is to know of it.</summary>
     public CommandTraits Traits { get; init; }
 
-    /// <summary>The first version of a group (<see cref="GroupVersion"/>) that knows it.</summary>
+    /// <summary>The first <see cref="GroupVersion"/> that supports the command.</summary>
     public int Since { get; init; } = GroupVersion.Oldest;
 
     /// <summary>
-    /// The first version of a group in which scripts may call it, if they may (<see cref="CommandFlags.NoScript"/>).
+    /// The first group version in which scripts may call the command, unless it has
+    /// <see cref="CommandFlags.NoScript"/>.
     /// </summary>
     public int InScriptsSince { get; init; } = GroupVersion.Oldest;
 
-    /// <summary>The version of the group with which it lost the flag denyoom.</summary>
+    /// <summary>The group version that removed the command's denyoom flag; 0 if not applicable.</summary>
     public int DeniesOomBefore { get; init; }
 
-    /// <summary>What it does is to be so in all groups that share the slots: its reply waits for them.</summary>
+    /// <summary>Whether the effect must reach all shard groups before the reply is sent.</summary>
     public bool IsForAllGroups { get; init; }
 
-    /// <summary>Which command this is the entry of; null: it is itself.</summary>
+    /// <summary>For an internal log command, the client command that it replaces; otherwise null.</summary>
     public EntryForm? Form { get; init; }
 
-    /// <summary>What runs it; null for containers and for what the host answers itself.</summary>
+    /// <summary>Null for containers and for commands handled outside the state machine.</summary>
     public CommandHandler? Handler { get; init; }
 
-    /// <summary>Where its keys stand.</summary>
+    /// <summary>The key specifications.</summary>
     public IReadOnlyList<KeySpec> Keys { get; }
 
-    /// <summary>Finds what <see cref="Keys"/> cannot describe, behind what they do.</summary>
+    /// <summary>Finds the keys that <see cref="Keys"/> cannot describe. Runs after the specifications.</summary>
     public KeySearch? CompletesKeys { get; init; }
 
     /// <summary>
-    /// Finds all keys in place of <see cref="Keys"/>, by reading the options as the handler does. A search for a keyword
-    /// is misled by a repeated option, and by a value that looks like an option.
+    /// Replaces <see cref="Keys"/> by parsing the options as the handler does. A keyword search can be misled by a
+    /// repeated option, or by a value that looks like an option.
     /// </summary>
     public KeySearch? ParsesKeys { get; init; }
 
-    /// <summary>What a call does with its keys, where that depends on its options.</summary>
+    /// <summary>Computes the key flags of a call, if they depend on its options.</summary>
     public KeyUse? KeyFlagsOf { get; init; }
 
-    /// <summary>Which calls may change keys of another database than their own; null: none.</summary>
+    /// <summary>Selects the calls that may change keys outside the selected database; null if none can.</summary>
     public CallTest? ReachesOtherDatabaseIf { get; init; }
 
-    /// <summary>The argument that is the key of a command that has exactly one; 0 for all others.</summary>
+    /// <summary>The position of the key if the command has exactly one; otherwise 0.</summary>
     public int OnlyKeyAt { get; }
 
     /// <summary>The commands of a container; empty otherwise.</summary>
@@ -167,12 +168,13 @@ internal class Command
     }
 
     /// <summary>
-    /// Whether it takes microseconds, or time in proportion to its own bytes, whatever the data: what a borrowed
-    /// network thread may run. Redis's fast flag, and the commands that only lack it for many keys.
+    /// Whether the running time is constant or proportional to the request size, regardless of the stored data. Such
+    /// commands may run inline on a network thread. They are Redis's fast commands, plus those that lack the flag only
+    /// because they take many keys.
     /// </summary>
     public bool IsQuick => Has(CommandFlags.Fast) || Has(CommandTraits.Quick);
 
-    /// <summary>Which calls are quick, of a command that is not quick by itself.</summary>
+    /// <summary>Selects the quick calls of a command that is not always quick.</summary>
     public CallTest? QuickIf { get; init; }
 
     /// <summary>Whether this call is quick.</summary>
@@ -185,12 +187,11 @@ internal class Command
     public bool IsWrite => Has(CommandFlags.Write);
 
     /// <summary>
-    /// Whether it changes keys by itself: what a replica refuses to its clients. Entries that take the place of other
-    /// commands do not.
+    /// Whether a read-only replica must reject the command. Internal log commands, such as ACL changes, are exempt.
     /// </summary>
     public bool ChangesKeys => IsWrite && Form is null;
 
-    /// <summary>Whether it changes data, or may: what CLIENT PAUSE WRITE holds back.</summary>
+    /// <summary>Whether the command may change data. CLIENT PAUSE WRITE delays such commands.</summary>
     public bool MayWrite => (Flags & (CommandFlags.Write | CommandFlags.MayReplicate)) != 0;
 
     /// <summary>Whether it reads or changes data.</summary>
@@ -199,21 +200,22 @@ internal class Command
     /// <summary>Whether it goes through the log.</summary>
     public bool EntersLog => (Flags & (CommandFlags.Write | CommandFlags.Logged)) != 0;
 
-    /// <summary>Which calls of a blocking command may wait; null: all.</summary>
+    /// <summary>Selects the calls of a blocking command that may block; null if all may.</summary>
     public CallTest? WaitsIf { get; init; }
 
     /// <summary>
-    /// Whether this call may wait. It goes through the log then, even if it only reads (XREAD): waiting is state.
+    /// Whether this call may block. If so it goes through the log even if it only reads (XREAD), because blocked
+    /// clients are replicated state.
     /// </summary>
     public bool MayWait(CommandArgs args) => Has(CommandFlags.Blocking) && (WaitsIf is null || WaitsIf(args));
 
-    /// <summary>Whether it has done its work when it is received, before those in front of it have run.</summary>
+    /// <summary>Whether the command takes effect on receipt, before earlier pipelined commands have run.</summary>
     public virtual bool ActsAhead => false;
 
     /// <summary>Whether all of <paramref name="flags"/> are set.</summary>
     public bool Has(CommandFlags flags) => (Flags & flags) == flags;
 
-    /// <summary>Whether members of this version refuse it over maxmemory when they apply an entry.</summary>
+    /// <summary>Whether members at this group version reject the command when they apply it above maxmemory.</summary>
     public bool DeniesOom(int groupVersion) => Has(CommandFlags.DenyOom) || groupVersion < DeniesOomBefore;
 
     /// <summary>Whether all of <paramref name="traits"/> are set.</summary>

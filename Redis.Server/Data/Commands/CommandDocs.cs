@@ -5,8 +5,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// What redis-server 7.0 says about its commands in COMMAND DOCS, and the tips and notes of COMMAND INFO: an embedded
-/// resource, read when first asked for. Arity, flags and keys are not in it: they are in the rows.
+/// Redis 7.0's COMMAND DOCS text, and the tips and notes of COMMAND INFO, loaded lazily from an embedded resource.
+/// Arity, flags and keys come from <see cref="Command"/> instead.
 /// </summary>
 internal sealed class CommandDocs
 {
@@ -26,7 +26,6 @@ internal sealed class CommandDocs
         _notes = root.GetProperty("notes");
     }
 
-    /// <summary>The one instance.</summary>
     public static CommandDocs Instance => Loaded.Value;
 
     /// <summary>The tips for clients and proxies.</summary>
@@ -38,7 +37,7 @@ internal sealed class CommandDocs
     public string? Note(Command command, int index) =>
         _notes.TryGetProperty(command.FullName, out JsonElement notes) ? notes[index].GetString() : null;
 
-    /// <summary>Writes a command's documentation: a map. Of a container's subcommands those that we have.</summary>
+    /// <summary>Writes a command's documentation as a map. Only implemented subcommands are included.</summary>
     public void Write(Command command, RespWriter reply)
     {
         if (!TryFind(command, out JsonElement docs))

@@ -1,6 +1,6 @@
 namespace Redis.Server.Data;
 
-/// <summary>What a command does and where it may run: Redis's command flags, and two of ours.</summary>
+/// <summary>Redis's command flags, plus <see cref="Logged"/> and <see cref="Local"/>.</summary>
 [Flags]
 internal enum CommandFlags
 {
@@ -9,7 +9,7 @@ internal enum CommandFlags
     /// <summary>write: changes data, goes through the log.</summary>
     Write = 1 << 0,
 
-    /// <summary>readonly: reads data, on the leader after it has made sure it still leads.</summary>
+    /// <summary>readonly: reads data; served after a linearizability check.</summary>
     ReadOnly = 1 << 1,
 
     /// <summary>denyoom: refused when memory is over maxmemory.</summary>
@@ -21,10 +21,10 @@ internal enum CommandFlags
     /// <summary>pubsub</summary>
     PubSub = 1 << 4,
 
-    /// <summary>noscript: not from scripts.</summary>
+    /// <summary>noscript: not allowed in scripts.</summary>
     NoScript = 1 << 5,
 
-    /// <summary>blocking: may wait.</summary>
+    /// <summary>blocking: may block the client.</summary>
     Blocking = 1 << 6,
 
     /// <summary>loading: allowed while a snapshot is loaded.</summary>
@@ -49,8 +49,7 @@ internal enum CommandFlags
     NoAuth = 1 << 13,
 
     /// <summary>
-    /// CMD_MAY_REPLICATE, which COMMAND INFO does not show: no write, but CLIENT PAUSE WRITE holds it back as if it
-    /// were one.
+    /// CMD_MAY_REPLICATE, which COMMAND INFO does not show: not a write, but delayed by CLIENT PAUSE WRITE.
     /// </summary>
     MayReplicate = 1 << 14,
 
@@ -63,15 +62,15 @@ internal enum CommandFlags
     /// <summary>no_multi: refused inside MULTI.</summary>
     NoMulti = 1 << 17,
 
-    /// <summary>movablekeys: the keys' places depend on other arguments.</summary>
+    /// <summary>movablekeys: the key positions depend on other arguments.</summary>
     MovableKeys = 1 << 18,
 
     /// <summary>allow_busy: allowed while a script runs too long.</summary>
     AllowBusy = 1 << 19,
 
-    /// <summary>Not a flag of Redis: goes through the log although it changes no key (SCRIPT LOAD).</summary>
+    /// <summary>Not a Redis flag: goes through the log although it changes no key (SCRIPT LOAD).</summary>
     Logged = 1 << 29,
 
-    /// <summary>Not a flag of Redis: answered by the node that got it, never enters the log.</summary>
+    /// <summary>Not a Redis flag: handled by the receiving node, and never enters the log.</summary>
     Local = 1 << 30,
 }

@@ -3,10 +3,10 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>A row of the command table as COMMAND INFO tells it.</summary>
+/// <summary>Formats a command definition for COMMAND INFO.</summary>
 internal static class CommandInfo
 {
-    /// <summary>ACL categories in their own order, with the names of the ACL.</summary>
+    /// <summary>The ACL categories and their names, in declaration order.</summary>
     public static IReadOnlyList<(AclCategories Category, string Name)> Categories { get; } =
         [.. Enum.GetValues<AclCategories>().Where(category => category != 0)
             .Select(category => (category, category.ToString().ToLowerInvariant()))];
@@ -34,7 +34,7 @@ internal static class CommandInfo
         (KeyFlags.VariableFlags, "variable_flags"u8.ToArray()),
     ];
 
-    /// <summary>Writes the ten elements.</summary>
+    /// <summary>Writes the ten-element description of a command.</summary>
     public static void Write(Command command, RespWriter reply)
     {
         reply.ArrayHeader(10);
@@ -64,7 +64,7 @@ internal static class CommandInfo
             Write(subcommand, reply);
     }
 
-    /// <summary>Writes what a command does with a key.</summary>
+    /// <summary>Writes the flags of a key specification.</summary>
     public static void WriteKeyFlags(KeyFlags flags, RespWriter reply)
     {
         reply.SetHeader(System.Numerics.BitOperations.PopCount((uint)flags));
@@ -169,8 +169,8 @@ internal static class CommandInfo
     }
 
     /// <summary>
-    /// First key, last key and step as before Redis 7: the range that adjoining specifications make
-    /// (populateCommandLegacyRangeSpec).
+    /// The pre-Redis 7 first key, last key and step, computed by merging adjacent key specifications (Redis's
+    /// populateCommandLegacyRangeSpec).
     /// </summary>
     private static (int First, int Last, int Step) LegacyRange(Command command)
     {

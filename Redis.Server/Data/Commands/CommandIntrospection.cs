@@ -3,10 +3,10 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>COMMAND and its subcommands: what the table says of itself.</summary>
+/// <summary>Implements COMMAND and its subcommands.</summary>
 internal static class CommandIntrospection
 {
-    /// <summary>COMMAND: every row.</summary>
+    /// <summary>COMMAND: describes every command.</summary>
     public static void All(CommandTable table, CommandArgs args, RespWriter reply)
     {
         reply.ArrayHeader(table.Commands.Count);
@@ -37,7 +37,7 @@ internal static class CommandIntrospection
         }
     }
 
-    /// <summary>COMMAND DOCS [name …]; what is not known is left out.</summary>
+    /// <summary>COMMAND DOCS [name …]. Unknown names are skipped.</summary>
     public static void Docs(CommandTable table, CommandArgs args, RespWriter reply)
     {
         List<Command> commands = args.Count == 2 ? [.. table.Commands] : [];
@@ -91,7 +91,7 @@ internal static class CommandIntrospection
     public static void Help(CommandTable table, CommandArgs args, RespWriter reply) =>
         HelpReply.Write(reply, "COMMAND");
 
-    /// <summary>"get" or "config|get".</summary>
+    /// <summary>Looks up a name such as "get" or "config|get".</summary>
     private static Command? Find(CommandTable table, ReadOnlySpan<byte> name)
     {
         int bar = name.IndexOf((byte)'|');

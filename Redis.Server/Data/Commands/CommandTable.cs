@@ -5,7 +5,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>All commands of this server, found by name in any case without allocating.</summary>
+/// <summary>The server's commands, with case-insensitive, allocation-free lookup by name.</summary>
 internal sealed class CommandTable
 {
     private readonly Slot[] _slots;
@@ -18,7 +18,7 @@ internal sealed class CommandTable
     {
     }
 
-    /// <param name="rows">Commands under the names by which they are called here.</param>
+    /// <param name="rows">The commands, each with the name that clients use for it.</param>
     public CommandTable(IReadOnlyList<(string Name, Command Command)> rows)
     {
         Commands = [.. rows.Select(row => row.Command)];
@@ -36,10 +36,10 @@ internal sealed class CommandTable
         }
     }
 
-    /// <summary>Whether a command is called by another name than its own.</summary>
+    /// <summary>Whether any command has been renamed.</summary>
     public bool HasRenamed { get; }
 
-    /// <summary>All rows, in the order given; subcommands within their containers.</summary>
+    /// <summary>The top-level commands, in the order given.</summary>
     public IReadOnlyList<Command> Commands { get; }
 
     /// <summary>The command of this name, or null.</summary>
@@ -48,7 +48,9 @@ internal sealed class CommandTable
     /// <summary>The subcommand of this name, or null.</summary>
     public Command? FindSubcommand(Command container, ReadOnlySpan<byte> name) => _subcommands[container].Find(name);
 
-    /// <summary>The command or subcommand that <paramref name="args"/> name, whatever else they say; or null.</summary>
+    /// <summary>
+    /// Looks up the command or subcommand of a request without checking its arity; null if it is unknown.
+    /// </summary>
     public Command? Named(CommandArgs args)
     {
         ref readonly Slot slot = ref _slots[SlotOf(args[0], out _)];
@@ -56,8 +58,8 @@ internal sealed class CommandTable
     }
 
     /// <summary>
-    /// The command that <paramref name="args"/> call: a subcommand when the command has them. Null after an error
-    /// reply: unknown command or subcommand, or wrong number of arguments.
+    /// Looks up the command or subcommand of a request. If it is unknown or has the wrong number of arguments, writes
+    /// an error reply and returns null.
     /// </summary>
     public Command? Resolve(CommandArgs args, RespWriter reply)
     {
@@ -105,7 +107,7 @@ internal sealed class CommandTable
         reply.Error(text.ToString());
     }
 
-    /// <summary>C's %.*s: at most so many bytes, and none after a NUL.</summary>
+    /// <summary>Truncates like C's %.*s: to at most <paramref name="length"/> bytes, and at the first NUL.</summary>
     private static ReadOnlySpan<byte> Clip(ReadOnlySpan<byte> text, int length)
     {
         text = text[..Math.Min(text.Length, length)];
@@ -124,7 +126,7 @@ internal sealed class CommandTable
         return slot;
     }
 
-    /// <summary>Of how a name begins and ends, in any case.</summary>
+    /// <summary>A case-insensitive hash of the first and last bytes of a name.</summary>
     private static uint HashOf(ReadOnlySpan<byte> name)
     {
         const ulong caseBits = 0x2020202020202020;

@@ -1,6 +1,6 @@
 namespace Redis.Server.Data;
 
-/// <summary>What this server has to know of a command beyond the <see cref="CommandFlags"/> that Redis tells.</summary>
+/// <summary>Command properties that this server needs in addition to Redis's <see cref="CommandFlags"/>.</summary>
 [Flags]
 internal enum CommandTraits
 {
@@ -10,50 +10,53 @@ internal enum CommandTraits
     Quick = 1 << 0,
 
     /// <summary>
-    /// It has to know what its caller may do while it runs: it runs other commands, or its arguments do not name all
-    /// keys it looks at.
+    /// The command checks its caller's permissions while it runs, because it runs other commands or reads keys that its
+    /// arguments do not name.
     /// </summary>
     AsksForRights = 1 << 1,
 
-    /// <summary>It makes its client watch keys.</summary>
+    /// <summary>The command watches keys (WATCH).</summary>
     Watches = 1 << 2,
 
-    /// <summary>It ends a transaction, and may name keys on which that depends.</summary>
+    /// <summary>The command ends a transaction, and may name keys in its conditions (EXEC).</summary>
     EndsTransaction = 1 << 3,
 
-    /// <summary>Its first argument is the database of the commands behind it.</summary>
+    /// <summary>The first argument selects the database for subsequent commands (SELECT).</summary>
     Selects = 1 << 4,
 
-    /// <summary>It removes all keys of its database.</summary>
+    /// <summary>The command removes all keys of the selected database.</summary>
     EmptiesDatabase = 1 << 5,
 
-    /// <summary>It removes all keys of all databases.</summary>
+    /// <summary>The command removes all keys of all databases.</summary>
     EmptiesAll = 1 << 6,
 
-    /// <summary>It changes a part of a string, and leaves the time to live alone.</summary>
+    /// <summary>The command changes part of a string and preserves its TTL.</summary>
     ChangesPart = 1 << 7,
 
-    /// <summary>It is how replicas hear that a key's time to live has changed, and nothing else.</summary>
+    /// <summary>The command is used in the Redis replication stream to change only a key's TTL.</summary>
     TellsExpiry = 1 << 8,
 
-    /// <summary>Its first argument is a channel that the caller needs the right to.</summary>
+    /// <summary>The first argument is a channel, which the ACL must allow.</summary>
     NamesChannel = 1 << 9,
 
-    /// <summary>All its arguments are.</summary>
+    /// <summary>All arguments are channels, which the ACL must allow.</summary>
     NamesChannels = 1 << 10,
 
-    /// <summary>They are patterns of channels.</summary>
+    /// <summary>The channel arguments are patterns.</summary>
     NamesPatterns = 1 << 11,
 
-    /// <summary>Followers take it whatever raft.follower-proxy says: libraries publish where they listen.</summary>
+    /// <summary>
+    /// Followers accept the command regardless of raft.follower-proxy, because client libraries publish on the node
+    /// where they subscribe.
+    /// </summary>
     IsTakenAnywhere = 1 << 12,
 
-    /// <summary>Its first argument is the text of a script that may write.</summary>
+    /// <summary>The first argument is the source of a script that may write.</summary>
     NamesScript = 1 << 13,
 
-    /// <summary>Its first argument is the SHA-1 of one.</summary>
+    /// <summary>The first argument is the SHA-1 of a script that may write.</summary>
     NamesScriptDigest = 1 << 14,
 
-    /// <summary>Its reply differs from node to node, so it must not enter replicated state.</summary>
+    /// <summary>The reply differs from node to node, so it must not enter the replicated state.</summary>
     NodeLocalReply = 1 << 20,
 }

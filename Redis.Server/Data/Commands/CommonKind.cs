@@ -1,14 +1,17 @@
 namespace Redis.Server.Data;
 
-/// <summary>What all groups are to have. The numbers stand in requests, in the log and in snapshots.</summary>
+/// <summary>
+/// The kinds of items that are propagated to all shard groups. The values are stored in requests, the log and
+/// snapshots.
+/// </summary>
 internal enum CommonKind : byte
 {
-    /// <summary>A user: its rules.</summary>
+    /// <summary>An ACL user; the value is its rules.</summary>
     User = 1,
 
-    /// <summary>A library of functions: its code.</summary>
+    /// <summary>A function library; the value is its code.</summary>
     Library = 2,
 
-    /// <summary>A script that was loaded: its text.</summary>
+    /// <summary>A loaded script; the value is its source.</summary>
     Script = 3,
 }

@@ -1,9 +1,8 @@
 namespace Redis.Server.Data;
 
-/// <summary>The families of data commands: a new family is a line here.</summary>
+/// <summary>Lists the data commands. Register each new command family here.</summary>
 internal static class DataCommands
 {
-    /// <summary>All rows.</summary>
     public static IEnumerable<Command> Rows =>
     [
         .. StringCommands.Rows,

@@ -1,6 +1,6 @@
 namespace Redis.Server.Data;
 
-/// <summary>The data options that entries have set.</summary>
+/// <summary>Saves and restores the replicated data options in snapshots.</summary>
 internal sealed class DataOptionsPart(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-data-options";

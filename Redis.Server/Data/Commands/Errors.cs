@@ -1,6 +1,6 @@
 namespace Redis.Server.Data;
 
-/// <summary>Error replies that more than one command gives.</summary>
+/// <summary>Error replies shared by several commands.</summary>
 internal static class Errors
 {
     public static ReadOnlySpan<byte> WrongType => "WRONGTYPE Operation against a key holding the wrong kind of value"u8;
@@ -58,7 +58,9 @@ internal static class Errors
 
     public static ReadOnlySpan<byte> NanOrInfinity => "ERR increment would produce NaN or Infinity"u8;
 
-    /// <summary>What members of an earlier release may not know does nothing on any.</summary>
+    /// <summary>
+    /// The error for a feature that an older member may not support. All members reject it, so none diverges.
+    /// </summary>
     public static string NotKnownToAll(string command) =>
         $"ERR '{command}' can be used once all nodes of the cluster run a release that knows it: INFO raft shows their versions";
 }

@@ -3,12 +3,12 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// What EXEC may ask of keys before anything runs, as in Valkey 9.2: IFEQ and IFNE with a key and a value, NX and XX
-/// with a key. All of it has to hold.
+/// The preconditions of EXEC, as in Valkey 9.2: IFEQ and IFNE take a key and a value, NX and XX take a key. The
+/// transaction runs only if all of them hold.
 /// </summary>
 internal static class ExecConditions
 {
-    /// <summary>Adds the keys; false when the arguments are no conditions.</summary>
+    /// <summary>Adds the keys of the conditions. Returns false if the arguments are malformed.</summary>
     public static bool TryFindKeys(CommandArgs args, List<KeyPosition> keys)
     {
         for (int i = 1; i < args.Count; i += 1 + OperandsOf(args, i))
@@ -23,8 +23,8 @@ internal static class ExecConditions
     }
 
     /// <summary>
-    /// Whether the transaction takes place. If not it has been answered: null, or an error where a value is compared
-    /// that is no string.
+    /// Evaluates the conditions. If one fails, writes the reply and returns false. The reply is null, or an error if a
+    /// compared value is not a string.
     /// </summary>
     public static bool AreMet(CommandContext context, CommandArgs args)
     {

@@ -2,13 +2,15 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>Requests that enter the log in other words than they came in.</summary>
+/// <summary>Builds RESP frames for requests that are rewritten before they enter the log.</summary>
 internal static class FrameRewriting
 {
-    /// <summary>A request as one of its own, also if it stands inside of another.</summary>
+    /// <summary>Copies a request into a standalone frame, even if it is nested in another request.</summary>
     public static byte[] Of(CommandArgs args) => args.IsWhole ? args.Frame.ToArray() : Build([], args, 0);
 
-    /// <summary>A RESP array of these words, then of the arguments from <paramref name="first"/> on.</summary>
+    /// <summary>
+    /// Builds a RESP array of <paramref name="words"/> followed by the arguments from <paramref name="first"/> on.
+    /// </summary>
     public static byte[] Build(IReadOnlyList<byte[]> words, CommandArgs args, int first)
     {
         using RespWriter frame = new();

@@ -3,16 +3,19 @@ using System.Globalization;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// What every member of a group understands, as one number: entries, snapshots and frames between nodes. A node of an
-/// older release applies the same log, so what only newer ones know is refused until all members have said that they
-/// know it (<see cref="Command.Since"/>). It rises by an entry and never falls.
+/// The feature level that all members of a Raft group support, covering entries, snapshots and peer messages.
 /// </summary>
+/// <remarks>
+/// During a rolling upgrade, old and new nodes apply the same log and must not diverge. New behavior therefore stays
+/// disabled until every member has reported support for it (<see cref="Command.Since"/>). A log entry raises the
+/// version, and it never decreases. Each constant is the first version that has the feature.
+/// </remarks>
 internal static class GroupVersion
 {
     /// <summary>Release 0.1.0.</summary>
     public const int Oldest = 1;
 
-    /// <summary>Commands, options and results that Redis has got from 8.2 to 8.8.</summary>
+    /// <summary>Commands, options and results added in Redis 8.2 to 8.8.</summary>
     public const int Redis88 = 3;
 
     /// <summary>
@@ -21,97 +24,99 @@ internal static class GroupVersion
     /// </summary>
     public const int Redis88Details = 4;
 
-    /// <summary>Streams; times of a hash's fields beside the hash in snapshots (<see cref="FieldTimes"/>).</summary>
+    /// <summary>Streams, and hash field TTLs stored beside the hash in snapshots (<see cref="FieldTimes"/>).</summary>
     public const int Streams = 2;
 
-    /// <summary>Databases besides number 0 (<see cref="Entries.DatabasePayload"/>).</summary>
+    /// <summary>Databases other than 0 (<see cref="Entries.DatabasePayload"/>).</summary>
     public const int Databases = 2;
 
     /// <summary>
-    /// Following a Redis (<see cref="Entries.SourcePayload"/>) and feeding others (<see cref="Entries.FeedPayload"/>).
+    /// Replication from Redis (<see cref="Entries.SourcePayload"/>) and to Redis replicas
+    /// (<see cref="Entries.FeedPayload"/>).
     /// </summary>
     public const int Replication = 2;
 
-    /// <summary>RESTORE of what Valkey 9 or Redis 8.6 has dumped.</summary>
+    /// <summary>RESTORE accepts DUMP payloads of Valkey 9 and Redis 8.6.</summary>
     public const int NewerPayloads = 2;
 
-    /// <summary>Sets that get many members at once are made for them.</summary>
+    /// <summary>A set's encoding is chosen up front when many members are added at once.</summary>
     public const int SetForms = 2;
 
-    /// <summary>Several groups.</summary>
+    /// <summary>Sharding across several Raft groups.</summary>
     public const int Shards = 2;
 
-    /// <summary>Commands that a follower passes on although they are not about data (WAIT).</summary>
+    /// <summary>Followers forward some commands that do not access data (WAIT).</summary>
     public const int Questions = 2;
 
-    /// <summary>Entries name the user on whose behalf they run, and scripts its name in refusals.</summary>
+    /// <summary>Entries carry the caller's user name, and ACL errors in scripts include it.</summary>
     public const int CallerNames = 2;
 
-    /// <summary>Commands refuse to wait beyond the end of time.</summary>
+    /// <summary>Blocking commands reject a timeout whose deadline would overflow.</summary>
     public const int Timeouts = 2;
 
-    /// <summary>A client that waited gets from its first key that has something, not from the one that appeared.</summary>
+    /// <summary>A blocked client is served from its first non-empty key, not from the key that became ready.</summary>
     public const int FirstKeyOfWaiters = 2;
 
-    /// <summary>LREM refuses the least of all integers, which has no opposite.</summary>
+    /// <summary>LREM rejects a count of long.MinValue, which cannot be negated.</summary>
     public const int LeastCounts = 2;
 
-    /// <summary>A cluster that would follow itself ends that (<see cref="Entries.SourceStep.LeadsBack"/>).</summary>
+    /// <summary>A cluster detects and breaks a replication loop (<see cref="Entries.SourceStep.LeadsBack"/>).</summary>
     public const int Loops = 3;
 
-    /// <summary>What the followed Redis has accepted is not refused here for a limit.</summary>
+    /// <summary>Local limits do not reject writes that the upstream Redis has accepted.</summary>
     public const int SourceDecides = 3;
 
     /// <summary>
-    /// SORT … BY … LIMIT and GEOSEARCH … COUNT keep those of equal elements that Redis keeps, and replicas are told
-    /// which.
+    /// SORT … BY … LIMIT and GEOSEARCH … COUNT break ties as Redis does, and send the result to Redis replicas.
     /// </summary>
     public const int StoredTies = 3;
 
-    /// <summary>Plain replicas are told when fields of hashes expire.</summary>
+    /// <summary>Hash field expiry is sent to Redis replicas.</summary>
     public const int FieldTimesOfReplicas = 3;
 
-    /// <summary>The rest of a value that comes in pieces is refused once its beginning was removed.</summary>
+    /// <summary>The remaining chunks of a value are rejected if its first part was deleted.</summary>
     public const int WholeValues = 3;
 
-    /// <summary>Scripts pass numbers to commands in their fewest digits.</summary>
+    /// <summary>Scripts pass numbers to commands in the shortest round-trip format.</summary>
     public const int ScriptNumbers = 3;
 
     /// <summary>
-    /// Of the scripts that EVAL brings only the last ones are kept; those from before stay until SCRIPT FLUSH.
+    /// Only the most recent EVAL scripts stay cached. Scripts cached before this version stay until SCRIPT FLUSH.
     /// </summary>
     public const int RecentScripts = 3;
 
     /// <summary>
-    /// A call of a function runs what it needs of its library, not all of it: fewer of the instructions that all count.
+    /// A function call runs only the part of its library that it needs, which changes the instruction count.
     /// </summary>
     public const int LibraryParts = 3;
 
-    /// <summary>Scripts may ask about the node (INFO); the leader's answer is an entry.</summary>
+    /// <summary>Scripts may call node-local commands (INFO). The leader's reply is replicated as an entry.</summary>
     public const int NodeAnswers = 3;
 
-    /// <summary>Members that never vote: an older leader would give them a vote.</summary>
+    /// <summary>Learners. An older leader would promote them to voters.</summary>
     public const int Learners = 3;
 
-    /// <summary>Groups compare what they know of each other (<see cref="Shards.ShardAgreement"/>).</summary>
+    /// <summary>Shard groups compare their views of the topology (<see cref="Shards.ShardAgreement"/>).</summary>
     public const int ShardAgreement = 3;
 
     /// <summary>Every SCRIPT LOAD goes to the other groups, and SCRIPT FLUSH drops the scripts' versions.</summary>
     public const int ScriptFlushMarks = 4;
 
-    /// <summary>Several voters are replaced in one step: an older node cannot read that configuration.</summary>
+    /// <summary>Joint consensus. An older node cannot read a joint configuration.</summary>
     public const int JointMembers = 3;
 
-    /// <summary>Requests with a token, whose answers are kept (RAFT.ONCE).</summary>
+    /// <summary>Idempotent requests with stored replies (RAFT.ONCE).</summary>
     public const int Once = 3;
 
     /// <summary>
-    /// A token is bound to the whole request and to a script's caller, any write of a script stores its answer, and a
-    /// shorter once-retention applies to answers that are stored already.
+    /// A token is bound to the whole request and to a script's caller, a script's reply is stored after any write, and
+    /// a shorter once-retention also applies to replies that are already stored.
     /// </summary>
     public const int StrictTokens = 4;
 
-    /// <summary>Keys behind option words are found by parsing the options (<see cref="Command.ParsesKeys"/>).</summary>
+    /// <summary>
+    /// Keys that follow option keywords are found by parsing the options (<see cref="Command.ParsesKeys"/>).
+    /// </summary>
     public const int ParsedKeys = 4;
 
     /// <summary>A write to a hash removes a bounded number of its expired fields.</summary>
@@ -120,7 +125,7 @@ internal static class GroupVersion
     /// <summary>Scripts get the leader's reply to commands with <see cref="CommandTraits.NodeLocalReply"/>.</summary>
     public const int AgreedLocalReplies = 4;
 
-    /// <summary>Nodes tell each other what the page about the cluster shows (RAFT.NODE REPORT).</summary>
+    /// <summary>Nodes exchange status reports for the cluster web page (RAFT.NODE REPORT).</summary>
     public const int Reports = 3;
 
     /// <summary>
@@ -129,15 +134,15 @@ internal static class GroupVersion
     /// </summary>
     public const int PortableMath = 4;
 
-    /// <summary>A cluster knows when it was backed up, and takes a backup back.</summary>
+    /// <summary>Backups are recorded in the log and can be restored.</summary>
     public const int Backups = 3;
 
-    /// <summary>Snapshots say whose backups a cluster was restored from.</summary>
+    /// <summary>Snapshots record which cluster's backup was restored.</summary>
     public const int BackupOrigins = 4;
 
     /// <summary>
-    /// Every node answers its own clients: entries say who asked (<see cref="Entries.NamedPayload"/>), and waits outlive a
-    /// leader.
+    /// Every node replies to its own clients: entries carry a proposal id (<see cref="Entries.NamedPayload"/>), and
+    /// blocked commands survive a leader change.
     /// </summary>
     public const int Names = 3;
 
@@ -150,11 +155,13 @@ internal static class GroupVersion
     /// <summary>Requests name their user, whose permissions are checked in log order.</summary>
     public const int OrderedRights = 4;
 
-    /// <summary>What this program understands: release 0.3.0.</summary>
+    /// <summary>The highest version that this release (0.3.0) supports.</summary>
     public const int Newest = 4;
 }
 
-/// <summary>The group's version in snapshots, which a node of a release before it refuses to load.</summary>
+/// <summary>
+/// Saves the group version in snapshots. A release that does not support the version refuses to load them.
+/// </summary>
 internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-group-version";

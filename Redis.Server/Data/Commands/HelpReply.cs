@@ -4,7 +4,7 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// What a container's HELP subcommand answers: Redis's texts, from Docs/help.txt, in Redis's frame of words.
+/// The reply to a HELP subcommand: Redis's text from Docs/help.txt, with Redis's standard header and footer.
 /// </summary>
 internal static class HelpReply
 {

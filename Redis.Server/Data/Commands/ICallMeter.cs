@@ -2,24 +2,22 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>Counts the commands that scripts call, and what becomes of those that wait.</summary>
+/// <summary>Collects command statistics for calls made by scripts and for blocked commands.</summary>
 internal interface ICallMeter
 {
-    /// <summary>The time before a command runs.</summary>
+    /// <summary>The current timestamp, read before a command runs.</summary>
     long Now { get; }
 
-    /// <summary>A command ran.</summary>
-    /// <param name="command">Its row.</param>
-    /// <param name="args">Its arguments.</param>
-    /// <param name="started">What <see cref="Now"/> was before.</param>
-    /// <param name="reply">What it answered.</param>
+    /// <summary>
+    /// Records an executed command. <paramref name="started"/> is the value of <see cref="Now"/> before it ran.
+    /// </summary>
     void Ran(Command command, CommandArgs args, long started, ReadOnlySpan<byte> reply);
 
-    /// <summary>A command was not run.</summary>
+    /// <summary>Records a command that was rejected before execution.</summary>
     void Refused(Command? command, ReadOnlySpan<byte> error);
 
-    /// <summary>A command that waited has got an error, which is counted already.</summary>
-    /// <param name="command">Its row. That it ran was counted when it began to wait.</param>
-    /// <param name="isRefused">Whether its user may not call it any more.</param>
+    /// <summary>Records the failure of a blocked command. The error reply itself has already been counted.</summary>
+    /// <param name="command">The command, whose call was counted when it blocked.</param>
+    /// <param name="isRefused">Whether it failed because its user lost permission.</param>
     void FailedLate(Command command, bool isRefused);
 }

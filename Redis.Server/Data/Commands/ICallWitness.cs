@@ -2,9 +2,9 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>Sees the commands that a script calls (MONITOR).</summary>
+/// <summary>Observes the commands that a script calls, for MONITOR.</summary>
 internal interface ICallWitness
 {
-    /// <summary>A command has run, and left the script in this database.</summary>
+    /// <summary>Called after a command has run, with the script's selected database at that point.</summary>
     void Called(Command command, CommandArgs args, int database);
 }

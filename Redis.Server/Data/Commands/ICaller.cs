@@ -2,27 +2,33 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>On whose behalf a command runs that runs others, or looks at keys which its arguments do not name.</summary>
+/// <summary>
+/// The user whose permissions apply to a command that runs other commands, or reads keys that its arguments do not
+/// name.
+/// </summary>
 internal interface ICaller
 {
-    /// <summary>A hash of its name, the same on every node.</summary>
+    /// <summary>A hash of the user name, identical on every node.</summary>
     ulong NameHash { get; }
 
-    /// <summary>Whether it may run a command.</summary>
+    /// <summary>Whether the user may run the command with these arguments.</summary>
     bool May(Command command, CommandArgs args);
 
-    /// <summary>Whether it may read whatever keys the command finds.</summary>
+    /// <summary>Whether the user may run the command and read every key.</summary>
     bool MayReadAnyKey(Command command, CommandArgs args);
 
-    /// <summary>Whether it may run a command in a script: null, or what the script is told.</summary>
+    /// <summary>
+    /// Checks a command called by a script. Returns null if it is allowed, or else the error for the script.
+    /// </summary>
     string? WhyNot(Command command, CommandArgs args, IRefusalWitness? witness);
 }
 
-/// <summary>The client that a command answers, where it has to do with what was refused.</summary>
+/// <summary>The client-side view of a request's ACL errors, available only on the client's own node.</summary>
 internal interface IRefusalWitness
 {
     /// <summary>
-    /// An error that quotes an ACL rule, as the client typed it: the log has the hash of its password.
+    /// Restores the rule as the client typed it in an error that quotes an ACL rule. The log has only the password's
+    /// hash.
     /// </summary>
     string AsTyped(string error) => error;
 }

@@ -4,30 +4,34 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Delivers the late replies of commands that waited. Called on the application thread while an entry is applied, on
-/// every node, also for clients that are connected elsewhere.
+/// Delivers the deferred replies of blocked commands. Called on the apply thread of every node, even if the client is
+/// connected to another node.
 /// </summary>
 internal interface IWaiterReplies
 {
     /// <summary>
-    /// The writer for the reply to the command that entry <paramref name="waiter"/> brought: cleared, with the client's
-    /// protocol version; muted when the client is not here. Not the writer of the command being applied.
+    /// Returns an empty writer, in the client's RESP version, for the reply to the command that blocked at entry
+    /// <paramref name="waiter"/>. It is muted if the client is not on this node, and is never the writer of the entry
+    /// being applied.
     /// </summary>
     RespWriter Begin(EntryId waiter);
 
-    /// <summary>The command is refused in place of being run again. Comes before the reply.</summary>
+    /// <summary>Called before the error reply when a waiter is rejected instead of being served.</summary>
     void Refused(BlockedClient waiter)
     {
     }
 
-    /// <summary>Its node was taken for gone, and the wait is over without a reply. If it is this node, it knows better.</summary>
+    /// <summary>
+    /// The waiter was removed without a reply because its node was presumed dead. If that is this node, it can propose
+    /// the command again.
+    /// </summary>
     void Interrupted(BlockedClient waiter)
     {
     }
 
     /// <summary>
-    /// A snapshot took the place of the state. Who does not wait in it either was served meanwhile, by a reply that is
-    /// lost.
+    /// A snapshot replaced the state. A client whose waiter is missing from the snapshot was served in the meantime,
+    /// and its reply is lost.
     /// </summary>
     void StateReplaced()
     {
@@ -38,11 +42,11 @@ internal interface IWaiterReplies
     {
     }
 
-    /// <summary>It has found nothing for it, and goes on waiting: no reply is to be sent.</summary>
+    /// <summary>The command ran again but found nothing. It stays blocked, and no reply is sent.</summary>
     void GoOnWaiting()
     {
     }
 
-    /// <summary>The reply is written: send it, and go on with the client's next command.</summary>
+    /// <summary>The reply is complete: sends it, and resumes with the client's next command.</summary>
     void End(EntryId waiter);
 }

@@ -3,16 +3,17 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>A key among a command's arguments.</summary>
-/// <param name="Position">Which argument.</param>
-/// <param name="Flags">What the command does with it.</param>
+/// <param name="Position">The index of the argument.</param>
+/// <param name="Flags">How the command accesses the key.</param>
 internal readonly record struct KeyPosition(int Position, KeyFlags Flags);
 
 /// <summary>Finds the keys of a command by its key specifications (Redis's getKeysUsingKeySpecs).</summary>
 internal static class KeyFinder
 {
     /// <summary>
-    /// Adds the keys to <paramref name="keys"/>; false when the arguments do not fit the specifications. Whoever decides
-    /// what an entry does passes the group's <paramref name="version"/>, so that older members decide the same.
+    /// Adds the command's keys to <paramref name="keys"/>. Returns false if the arguments do not fit the
+    /// specifications. Callers that affect replicated state must pass the group's <paramref name="version"/>, so that
+    /// they agree with older members.
     /// </summary>
     public static bool TryFind(Command command, CommandArgs args, List<KeyPosition> keys,
         int version = GroupVersion.Newest)

@@ -8,7 +8,7 @@ internal static class KeySlot
 
     private const int Polynomial = 0x1021;
 
-    // Bytes at a time, each by a table of its own, so that no lookup waits for the one before.
+    // Slicing-by-4: each of four bytes has its own table, so the lookups do not depend on each other.
     private const int Step = 4;
 
     private static readonly ushort[] Table = BuildTable();

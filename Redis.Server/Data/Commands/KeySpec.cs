@@ -12,22 +12,22 @@ internal enum KeyFlags
     /// <summary>RW: reads and changes the value.</summary>
     ReadWrite = 1 << 1,
 
-    /// <summary>OW: writes it whatever it was.</summary>
+    /// <summary>OW: overwrites the value without reading it.</summary>
     Overwrite = 1 << 2,
 
-    /// <summary>RM: removes it.</summary>
+    /// <summary>RM: deletes the key.</summary>
     Remove = 1 << 3,
 
-    /// <summary>access: returns or uses its data.</summary>
+    /// <summary>access: returns or uses the stored data.</summary>
     Access = 1 << 4,
 
-    /// <summary>update: its data depends on the old.</summary>
+    /// <summary>update: modifies existing data.</summary>
     Update = 1 << 5,
 
-    /// <summary>insert: adds without looking at the old.</summary>
+    /// <summary>insert: adds data without changing existing data.</summary>
     Insert = 1 << 6,
 
-    /// <summary>delete: removes data of it.</summary>
+    /// <summary>delete: removes part or all of the data.</summary>
     Delete = 1 << 7,
 
     /// <summary>not_key: not a key, but routed like one (channels).</summary>
@@ -36,7 +36,7 @@ internal enum KeyFlags
     /// <summary>incomplete: the specification does not find all keys.</summary>
     Incomplete = 1 << 9,
 
-    /// <summary>variable_flags: other options, other flags.</summary>
+    /// <summary>variable_flags: the flags depend on the command's options.</summary>
     VariableFlags = 1 << 10,
 }
 
@@ -46,27 +46,27 @@ internal enum BeginSearch
     /// <summary>At a fixed position.</summary>
     Index,
 
-    /// <summary>Behind a word.</summary>
+    /// <summary>After a keyword.</summary>
     Keyword,
 
-    /// <summary>Not to be told from the arguments.</summary>
+    /// <summary>The position cannot be described by a specification.</summary>
     Unknown,
 }
 
-/// <summary>How a <see cref="KeySpec"/> goes on from its first key.</summary>
+/// <summary>How a <see cref="KeySpec"/> finds the remaining keys.</summary>
 internal enum FindKeys
 {
     /// <summary>Up to a last key, in steps.</summary>
     Range,
 
-    /// <summary>An argument says how many follow.</summary>
+    /// <summary>An argument gives the number of keys.</summary>
     KeyNum,
 
-    /// <summary>Not to be told from the arguments.</summary>
+    /// <summary>The keys cannot be described by a specification.</summary>
     Unknown,
 }
 
-/// <summary>Where some of a command's keys stand among its arguments: the key specifications of Redis 7.</summary>
+/// <summary>A Redis 7 key specification: locates some of a command's keys among its arguments.</summary>
 internal sealed record KeySpec(KeyFlags Flags, BeginSearch Begin, FindKeys Find)
 {
     /// <summary>Position of the first key (Index), or of the count (KeyNum).</summary>
@@ -75,10 +75,12 @@ internal sealed record KeySpec(KeyFlags Flags, BeginSearch Begin, FindKeys Find)
     /// <summary>The word before the first key (Keyword).</summary>
     public string Word { get; init; } = "";
 
-    /// <summary>The same as bytes.</summary>
+    /// <summary><see cref="Word"/> as ASCII bytes.</summary>
     public byte[] WordBytes => field ??= System.Text.Encoding.ASCII.GetBytes(Word);
 
-    /// <summary>Where to begin looking for the word; negative: from the end, backwards.</summary>
+    /// <summary>
+    /// The position at which the keyword search starts. A negative value searches backwards from the end.
+    /// </summary>
     public int StartFrom { get; init; }
 
     /// <summary>Range: the last key, relative to the first; negative: from the end of the arguments.</summary>
@@ -90,14 +92,14 @@ internal sealed record KeySpec(KeyFlags Flags, BeginSearch Begin, FindKeys Find)
     /// <summary>Range with LastKey -1: keys are the first 1/Limit of the rest (0 and 1: all).</summary>
     public int Limit { get; init; }
 
-    /// <summary>KeyNum: the count, relative to the position.</summary>
+    /// <summary>KeyNum: the offset of the key count from <see cref="Position"/>.</summary>
     public int CountAt { get; init; }
 
-    /// <summary>KeyNum: the first key, relative to the position.</summary>
+    /// <summary>KeyNum: the offset of the first key from <see cref="Position"/>.</summary>
     public int FirstKey { get; init; }
 }
 
-/// <summary>Makes key specifications for the rows.</summary>
+/// <summary>Factory methods for key specifications.</summary>
 internal static class Keys
 {
     /// <summary>One key at <paramref name="position"/>.</summary>
@@ -105,8 +107,8 @@ internal static class Keys
         new(flags, BeginSearch.Index, FindKeys.Range) { Position = position };
 
     /// <summary>
-    /// From <paramref name="position"/> to <paramref name="last"/> (relative; negative: from the end), every
-    /// <paramref name="step"/>.
+    /// Every <paramref name="step"/>-th argument from <paramref name="position"/> to <paramref name="last"/>, which is
+    /// relative to the first key, or to the end if negative.
     /// </summary>
     public static KeySpec Range(int position, int last, KeyFlags flags, int step = 1, int limit = 0) =>
         new(flags, BeginSearch.Index, FindKeys.Range)
@@ -118,18 +120,21 @@ internal static class Keys
         };
 
     /// <summary>
-    /// A count at <paramref name="position"/>, then that many keys, the first <paramref name="first"/> further.
+    /// A key count at <paramref name="position"/>, and that many keys starting <paramref name="first"/> arguments
+    /// later.
     /// </summary>
     public static KeySpec Counted(int position, KeyFlags flags, int first = 1, int step = 1) =>
         new(flags, BeginSearch.Index, FindKeys.KeyNum) { Position = position, FirstKey = first, Step = step };
 
-    /// <summary>One key behind <paramref name="word"/>, looked for from <paramref name="startFrom"/>.</summary>
+    /// <summary>
+    /// One key after <paramref name="word"/>, which is searched for from <paramref name="startFrom"/>.
+    /// </summary>
     public static KeySpec Behind(string word, int startFrom, KeyFlags flags) =>
         new(flags, BeginSearch.Keyword, FindKeys.Range) { Word = word, StartFrom = startFrom };
 
     /// <summary>
-    /// Keys behind <paramref name="word"/> up to <paramref name="last"/>, the first 1/<paramref name="limit"/> of the
-    /// rest (XREAD, MIGRATE).
+    /// The keys after <paramref name="word"/> up to <paramref name="last"/>, limited to the first
+    /// 1/<paramref name="limit"/> of the remaining arguments (XREAD, MIGRATE).
     /// </summary>
     public static KeySpec BehindRange(string word, int startFrom, int last, KeyFlags flags, int limit = 0) =>
         new(flags, BeginSearch.Keyword, FindKeys.Range)

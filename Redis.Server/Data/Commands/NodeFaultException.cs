@@ -1,14 +1,15 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// This node cannot do what the others do with the same entry: it has to end, or its data would differ from theirs.
+/// This node failed to apply an entry that other nodes may apply successfully. It must stop, or its state would
+/// diverge.
 /// </summary>
 internal sealed class NodeFaultException(string message, Exception? cause = null) : Exception(message, cause)
 {
-    /// <summary>Whether the node has ended for want of memory.</summary>
+    /// <summary>Whether the fault was caused by running out of memory.</summary>
     public bool IsOutOfMemory => GetBaseException() is OutOfMemoryException;
 
-    /// <summary>What an exception means that other nodes do not share.</summary>
+    /// <summary>Wraps a node-local exception with a message for the operator.</summary>
     public static NodeFaultException Of(Exception exception) => exception switch
     {
         NodeFaultException fault => fault,

@@ -1,8 +1,8 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The Redis whose commands and replies these are. Clients choose by it what they use, and scripts may store what
-/// follows from it.
+/// The Redis version that this server reports. Clients use it to select features. Scripts may store values derived from
+/// it, so it must be the same on all members.
 /// </summary>
 internal static class RedisVersion
 {
@@ -11,19 +11,19 @@ internal static class RedisVersion
     private const string First = "7.0.15";
 
     /// <summary>
-    /// What clients are told. As long as some members of the group do not know the commands of
-    /// <see cref="GroupVersion.Redis88"/>, nobody should choose them.
+    /// The version reported to clients. It stays at 7.4.1 until all members support the commands of
+    /// <see cref="GroupVersion.Redis88"/>, so that clients do not use them early.
     /// </summary>
     public static string Of(int groupVersion) => groupVersion < GroupVersion.Redis88 ? "7.4.1" : Text;
 
-    /// <summary>What scripts are told, the same on all members of a group (<see cref="GroupVersion"/>).</summary>
+    /// <summary>The version reported to scripts, which depends only on the <see cref="GroupVersion"/>.</summary>
     public static string InScripts(int groupVersion) =>
         groupVersion < GroupVersion.Streams ? First : Of(groupVersion);
 
-    /// <summary>Whether scripts find what Redis and Valkey have got since 7.0.</summary>
+    /// <summary>Whether scripts get the features that Redis and Valkey added after 7.0.</summary>
     public static bool IsPast70(string text) => text != First;
 
-    /// <summary>As REDIS_VERSION_NUM: a byte each.</summary>
+    /// <summary>Encodes a version like REDIS_VERSION_NUM: one byte each for major, minor and patch.</summary>
     public static int NumberOf(string text)
     {
         Version parts = Version.Parse(text);

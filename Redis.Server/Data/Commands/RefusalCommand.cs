@@ -3,8 +3,8 @@ using System.Text;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Replaces a command that was queued by MULTI and is no longer allowed at EXEC: it answers an error. Clients cannot
-/// call it.
+/// An internal command that replies with an error. It replaces a command that was queued by MULTI but is no longer
+/// allowed at EXEC. Clients cannot call it.
 /// </summary>
 internal static class RefusalCommand
 {
@@ -14,7 +14,7 @@ internal static class RefusalCommand
         [new("raft.refusal", 2, CommandFlags.NoScript | CommandFlags.Fast, AclCategories.None,
             (context, args) => context.Reply.Error(args[1]))];
 
-    /// <summary>The frame that answers this error.</summary>
+    /// <summary>Builds the request that replies with <paramref name="error"/>.</summary>
     public static byte[] Frame(string error) =>
         FrameRewriting.Build([Name, Encoding.Latin1.GetBytes(error)], default, 0);
 }

@@ -2,10 +2,11 @@ using Raft.Storage;
 
 namespace Redis.Server.Data;
 
-/// <summary>What the entry of a transaction says about the keys that its client watches.</summary>
-/// <param name="Attempt">0 in the transaction's first entry, then one more in each further entry.</param>
+/// <summary>The WATCH information carried by a transaction's log entry.</summary>
+/// <param name="Attempt">0 in the transaction's first entry; incremented on each retry.</param>
 /// <param name="Index">
-/// The client's node saw no change of the keys up to this log index. From attempt 1 on, it is the previous attempt's.
+/// The log index up to which the client's node saw no change to the keys. On a retry, it is the index of the previous
+/// attempt.
 /// </param>
 /// <param name="EarliestExpiry">See <see cref="WatchSet.EarliestExpiry"/>.</param>
 /// <param name="Keys">See <see cref="WatchSet.EncodeKeys"/>.</param>
@@ -20,36 +21,34 @@ internal enum WatchVerdict
     /// <summary>EXEC answers null.</summary>
     Changed,
 
-    /// <summary>The entry does nothing. The client's node aborts the transaction or proposes the next attempt.</summary>
+    /// <summary>The entry is a no-op. The client's node aborts the transaction or proposes it again.</summary>
     Undecided,
 }
 
-/// <summary>
-/// Decides, alike on every node, whether a transaction that depends on WATCH runs.
-/// </summary>
+/// <summary>Decides, identically on every node, whether a transaction that depends on WATCH runs.</summary>
 /// <remarks>
 /// <para>
-/// Only the client's node tracks the watched keys, and only as far as it has applied the log. Other entries can be
-/// ordered between that index and the transaction's entry. Predicting their effects misses changes or invents them: a
-/// script or a served BLMOVE writes keys that its entry does not name.
+/// Only the client's node tracks the watched keys, and only up to its applied index. Other entries can be ordered
+/// between that index and the transaction's entry. Their effects cannot be predicted, because a script or a served
+/// BLMOVE writes keys that its entry does not name.
 /// </para>
 /// <para>
-/// So the entry carries the keys and that index. If it directly follows the index, nothing can have changed, and it
-/// runs. Otherwise it does nothing but make all nodes watch the keys from here on. The client's node has tracked them
-/// up to this entry: it either knows of a change and answers null, or proposes the transaction again, which then runs
-/// exactly if the replicated watch is still intact.
+/// The entry therefore carries the keys and that index. If it directly follows the index, nothing can have changed and
+/// the transaction runs. Otherwise the entry only makes all nodes start watching the keys. The client's node has
+/// tracked them up to this entry: if it saw a change, EXEC replies null. If not, it proposes the transaction again,
+/// which runs if and only if the replicated watch is still intact.
 /// </para>
 /// </remarks>
 internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
 {
-    /// <summary>Milliseconds of cluster time after which a watch that no further attempt has used is dropped.</summary>
+    /// <summary>Milliseconds of cluster time after which an unused replicated watch is dropped.</summary>
     public const long Lifetime = 10_000;
 
-    // A cluster so slow that the watch expires before each attempt aborts the transaction in the end.
+    // Bounds the retries when the cluster is so slow that the watch expires before each attempt.
     private const int MaxAttempts = 5;
     private const string Field = "raft-watches";
 
-    // By the index of the entry that began them, which is also the order of their deadlines.
+    // Keyed by the index of the entry that created the watch, which is also deadline order.
     private readonly SortedDictionary<long, (long Deadline, WatchSet Keys)> _watches = [];
     private readonly HashSet<long> _changed = [];
     private long _nextDeadline = long.MaxValue;
@@ -57,7 +56,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
     /// <summary>Number of intact watches.</summary>
     public int Count => _watches.Count;
 
-    /// <summary>Decides about the entry that is being applied.</summary>
+    /// <summary>Decides whether the transaction in the current entry runs.</summary>
     public WatchVerdict Decide(in WatchClause clause)
     {
         bool isIntact = clause.Attempt > 0 && !_changed.Contains(clause.Index) && Remove(clause.Index);

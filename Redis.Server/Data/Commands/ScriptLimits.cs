@@ -1,11 +1,13 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// What a script may use. The leader decides it for each entry, so that all replicas stop a script at the same place.
+/// The resource limits of a script. They are fixed per entry, so that all replicas abort a script at the same point.
 /// </summary>
-/// <param name="Instructions">Instructions of Lua, and what functions of ours count as.</param>
-/// <param name="Memory">Bytes of Lua's objects, beyond what is there when the script begins.</param>
-/// <param name="IsOutOfMemory">Whether the data exceeded maxmemory when the leader took the request.</param>
+/// <param name="Instructions">
+/// The budget of Lua instructions, including the cost charged for built-in functions.
+/// </param>
+/// <param name="Memory">The bytes of Lua memory allowed beyond the amount in use when the script starts.</param>
+/// <param name="IsOutOfMemory">Whether the data exceeded maxmemory when the request was accepted.</param>
 internal readonly record struct ScriptLimits(long Instructions, long Memory, bool IsOutOfMemory)
 {
     public const long DefaultInstructions = 200_000_000;

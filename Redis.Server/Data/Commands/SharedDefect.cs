@@ -1,13 +1,13 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// Tells what ends a command on every node from what ends it on this one. All nodes meet a defect of the program at the
-/// same entry and in the same place, so the cluster goes on with it. After anything else, such as a full memory, this
-/// node would hold other data than the others: it has to end.
+/// Distinguishes deterministic exceptions from node-local ones. A bug in a command throws at the same point on every
+/// node, so their states stay equal and the cluster can continue. After any other exception, such as out of memory,
+/// this node may have diverged and must stop.
 /// </summary>
 internal static class SharedDefect
 {
-    // Exactly these: types derived from them tell of the system (PlatformNotSupportedException) or of a node that ends
+    // Exact types only: derived types can indicate a platform problem (PlatformNotSupportedException) or a shutdown
     // (ObjectDisposedException).
     private static readonly HashSet<Type> Types =
     [
@@ -20,7 +20,9 @@ internal static class SharedDefect
         typeof(System.Runtime.CompilerServices.SwitchExpressionException),
     ];
 
-    /// <summary>Whether the exception, and whatever caused it, comes from the entry and the data alone.</summary>
+    /// <summary>
+    /// Whether the exception and all its inner exceptions depend only on the entry and the replicated state.
+    /// </summary>
     public static bool Is(Exception exception)
     {
         for (Exception? cause = exception; cause is not null; cause = cause.InnerException)

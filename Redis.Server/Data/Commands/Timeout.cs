@@ -2,14 +2,17 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>The time-out argument of commands that wait: seconds, with fractions; 0 waits for ever.</summary>
+/// <summary>Parses the timeout of a blocking command: fractional seconds, where 0 blocks forever.</summary>
 internal static class Timeout
 {
-    /// <summary>The cluster time at which the wait ends; long.MaxValue: never. False after an error reply.</summary>
+    /// <summary>
+    /// Computes the deadline in cluster time; long.MaxValue means none. On invalid input, writes an error reply and
+    /// returns false.
+    /// </summary>
     public static bool TryParse(CommandContext context, ReadOnlySpan<byte> argument, out long deadline)
     {
         deadline = long.MaxValue;
-        // A command that is run again has its deadline already.
+        // A blocked command that is being served already has its deadline.
         if (context.Waiting.IsServing)
             return true;
         if (!LongDouble.TryParse(argument, out LongDouble seconds))
@@ -37,7 +40,7 @@ internal static class Timeout
         return true;
     }
 
-    /// <summary>As <see cref="TryParse"/>, from whole milliseconds (XREAD).</summary>
+    /// <summary>Like <see cref="TryParse"/>, for a timeout in whole milliseconds (XREAD).</summary>
     public static bool TryParseMilliseconds(CommandContext context, ReadOnlySpan<byte> argument, out long deadline)
     {
         deadline = long.MaxValue;

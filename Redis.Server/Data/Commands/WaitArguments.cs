@@ -2,18 +2,17 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>What WAIT and WAITAOF are called with.</summary>
-/// <param name="IsAof">It is WAITAOF, which also tells of this node.</param>
-/// <param name="Local">1: this node has to have it on disk.</param>
-/// <param name="Others">As many others.</param>
-/// <param name="Timeout">In milliseconds; 0: for ever.</param>
+/// <summary>The arguments of WAIT and WAITAOF.</summary>
+/// <param name="IsAof">Whether the command is WAITAOF, whose reply also covers the local node.</param>
+/// <param name="Local">1 if the local node must have persisted the writes; otherwise 0.</param>
+/// <param name="Others">The number of replicas that must acknowledge the writes.</param>
+/// <param name="Timeout">The timeout in milliseconds; 0 waits forever.</param>
 internal readonly record struct WaitArguments(bool IsAof, long Local, long Others, long Timeout)
 {
-    /// <summary>False after an error reply.</summary>
-    /// <param name="args">Of the command.</param>
-    /// <param name="now">The time at which it begins to wait, in milliseconds.</param>
-    /// <param name="reply">For errors.</param>
-    /// <param name="wanted">What it says.</param>
+    /// <summary>
+    /// Parses the arguments. On invalid input, writes an error reply and returns false. <paramref name="now"/> is the
+    /// current time in milliseconds, used to reject a deadline that would overflow.
+    /// </summary>
     public static bool TryParse(CommandArgs args, long now, RespWriter reply, out WaitArguments wanted)
     {
         wanted = default;
@@ -49,7 +48,7 @@ internal readonly record struct WaitArguments(bool IsAof, long Local, long Other
         return false;
     }
 
-    /// <summary>Replies how many nodes have it on disk.</summary>
+    /// <summary>Replies with the number of nodes that have persisted the writes.</summary>
     public void Reply(RespWriter reply, bool isLocal, int others)
     {
         if (IsAof)

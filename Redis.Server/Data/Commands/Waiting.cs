@@ -3,10 +3,10 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>Why a wait ends without a result.</summary>
+/// <summary>Why a blocked client is unblocked without being served.</summary>
 internal enum UnblockReason : byte
 {
-    /// <summary>CLIENT UNBLOCK … TIMEOUT: as if its time had passed.</summary>
+    /// <summary>CLIENT UNBLOCK … TIMEOUT: replies as if the timeout had expired.</summary>
     TimedOut = 0,
 
     /// <summary>CLIENT UNBLOCK … ERROR.</summary>
@@ -15,14 +15,29 @@ internal enum UnblockReason : byte
     /// <summary>The client has disconnected.</summary>
     Disconnected = 2,
 
-    /// <summary>Its user may not do so any more: it goes on waiting, and is refused when its turn comes.</summary>
+    /// <summary>
+    /// The user lost permission. The client stays blocked, and gets an error when it would be served.
+    /// </summary>
     Refused = 3,
 }
 
-/// <summary>
-/// Lets commands wait in the replicated state, and ends their waits. A command that finds nothing registers itself.
-/// When one of its keys appears it runs again, after the command or transaction that made the key.
-/// </summary>
+/// <summary>Implements blocking commands (BLPOP, XREAD BLOCK, …) in the replicated state machine.</summary>
+/// <remarks>
+/// <para>
+/// Serving a blocked client changes data, so all nodes must serve the same client at the same log position, or they
+/// would diverge. Waiters are therefore replicated state, identified by the entry that blocked, and their deadlines are
+/// in cluster time.
+/// </para>
+/// <para>
+/// A command that finds no data calls <see cref="TryWait"/>. Before each entry, <see cref="BeginEntry"/> times out
+/// expired waiters. After it, <see cref="EndEntry"/> runs the waiters of keys that became ready, in arrival order.
+/// </para>
+/// <para>
+/// Disconnects and CLIENT UNBLOCK are log entries too. After an election, waiters are suspended until their node
+/// confirms them (<see cref="BeginTerm"/>), so that an element is not popped for a client that left while there was no
+/// leader.
+/// </para>
+/// </remarks>
 internal sealed class Waiting
 {
     private readonly CommandContext _context;
@@ -37,34 +52,31 @@ internal sealed class Waiting
     }
 
     /// <summary>
-    /// Where late replies go. Null: there is no way to deliver them, so nothing waits. The same on every replica.
+    /// Delivers deferred replies. If null, no command blocks. It must be set on all replicas or on none.
     /// </summary>
     public IWaiterReplies? Replies { get; set; }
 
-    /// <summary>The run of the node whose client asked for the entry that is applied; 0: not known.</summary>
+    /// <summary>The session id of the node that proposed the current entry; 0 if unknown.</summary>
     public long Run { get; set; }
 
-    /// <summary>When a command that waited before gives up; 0: the command says it.</summary>
+    /// <summary>The original deadline of a resumed command; 0 to use the command's own timeout.</summary>
     public long ResumedDeadline { get; set; }
 
-    /// <summary>
-    /// Whether the command just run waits: it has not been answered, and will be through <see cref="Replies"/>.
-    /// </summary>
+    /// <summary>Whether the last command blocked. Its reply will be delivered through <see cref="Replies"/>.</summary>
     public bool IsWaiting { get; private set; }
 
-    /// <summary>Whether a waiting command is being run again.</summary>
+    /// <summary>Whether a blocked command is being run again.</summary>
     public bool IsServing => _servedKey != null;
 
     /// <summary>
-    /// Whether a command may take from <paramref name="key"/>: from any, as since Redis 7.2. With members of release
-    /// 0.1.0, when it runs again, only from the one that appeared.
+    /// Whether the current command may pop from <paramref name="key"/>. As in Redis 7.2, any key is allowed. While the
+    /// group has members of release 0.1.0, a blocked command may pop only from the key that became ready.
     /// </summary>
     public bool MayTake(ReadOnlySpan<byte> key) => _servedKey == null
         || _context.Version >= GroupVersion.FirstKeyOfWaiters || key.SequenceEqual(_servedKey);
 
     /// <summary>
-    /// The command found nothing and waits. False where nothing may wait, inside MULTI and scripts: answer as after a
-    /// time-out.
+    /// Blocks the current command. Returns false inside MULTI and scripts, where the caller must reply as on a timeout.
     /// </summary>
     public bool TryWait(
         CommandArgs args, int firstKey, int keyCount, RedisType type, long deadline, bool movesOn = false,
@@ -85,7 +97,9 @@ internal sealed class Waiting
         return true;
     }
 
-    /// <summary>An entry begins: ends the waits whose time has passed.</summary>
+    /// <summary>
+    /// Called before each entry: times out expired waiters, and wakes those that can now claim stream entries.
+    /// </summary>
     public void BeginEntry()
     {
         IsWaiting = false;
@@ -107,7 +121,7 @@ internal sealed class Waiting
     }
 
     /// <summary>
-    /// An entry ends: serves clients that wait for keys that appeared, and for keys that serving them made.
+    /// Called after each entry: serves the waiters of ready keys, including keys that become ready while serving.
     /// </summary>
     public void EndEntry()
     {
@@ -132,7 +146,7 @@ internal sealed class Waiting
     }
 
     /// <summary>
-    /// Ends the wait of entry <paramref name="id"/>'s command, if it still waits: answers whether it did.
+    /// Unblocks the command that blocked at entry <paramref name="id"/>. Returns false if it is no longer blocked.
     /// </summary>
     public bool Unblock(EntryId id, UnblockReason reason)
     {
@@ -146,7 +160,7 @@ internal sealed class Waiting
     }
 
     /// <summary>
-    /// A waiter's command gets this error instead of being run again; empty: it is run after all.
+    /// Makes a waiter fail with <paramref name="error"/> when it would be served. An empty error lifts the refusal.
     /// </summary>
     public void Refuse(EntryId id, ReadOnlySpan<byte> error)
     {
@@ -154,7 +168,7 @@ internal sealed class Waiting
             client.Refusal = error.ToArray();
     }
 
-    /// <summary>Ends the waits for which <paramref name="reason"/> returns an error, which their clients get.</summary>
+    /// <summary>Fails each waiter for which <paramref name="reason"/> returns an error.</summary>
     public void EndWhere(Func<BlockedClient, string?> reason)
     {
         foreach (BlockedClient client in _clients.InOrderOfArrival.ToArray())
@@ -164,17 +178,17 @@ internal sealed class Waiting
         }
     }
 
-    /// <summary>The same request waits again, for another client.</summary>
+    /// <summary>Fails a waiter whose request was retried with the same token. The retry takes its place.</summary>
     public void Supersede(BlockedClient client) =>
         End(client, static reply => reply.Error("UNBLOCKED the same request was sent again"u8));
 
-    /// <summary>Ends all waits, because the state is another one now.</summary>
+    /// <summary>Fails all waiters, because the state has been replaced.</summary>
     public void UnblockAll() => Unblock(static _ => true);
 
     /// <summary>
-    /// The first entry of a new leader is applied. Waiters that name no node (release 0.1.0) were clients of the old
-    /// leader, and end. The others are suspended until their nodes confirm them: a client may have left while there was
-    /// no leader to remove its waiter, and a push that was queued meanwhile would overtake the removal.
+    /// Called at the first entry of a new leader. Waiters without a node id (release 0.1.0) were clients of the old
+    /// leader, and fail. The others are suspended until their nodes confirm them: a client may have disconnected while
+    /// there was no leader to remove its waiter, and a push queued in the meantime would overtake the removal.
     /// </summary>
     public void BeginTerm()
     {
@@ -188,10 +202,10 @@ internal sealed class Waiting
         Replies!.Suspended();
     }
 
-    /// <summary>Ends the waits of a node's clients, except those of its current run, which are confirmed.</summary>
-    /// <param name="node">The node.</param>
-    /// <param name="except">Its current run; 0 if the node is gone.</param>
-    /// <param name="refusal">Why a waiter's keys cannot be changed now; null if nothing restricts that.</param>
+    /// <summary>Removes a node's waiters from earlier sessions, and confirms those of its current session.</summary>
+    /// <param name="node">The node id.</param>
+    /// <param name="except">The node's current session id; 0 if the node is gone.</param>
+    /// <param name="refusal">Returns an error if a waiter's keys cannot be changed now; null to skip the check.</param>
     public void EndRuns(int node, long except, Func<BlockedClient, string?>? refusal = null)
     {
         foreach (BlockedClient client in _clients.InOrderOfArrival
@@ -203,7 +217,7 @@ internal sealed class Waiting
 
         bool IsConfirmed(BlockedClient client) => client.IsSuspended && client.Run == except;
 
-        // A key that appeared during the suspension may have been locked since, to move to another group.
+        // A key that became ready during the suspension may since have been locked for slot migration.
         if (refusal is not null)
             EndWhere(client => IsConfirmed(client) ? refusal(client) : null);
 

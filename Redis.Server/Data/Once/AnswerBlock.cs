@@ -2,20 +2,24 @@ using System.Buffers.Binary;
 
 namespace Redis.Server.Data;
 
-/// <summary>Records of <see cref="OnceAnswers"/>, one behind the other, and where the one of a token stands.</summary>
+/// <summary>
+/// An append-only block of <see cref="OnceAnswers"/> records, with an open-addressing hash index by token.
+/// </summary>
 internal sealed class AnswerBlock
 {
-    /// <summary>The largest but for one that has a single record: a place takes 16 bits.</summary>
+    /// <summary>
+    /// The maximum block size, limited by the 16-bit offsets in the index. A larger record gets a block of its own.
+    /// </summary>
     public const int MostBytes = (1 << PlaceBits) * Unit;
 
-    /// <summary>Records begin at a multiple of it.</summary>
+    /// <summary>The alignment of records, in bytes.</summary>
     public const int Unit = 8;
 
-    // Few records are so short. A block with more is full before its bytes are.
+    // Block bytes per index slot. Few records are this short; a block of such records fills its index first.
     private const int BytesASlot = 40;
     private const int PlaceBits = 16;
 
-    // The upper 48 bits of a token's hash, and one more than the place of its record.
+    // Each slot holds the upper 48 bits of a token's hash and the record's offset in units, plus one. 0 means empty.
     private readonly ulong[] _slots;
 
     public AnswerBlock(int size)
@@ -26,24 +30,24 @@ internal sealed class AnswerBlock
 
     public byte[] Bytes { get; }
 
-    /// <summary>Bytes of its records.</summary>
+    /// <summary>The number of bytes in use.</summary>
     public int Length { get; private set; }
 
-    /// <summary>Number of them.</summary>
+    /// <summary>The number of records.</summary>
     public int Count { get; private set; }
 
-    /// <summary>When all of them are due.</summary>
+    /// <summary>The latest expiry time of any record in the block.</summary>
     public long Until { get; private set; }
 
     public long MemoryBytes => HeapSize.Array(Bytes.Length) + HeapSize.Array(_slots.Length * sizeof(ulong));
 
     public ReadOnlyMemory<byte> Records => Bytes.AsMemory(0, Length);
 
-    /// <summary>Room for the next record; empty if there is not so much.</summary>
+    /// <summary>Returns the space for the next record; empty if the block or its index is full.</summary>
     public Span<byte> Room(int length) =>
         Bytes.Length - Length >= length && Count <= _slots.Length / 8 * 7 ? Bytes.AsSpan(Length, length) : default;
 
-    /// <summary>A record was written there.</summary>
+    /// <summary>Indexes the record that was just written to the span returned by <see cref="Room"/>.</summary>
     public void Add(int length, ulong hash, long until)
     {
         int slot = HomeOf(hash);
@@ -72,10 +76,10 @@ internal sealed class AnswerBlock
         Until = time;
     }
 
-    /// <summary>Brings the place where a token is looked for first into the processor's cache.</summary>
+    /// <summary>Prefetches the token's first index slot into the CPU cache.</summary>
     public void Prefetch(ulong hash) => Data.Prefetch.Struct(ref _slots[HomeOf(hash)]);
 
-    /// <summary>The latest record of a token.</summary>
+    /// <summary>Finds the newest record of a token.</summary>
     public bool TryFind(ReadOnlySpan<byte> token, ulong hash, out OnceAnswer answer)
     {
         answer = default;
@@ -92,7 +96,10 @@ internal sealed class AnswerBlock
         return answer.Length > 0;
     }
 
-    /// <summary>Adds the tokens in some of its slots to a filter. False: there are no more.</summary>
+    /// <summary>
+    /// Adds the tokens in the next <paramref name="count"/> index slots to a filter. Returns false when no slots
+    /// remain.
+    /// </summary>
     public bool TellOf(ref int slot, int count, TokenFilter filter)
     {
         Span<ulong> slots = _slots.AsSpan(slot, Math.Min(count, _slots.Length - slot));

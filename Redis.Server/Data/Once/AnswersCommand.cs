@@ -2,9 +2,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>
-/// RAFT.ANSWERS records: what another group has answered to requests with a token, whose slots come here.
-/// </summary>
+/// <summary>RAFT.ANSWERS records: imports the stored RAFT.ONCE replies for slots that migrate to this group.</summary>
 internal static class AnswersCommand
 {
     public static Command Row { get; } = new("raft.answers", 2,

@@ -4,8 +4,8 @@ using System.Text;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The OOM error. It names stored answers where they matter, because deleting keys does not free them. The figure is
-/// this node's own, so the error must not be stored or given to a script.
+/// Builds the OOM error. If stored RAFT.ONCE replies use significant memory the error says so, because deleting keys
+/// does not free them. The byte count is node-local, so the error must not be stored or passed to a script.
 /// </summary>
 internal static class MemoryRefusal
 {
@@ -13,7 +13,7 @@ internal static class MemoryRefusal
 
     private static readonly byte[] Plain = [(byte)'-', .. Errors.OutOfMemory, .. "\r\n"u8];
 
-    /// <summary>The complete reply. Any thread.</summary>
+    /// <summary>Returns the complete RESP error. Thread-safe.</summary>
     public static byte[] Of(Databases databases)
     {
         long answers = databases.Answers.MemoryBytes;

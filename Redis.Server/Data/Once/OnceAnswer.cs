@@ -2,20 +2,20 @@ using System.Buffers.Binary;
 
 namespace Redis.Server.Data;
 
-/// <summary>A record of <see cref="OnceAnswers"/>.</summary>
+/// <summary>A view of one stored reply in <see cref="OnceAnswers"/>.</summary>
 internal readonly ref struct OnceAnswer
 {
     private readonly ReadOnlySpan<byte> _record;
 
-    /// <param name="record">Its bytes up to the end of the answer.</param>
-    /// <param name="length">How many it takes.</param>
+    /// <param name="record">The record's bytes, without padding.</param>
+    /// <param name="length">The record's size, including padding.</param>
     public OnceAnswer(ReadOnlySpan<byte> record, int length)
     {
         _record = record;
         Length = length;
     }
 
-    /// <summary>How many bytes it takes; 0: there is no record.</summary>
+    /// <summary>The record's size including padding; 0 if there is no record.</summary>
     public int Length { get; }
 
     public long Until => BinaryPrimitives.ReadInt64LittleEndian(_record);
@@ -24,11 +24,11 @@ internal readonly ref struct OnceAnswer
 
     public int Slot => BinaryPrimitives.ReadInt16LittleEndian(_record[20..]);
 
-    /// <summary>Of RESP.</summary>
+    /// <summary>The RESP version of the reply.</summary>
     public int Version => _record[22];
 
     public ReadOnlySpan<byte> Token => _record.Slice(24, _record[23]);
 
-    /// <summary>What was answered, in RESP.</summary>
+    /// <summary>The RESP-encoded reply.</summary>
     public ReadOnlySpan<byte> Answer => _record[(24 + _record[23])..];
 }

@@ -2,19 +2,22 @@ using System.Buffers.Binary;
 
 namespace Redis.Server.Data;
 
-/// <summary>
-/// What requests with a token were answered, for as long as they may come again. Records stand one behind the other in
-/// append-only blocks, so a snapshot needs no copy of them, and a block goes when all of it is due. Nearly all
-/// tokens are new, which a filter tells; one that may have come is looked for in the blocks, the latest first.
-/// </summary>
+/// <summary>Stores the replies to requests with an idempotency token until their retention ends.</summary>
 /// <remarks>
-/// A record, in snapshots too: until when it is kept (8 bytes), the request's sum (8), length of the answer (4, little
-/// endian as all), slot of its first key (2; -1: none), version of RESP (1), length of the token (1), token, answer,
-/// zeros up to a multiple of 8 bytes.
+/// <para>
+/// Records are appended to blocks, so a snapshot can reference them without copying. A block is freed when all its
+/// records have expired. Most tokens are new, and a Bloom filter rules them out; the others are searched in the blocks,
+/// newest first.
+/// </para>
+/// <para>
+/// Record layout, in memory and in snapshots (little-endian): expiry time (8 bytes), request fingerprint (8), reply
+/// length (4), hash slot of the first key (2; -1 if none), RESP version (1), token length (1), token, reply, zero
+/// padding to a multiple of 8 bytes.
+/// </para>
 /// </remarks>
 internal sealed class OnceAnswers
 {
-    /// <summary>The longest token.</summary>
+    /// <summary>The maximum length of a token.</summary>
     public const int MostTokenBytes = byte.MaxValue;
 
     private const int HeaderSize = 24;
@@ -22,32 +25,33 @@ internal sealed class OnceAnswers
     private const int FewestTokens = 1024;
     private const int MostTokens = 1 << 30;
 
-    // How much of the next filter is made at a time, and for how many new tokens.
+    // The filter is rebuilt incrementally: SlotsAStep index slots for every TokensAStep new tokens.
     private const int SlotsAStep = 64;
     private const int TokensAStep = 8;
 
-    // From the first on.
+    // Oldest first.
     private readonly List<AnswerBlock> _blocks = [];
     private AnswerBlock? _first;
     private AnswerBlock? _latest;
     private TokenFilter? _filter;
 
-    // What is to take the filter's place. It knows new tokens, those of so many blocks, and of the next up to a slot.
+    // The filter being rebuilt. It contains all tokens added since the rebuild began, the first _nextBlocks blocks, and
+    // the following block up to _nextSlot.
     private TokenFilter? _next;
     private int _nextBlocks;
     private int _nextSlot;
     private long _memoryBytes;
 
-    /// <summary>Number of answers, some of which may be due.</summary>
+    /// <summary>The number of stored replies, including expired ones that have not been freed yet.</summary>
     public int Count { get; private set; }
 
-    /// <summary>Any thread.</summary>
+    /// <summary>The memory used by blocks and filters. Readable from any thread.</summary>
     public long MemoryBytes => Volatile.Read(ref _memoryBytes);
 
-    /// <summary>When the next block falls due; long.MaxValue: there is none.</summary>
+    /// <summary>When the oldest block expires; long.MaxValue if there are no blocks.</summary>
     public long EarliestExpiry => _first?.Until ?? long.MaxValue;
 
-    /// <summary>Brings the places where a token is looked for into the processor's cache.</summary>
+    /// <summary>Prefetches the filter words and the index slot of a token into the CPU cache.</summary>
     public void Prefetch(ulong hash)
     {
         _filter?.Prefetch(hash);
@@ -55,11 +59,10 @@ internal sealed class OnceAnswers
         _latest?.Prefetch(hash);
     }
 
-    /// <summary>The answer that a token has got, unless it is due.</summary>
-    /// <param name="token">The token.</param>
-    /// <param name="hash">Its hash.</param>
-    /// <param name="now">Cluster time.</param>
-    /// <param name="answer">Its latest answer, due or not.</param>
+    /// <summary>
+    /// Finds the newest reply stored for a token. Returns false if there is none, or if it has expired at cluster time
+    /// <paramref name="now"/>.
+    /// </summary>
     public bool TryFind(ReadOnlySpan<byte> token, ulong hash, long now, out OnceAnswer answer)
     {
         answer = default;
@@ -75,7 +78,7 @@ internal sealed class OnceAnswers
         return false;
     }
 
-    /// <summary>Keeps an answer until a time, in place of the one that the token had.</summary>
+    /// <summary>Stores a reply until the given time. It supersedes any earlier reply for the token.</summary>
     public void Add(in OnceRequest request, ReadOnlySpan<byte> answer, long until)
     {
         int length = LengthOf(request.Token.Length, answer.Length);
@@ -101,7 +104,7 @@ internal sealed class OnceAnswers
             RenewFilter();
     }
 
-    /// <summary>Forgets the first answers, a block of them, if all of it is due.</summary>
+    /// <summary>Frees the oldest block if all its records have expired.</summary>
     public void ExpireDue(long now)
     {
         if (EarliestExpiry >= now)
@@ -123,10 +126,10 @@ internal sealed class OnceAnswers
         }
     }
 
-    /// <summary>Lets all answers expire at <paramref name="time"/> at the latest, which is in the future.</summary>
+    /// <summary>Caps the expiry time of all records at <paramref name="time"/>, which must be in the future.</summary>
     /// <remarks>
-    /// A snapshot in progress may see the new times early. That changes nothing for a node that loads it: the entries
-    /// up to this one are older than <paramref name="time"/>, and this one sets the same times again.
+    /// A snapshot in progress may see the new times early. That is harmless for a node that loads it: the entries up to
+    /// the current one are older than <paramref name="time"/>, and replaying the current one sets the same times again.
     /// </remarks>
     public void ExpireBy(long time)
     {
@@ -140,10 +143,10 @@ internal sealed class OnceAnswers
             ExpireDue(long.MaxValue);
     }
 
-    /// <summary>All records as they are now: what is added later goes behind them.</summary>
+    /// <summary>Returns a point-in-time view of all records. Later appends do not affect it.</summary>
     public Queue<ReadOnlyMemory<byte>> Blocks() => new(_blocks.Select(static block => block.Records));
 
-    /// <summary>Adds the answers that are not due to the digest of a member's state.</summary>
+    /// <summary>Adds the unexpired replies to the digest of a member's state.</summary>
     public void AddTo(ref Digest digest, long now)
     {
         Dictionary<ulong, Digest> latest = [];
@@ -170,7 +173,9 @@ internal sealed class OnceAnswers
             digest.AddUnordered(one);
     }
 
-    /// <summary>Adds records of a snapshot or of another group; false, and none, if they are damaged.</summary>
+    /// <summary>
+    /// Adds records from a snapshot or another group. If any is malformed, adds none and returns false.
+    /// </summary>
     public bool TryLoad(ReadOnlySpan<byte> records)
     {
         for (ReadOnlySpan<byte> left = records; !left.IsEmpty;)
@@ -199,7 +204,7 @@ internal sealed class OnceAnswers
             BinaryPrimitives.WriteInt64LittleEndian(records, change(First(records).Until));
     }
 
-    /// <summary>The first of some records; one of length 0 where there is none.</summary>
+    /// <summary>Reads the first record. Its length is 0 if it is truncated or malformed.</summary>
     public static OnceAnswer First(ReadOnlySpan<byte> records)
     {
         int answer = BinaryPrimitives.ReadInt32LittleEndian(records[16..]);
@@ -211,7 +216,7 @@ internal sealed class OnceAnswers
     private static int LengthOf(int token, int answer) =>
         checked(HeaderSize + token + answer + AnswerBlock.Unit - 1) & -AnswerBlock.Unit;
 
-    /// <summary>A new block with room for a record.</summary>
+    /// <summary>Starts a new block that can hold a record of the given length.</summary>
     private AnswerBlock Begin(int length)
     {
         int size = Math.Clamp(2 * (_latest?.Bytes.Length ?? 0), FirstBlock, AnswerBlock.MostBytes);
@@ -225,7 +230,9 @@ internal sealed class OnceAnswers
         return _latest;
     }
 
-    /// <summary>Makes another filter bit by bit, so that no entry has to wait while millions of tokens are added.</summary>
+    /// <summary>
+    /// Advances the filter rebuild by one step, so that no single entry has to add millions of tokens.
+    /// </summary>
     private void RenewFilter()
     {
         if (_next is null)

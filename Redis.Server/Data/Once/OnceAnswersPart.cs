@@ -1,8 +1,8 @@
 namespace Redis.Server.Data;
 
 /// <summary>
-/// The answers to requests with a token in snapshots, each block a field. There may be gigabytes of them, so
-/// <see cref="SnapshotView"/> writes them bit by bit behind the keys.
+/// Restores the stored RAFT.ONCE replies from a snapshot, which has one field per block. <see cref="Save"/> is empty
+/// because the replies may take gigabytes: <see cref="SnapshotView"/> writes them incrementally after the keys.
 /// </summary>
 internal sealed class OnceAnswersPart(Databases databases) : ISnapshotPart
 {

@@ -5,18 +5,19 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Data;
 
 /// <summary>
-/// RAFT.ONCE token command …: a request that takes effect once, however often it comes. It stands in the log as it
-/// came, and what runs it looks at the command inside. With a token alone it stands among those of a transaction.
+/// RAFT.ONCE token command …: makes a request idempotent (see <see cref="OnceRuns"/>). The request is logged
+/// unmodified, and unwrapped when it is applied. Inside a transaction, RAFT.ONCE with only a token applies to the whole
+/// transaction.
 /// </summary>
 internal static class OnceCommand
 {
-    /// <summary>The arguments of a request before the command inside.</summary>
+    /// <summary>The number of arguments before the inner command.</summary>
     public const int HeadWords = 2;
 
-    // Beyond this only the beginning and the end of the arguments count for OnceSum.Legacy.
+    // For longer arguments, OnceSum.Legacy covers only the beginning and the end.
     private const int MostSummed = 32 * 1024;
 
-    /// <summary>Whoever may run the command inside may run this: it needs no right of its own.</summary>
+    /// <summary>RAFT.ONCE needs no ACL permission of its own; the inner command is checked instead.</summary>
     public static Command Row { get; } = new("raft.once", -HeadWords,
         CommandFlags.Write | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.MovableKeys
             | CommandFlags.NoMandatoryKeys | CommandFlags.Fast,
@@ -26,19 +27,22 @@ internal static class OnceCommand
         Since = GroupVersion.Once,
     };
 
-    /// <summary>Whether there is another command inside.</summary>
+    /// <summary>Whether the request is a RAFT.ONCE that wraps another command.</summary>
     public static bool Carries(Command? command, CommandArgs args) => command == Row && args.Count > HeadWords;
 
-    /// <summary>The command inside, or the arguments themselves.</summary>
+    /// <summary>The arguments of the inner command, or <paramref name="args"/> if nothing is wrapped.</summary>
     public static CommandArgs Proper(Command? command, CommandArgs args) =>
         Carries(command, args) ? args.From(HeadWords) : args;
 
-    /// <summary>The request in the words of the log, whatever rename-command makes of them here.</summary>
+    /// <summary>
+    /// Builds the request for the log, using the original command names regardless of rename-command.
+    /// </summary>
     public static byte[] Build(ReadOnlySpan<byte> token, Command command, CommandArgs inside) =>
         FrameRewriting.Build([Row.OwnName, token.ToArray(), command.OwnName], inside, 1);
 
     /// <summary>
-    /// Tells requests apart. EVALSHA is the same as EVAL with that script: clients try one after the other.
+    /// Computes a command's fingerprint. EVALSHA and EVAL of the same script get the same fingerprint, because clients
+    /// fall back from one to the other.
     /// </summary>
     [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
     public static OnceSum SumOf(CommandContext context, Command command, CommandArgs inside)
@@ -65,17 +69,17 @@ internal static class OnceCommand
         return Complete(context, tail.IsEmpty ? sum : MixEnds(sum, tail), tail, command.AsksForRights);
     }
 
-    /// <summary>The same of the requests of a transaction.</summary>
-    /// <param name="context">Where it runs.</param>
-    /// <param name="frames">Its requests.</param>
-    /// <param name="asksForRights">Whether one of them has <see cref="Command.AsksForRights"/>.</param>
+    /// <summary>Computes a transaction's fingerprint.</summary>
+    /// <param name="context">Supplies the database, the caller and the group version.</param>
+    /// <param name="frames">The transaction's commands.</param>
+    /// <param name="asksForRights">Whether any of them has <see cref="Command.AsksForRights"/>.</param>
     public static OnceSum SumOf(CommandContext context, ReadOnlySpan<byte> frames, bool asksForRights) =>
         Complete(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, asksForRights);
 
     /// <summary>
-    /// Adds what release 0.2.0 left out: the middle of a long request, and the caller where the request does not name
-    /// all that it reads. Other requests need no caller, since whoever may send them may read their answer. Users without
-    /// restrictions count as one caller.
+    /// Extends the fingerprint of release 0.2.0 with the middle of a long request, and with the caller if the request
+    /// can read keys that it does not name. Other requests need no caller, because any user who may send them may also
+    /// read their reply. All unrestricted users count as one caller.
     /// </summary>
     private static OnceSum Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes, bool asksForRights)
     {

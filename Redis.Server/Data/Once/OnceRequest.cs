@@ -1,20 +1,22 @@
 namespace Redis.Server.Data;
 
-/// <summary>The fingerprint of a request: the same token with another request is a mistake.</summary>
-/// <param name="Value">What is stored with its answer.</param>
-/// <param name="Legacy">What was stored before <see cref="GroupVersion.StrictTokens"/>, so that a retry still finds its
-/// answer after an upgrade.</param>
+/// <summary>The fingerprint of a request, which detects a token that is reused for a different request.</summary>
+/// <param name="Value">The fingerprint stored with the reply.</param>
+/// <param name="Legacy">
+/// The fingerprint used before <see cref="GroupVersion.StrictTokens"/>, so that a retry still finds its reply after an
+/// upgrade.
+/// </param>
 internal readonly record struct OnceSum(ulong Value, ulong Legacy)
 {
     public bool Matches(ulong stored) => stored == Value || stored == Legacy;
 }
 
-/// <summary>A request with a token (RAFT.ONCE).</summary>
-/// <param name="token">What its client calls it by.</param>
-/// <param name="hash">That of the token.</param>
-/// <param name="sum">Its fingerprint.</param>
-/// <param name="slot">Of its first key; -1: it has none.</param>
-/// <param name="version">Of RESP, in which it is answered.</param>
+/// <summary>A request with an idempotency token (RAFT.ONCE).</summary>
+/// <param name="token">The token chosen by the client.</param>
+/// <param name="hash">The hash of the token.</param>
+/// <param name="sum">The fingerprint of the request.</param>
+/// <param name="slot">The hash slot of the first key; -1 if there is none.</param>
+/// <param name="version">The RESP version of the reply.</param>
 internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, OnceSum sum, int slot, int version)
 {
     public OnceRequest(ReadOnlySpan<byte> token, ulong sum, int slot, int version)
@@ -29,7 +31,9 @@ internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, O
     public readonly int Version = version;
 }
 
-/// <summary>The same of one that waits (<see cref="BlockedClient"/>).</summary>
+/// <summary>
+/// A heap copy of a <see cref="OnceRequest"/>, kept while its command is blocked (<see cref="BlockedClient"/>).
+/// </summary>
 internal sealed record OnceWaiter(byte[] Token, ulong Sum, int Slot, int Version)
 {
     public OnceWaiter(in OnceRequest request)

@@ -2,16 +2,26 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Data;
 
-/// <summary>
-/// Runs requests with a token: the first time they come, and keeps what they are answered. All nodes make that answer,
-/// not only the one that owes it. Application's turn only.
-/// </summary>
+/// <summary>Executes requests with an idempotency token (RAFT.ONCE) at most once. Apply thread only.</summary>
+/// <remarks>
+/// <para>
+/// A client that loses its connection or times out cannot know whether its write was committed, and a plain retry could
+/// apply it twice. With a token, every node stores the reply to the first execution in the replicated state, so a retry
+/// through any node gets that reply without executing again, until once-retention has passed.
+/// </para>
+/// <para>
+/// The caller first checks <see cref="IsSettled"/>, and runs a new request between <see cref="Begin"/> and
+/// <see cref="End"/>. A token reused for a different request is an error. Transient errors such as MOVED or OOM are not
+/// stored if the request had no effect, so that a retry can succeed. A retry of a command that is still blocked
+/// replaces the earlier waiter.
+/// </para>
+/// </remarks>
 internal sealed class OnceRuns(CommandContext context)
 {
-    // Longer ones are given once. That the request has run is kept all the same.
+    // A longer reply is sent once and not stored. The token is still recorded, so the request does not run again.
     private const int MostAnswerBytes = 512 * 1024 * 1024;
 
-    // Errors that say of a request that it did not run.
+    // Error codes which mean that the request was not executed and may be retried.
     private static readonly byte[][] PassingErrors =
     [
         .. new[]
@@ -25,13 +35,16 @@ internal sealed class OnceRuns(CommandContext context)
     private long _changes;
     private bool _hasScriptWritten;
 
-    /// <summary>Whether what is replied now is stored on all nodes.</summary>
+    /// <summary>Whether the reply being written will be stored on all nodes.</summary>
     public bool IsRecording => _reply is not null;
 
-    /// <summary>Replies to a defect (<see cref="SharedDefect"/>), in place of the reply from an offset on.</summary>
+    /// <summary>
+    /// Replaces the reply from the given offset on with an error for a deterministic bug (<see cref="SharedDefect"/>).
+    /// </summary>
     public Action<Exception, int>? ReplyDefect { get; set; }
 
-    // A short request can ask for gigabytes (SRANDMEMBER), and all nodes would run out of memory at its entry.
+    // The buffer is bounded because a short request can produce gigabytes (SRANDMEMBER), and every node would run out
+    // of memory at the same entry.
     private RespWriter Answer => field ??= new RespWriter
     {
         MayGrowTo = length => !MayCutOff(Answer) || length <= MostAnswerBytes + context.Databases.UsedMemory,
@@ -42,13 +55,16 @@ internal sealed class OnceRuns(CommandContext context)
     private OnceAnswers Answers => context.Databases.Answers;
 
     /// <summary>
-    /// Whether this is an answer that may be cut off. Nodes do that at different lengths, all too long to be stored.
+    /// Whether <paramref name="reply"/> may be truncated. Nodes truncate at different lengths, but always above the
+    /// storage limit, so they store the same result.
     /// </summary>
     public bool MayCutOff(RespWriter reply) => reply == Answer && context.Version >= GroupVersion.StrictTokens;
 
-    /// <summary>Whether the request has run before, or must not: then it has its reply.</summary>
-    /// <param name="request">The request.</param>
-    /// <param name="repeated">The stored answer that was replied; empty if none was.</param>
+    /// <summary>
+    /// Replies to a duplicate request or a misused token. Returns false if the request must be executed.
+    /// </summary>
+    /// <param name="request">The request to look up.</param>
+    /// <param name="repeated">The stored reply that was sent; empty if none was.</param>
     public bool IsSettled(in OnceRequest request, out ReadOnlySpan<byte> repeated)
     {
         repeated = default;
@@ -73,12 +89,12 @@ internal sealed class OnceRuns(CommandContext context)
             return true;
         }
 
-        // Its client has asked again, so it waits for the old answer no more.
+        // The client has retried, so it no longer waits for the reply to the earlier attempt.
         context.Waiting.Supersede(waiter);
         return false;
     }
 
-    /// <summary>What is replied from here on is the answer to a request.</summary>
+    /// <summary>Starts capturing the reply of a request.</summary>
     public void Begin(int version)
     {
         _reply = context.Reply;
@@ -91,19 +107,21 @@ internal sealed class OnceRuns(CommandContext context)
     }
 
     /// <summary>
-    /// A script runs a command that may have an effect. Not all effects change a key: a delivery to a consumer group and
-    /// a published message do not.
+    /// Notes that a script ran a command that may have an effect. Counting changed keys is not enough: consumer group
+    /// deliveries and published messages change no key.
     /// </summary>
     public void OnScriptWrite() => _hasScriptWritten = context.Version >= GroupVersion.StrictTokens;
 
-    /// <summary>Options change: a shorter retention applies to the answers that are stored already.</summary>
+    /// <summary>Applies a shortened once-retention to the replies that are already stored.</summary>
     public void OnOptionsChanging(DataOptions next)
     {
         if (context.Version >= GroupVersion.StrictTokens && next.OnceRetention < context.Options.OnceRetention)
             Answers.ExpireBy(context.Now + next.OnceRetention);
     }
 
-    /// <summary>Keeps the answer, and replies it. Of a command that waits there is none yet.</summary>
+    /// <summary>
+    /// Stores and sends the captured reply. If the command blocked, attaches the token to its waiter instead.
+    /// </summary>
     public void End(in OnceRequest request)
     {
         RespWriter reply = context.Reply = _reply!;
@@ -127,7 +145,7 @@ internal sealed class OnceRuns(CommandContext context)
         Answer.Clear();
     }
 
-    /// <summary>Runs the command of a client that has waited.</summary>
+    /// <summary>Runs a blocked client's command again, and stores the reply if the command has a token.</summary>
     public void Serve(BlockedClient client, Command command, CommandArgs args)
     {
         if (client.Once is not { } once)
@@ -141,14 +159,19 @@ internal sealed class OnceRuns(CommandContext context)
         End(once.Request);
     }
 
-    /// <summary>Its time has passed: that is an answer, too.</summary>
+    /// <summary>
+    /// Stores the null reply of a blocked command that timed out, so that a retry gets the same result.
+    /// </summary>
     public void WaitedInVain(BlockedClient client)
     {
         if (client.Once is { } once)
             Keep(once.Request, once.Version == 3 ? "_\r\n"u8 : "*-1\r\n"u8);
     }
 
-    /// <summary>A defect in a command that has waited must not stop the nodes, just as in any other.</summary>
+    /// <summary>
+    /// Runs a blocked command. As for any command, a deterministic bug becomes an error reply instead of stopping every
+    /// node.
+    /// </summary>
     private void RunWaiter(Command command, CommandArgs args)
     {
         int replyAt = context.Reply.Length;
@@ -180,7 +203,10 @@ internal sealed class OnceRuns(CommandContext context)
         }
     }
 
-    /// <summary>A script may say anything after it has changed something.</summary>
+    /// <summary>
+    /// Whether the reply is a transient error of a request that had no effect. The error code alone is not enough,
+    /// because a script can return any error after it has written.
+    /// </summary>
     private bool IsRefusal(ReadOnlySpan<byte> answer)
     {
         if (!answer.StartsWith("-"u8) || _hasScriptWritten || context.Databases.ChangedKeys != _changes)
