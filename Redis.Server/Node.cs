@@ -2,20 +2,12 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Clients;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
-using Redis.Server.Entries;
-using Redis.Server.Links;
-using Redis.Server.Member;
-using Redis.Server.Operations;
-using Redis.Server.PubSub;
-using Redis.Server.Replication;
-using Redis.Server.Scripting;
-using Redis.Server.Security;
-using Redis.Server.Server;
-using Redis.Server.Shards;
-using Redis.Server.Tracking;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Modules.Backups;
+using Redis.Server.Modules.Monitoring;
+using Redis.Server.Modules.RedisReplication;
+using Redis.Server.Modules.Sentinel;
+using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server;
 
@@ -45,6 +37,7 @@ internal sealed class Node : INode
     private readonly NodeMetrics _metrics;
     private readonly PrometheusText _figures;
     private readonly MetricsEndpoint _endpoint;
+    private readonly IModuleService[] _modules;
     private readonly Completion _ended = new();
 
     public Node(ServerOptions options, ILoggerFactory loggers, LogSink? sink)
@@ -55,7 +48,7 @@ internal sealed class Node : INode
         CommandContext context = Context = state.Context;
         options.Table.OnApply(
             option => option.Name == "requirepass", _ => ConfiguredUsers.Reconfigure(users, options.Security));
-        ILogger scriptLog = loggers.CreateLogger<Scripting.Scripts>();
+        ILogger scriptLog = loggers.CreateLogger<Scripts>();
         context.Scripts.Log = (level, text) => scriptLog.Log(ScriptLogLevels[level], "{Text}", text);
         TlsEndpoint tls = new(options, loggers.CreateLogger<TlsEndpoint>());
         TransportDialer dial = (address, cancellation) =>
@@ -63,9 +56,9 @@ internal sealed class Node : INode
         _host = new RaftHost(options, context, users, dial, loggers);
         _host.Consensus.StateChanged += change => sink?.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
         Joining joining = new(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, _host.States,
-            options, loggers.CreateLogger<Joining>());
+            options, loggers.CreateRaftLogger<Joining>());
         _bootstrapping = new Bootstrapping(_host.Consensus, _host.Admission, _host.Self, _host.Mesh, _host.NodeClient,
-            _host.States, joining, _host.Fail, options, loggers.CreateLogger<Bootstrapping>());
+            _host.States, joining, _host.Fail, options, loggers.CreateRaftLogger<Bootstrapping>());
         _health = new NodeHealth(_host.Consensus, _host.Admission, _bootstrapping, Loaded, options.Raft);
         _logger = loggers.CreateLogger<Node>();
         if (users is { UsesFile: true, LetsAnyoneIn: true } && options.Security.RequirePass.Length > 0)
@@ -75,12 +68,12 @@ internal sealed class Node : INode
         }
 
         _access = new AccessComparison(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, users,
-            isOpen => _host.IsOpenDoor = isOpen, options, loggers.CreateLogger<AccessComparison>());
+            isOpen => _host.IsOpenDoor = isOpen, options, loggers.CreateRaftLogger<AccessComparison>());
         _certificates = new CertificateWatch(() => tls.Terms, loggers.CreateLogger<CertificateWatch>());
         TransportDialer dialSource = (address, cancellation) =>
             tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation);
         _sourceFollower = new SourceFollower(_host.Consensus, _host.Self, context, options, dialSource,
-            loggers.CreateLogger<SourceFollower>());
+            loggers.CreateRaftLogger<SourceFollower>());
         _backups = new ScheduledBackups(_host.Consensus, _host.Admission, _host.Self, () => _host.Time,
             context.BackupTimes, options, loggers.CreateLogger<ScheduledBackups>());
         _restoreLog = new RestoreLog(context.Restoring, () => _host.Time, loggers.CreateLogger<RestoreLog>()).Attach();
@@ -110,6 +103,8 @@ internal sealed class Node : INode
             Access = _access,
             Bootstrapping = _bootstrapping,
             Health = _health,
+            Context = context,
+            Loggers = loggers,
             Logger = loggers.CreateLogger<ClientServices>(),
             RequestShutdown = EndAtRequest,
         };
@@ -138,10 +133,17 @@ internal sealed class Node : INode
             _host.Meter.SlowLog, slow => NodeReport.Of(services, slow), options);
         _endpoint = new MetricsEndpoint(
             _figures, new ClusterPage(heard), services.ProtectedMode, loggers.CreateLogger<MetricsEndpoint>());
+        _modules = [.. options.Modules.Select(module => module.Attach(services)).OfType<IModuleService>()];
+        foreach (IModuleService module in _modules)
+        {
+            _host.Ticked += module.Tick;
+            _host.Consensus.StateChanged += change => module.OnLeaderChanged(change);
+        }
     }
 
     /// <summary>All rows of the command table.</summary>
-    public static IEnumerable<Command> Commands => [.. ReplicatedCommands.Rows, .. ReplicaOfCommands.Rows, .. BackupCommands.Rows, .. LocalRows];
+    public static IEnumerable<Command> Commands =>
+        [.. ReplicatedCommands.Rows, .. LocalRows, .. ModuleList.All.SelectMany(module => module.Commands)];
 
     public RaftHost Host => _host;
 
@@ -158,10 +160,10 @@ internal sealed class Node : INode
         .. PubSubCommands.Rows, .. ServerCommands.Rows, .. SaveCommands.Rows, .. ConfigCommands.Rows,
         .. SlowLogCommands.Rows, .. LatencyCommands.Rows, .. HotKeysCommands.Rows,
         .. MemoryCommands.Rows, .. AclCommands.Rows, .. CommandCommands.Rows, .. ClusterCommands.Rows,
-        .. SentinelCommands.Rows, .. RaftCommands.Rows, .. BootstrapCommand.Rows, .. HealthCommand.Rows,
-        .. MemberCommands.Rows, .. ShardCommands.Rows, .. AccessCommand.Rows,
-        .. RaftConfigCommand.Rows, .. RaftDebugCommands.Rows, .. DebugCommands.Rows, .. RefusedCommands.Rows,
-        .. ReplicaCommands.Rows, .. TransactionControl.Rows, .. WaitCommands.Rows,
+        .. RaftCommands.Rows, .. BootstrapCommand.Rows, .. HealthCommand.Rows,
+        .. MemberCommands.Rows, .. AccessCommand.Rows,
+        .. RaftConfigCommand.Rows, .. RefusedCommands.Rows,
+        .. TransactionControl.Rows, .. WaitCommands.Rows,
     ];
 
     /// <summary>
@@ -233,6 +235,7 @@ internal sealed class Node : INode
             _endpoint.Start(own.Count > 0 ? own : _options.Bind, _options.Diagnostics.MetricsPort);
         }
 
+        Array.ForEach(_modules, module => module.Start());
         return Task.CompletedTask;
     }
 
@@ -248,6 +251,7 @@ internal sealed class Node : INode
         _listener.Dispose();
         _bootstrapping.Dispose();
         _health.Dispose();
+        Array.ForEach(_modules, module => module.Dispose());
         _backups.Dispose();
         _restoreLog.Dispose();
         _endpoint.Dispose();
@@ -337,17 +341,15 @@ internal sealed class Node : INode
             UserDirectory users = new(table, options.Security);
             ConfiguredUsers.Load(users, options);
             UserEntries userEntries = new(users);
-            CommandContext context = new()
+            CommandTable logged = new([.. table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows, UnblockEntry.Row]);
+            CommandContext context = EngineState.Create(logged, users.Shared, state =>
             {
-                Databases = new Databases(),
-                Version = GroupVersion.Oldest,
-                Table = new CommandTable(
-                    [.. table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows, UnblockEntry.Row]),
-            };
-            SnapshotContents.Register(context);
-            users.Shared.EntryTime = () => context.Now;
-            context.SnapshotParts.Add(users.Shared);
-            context.Shards.Common.Users = users.Shared;
+                state.Version = GroupVersion.Oldest;
+                foreach (ServerModule module in options.Modules)
+                    module.AddState(state);
+
+                state.SnapshotParts.Add(new AppliedProposalsPart(state.Proposals));
+            });
             return new State(table, users, userEntries, context);
         }
     }

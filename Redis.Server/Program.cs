@@ -2,10 +2,10 @@ using System.Globalization;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Storage;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
-using Redis.Server.Operations;
-using Redis.Server.Scripting.Lua;
+using Redis.Server.Engine.Scripting.Lua;
+using Redis.Server.Modules.Backups;
+using Redis.Server.Modules.Sharding;
+using Redis.Server.Tools;
 
 namespace Redis.Server;
 
@@ -46,14 +46,14 @@ internal static class Program
                 Console.WriteLine($"Redis on Raft server v={ServerVersion.Text} sha={ServerVersion.GitSha1} redis={RedisVersion.Text} runtime={Environment.Version}");
                 return ExitCode.Success;
             case ["--help" or "-h", ..]:
-                OptionHelp.Write(Console.Out);
+                OptionHelp.Write(ModuleList.All, Console.Out);
                 return ExitCode.Success;
             case var _ when SubcommandHelp.Find(args) is { } help:
                 Console.WriteLine(help);
                 return ExitCode.Success;
             case ["--check-config", .. string[] rest]:
                 Refusals refusals = new();
-                ServerOptions given = CommandLine.Parse(rest, StandardInput, refusals);
+                ServerOptions given = CommandLine.Parse(ModuleList.All, rest, StandardInput, refusals);
                 refusals.Try(() => LogSink.Check(given));
                 refusals.Try(() => Node.Check(given));
                 refusals.ThrowIfAny();
@@ -82,7 +82,7 @@ internal static class Program
     private static Task<int> RunNodeAsync(string[] args, EarlyStop stop)
     {
         WrittenTextReader input = StandardInput;
-        ServerOptions options = CommandLine.Parse(args, input);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, args, input);
         HeapShare.Apply(options, HeapShare.Limit);
         options.Raft.SuggestFollowerProxy(!options.Raft.Sharding);
         ChosenHost.Apply(options, Environment.GetEnvironmentVariable(ChosenHost.Variable));

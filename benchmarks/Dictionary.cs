@@ -1,6 +1,6 @@
 using System.Text;
 using BenchmarkDotNet.Attributes;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 
 namespace Benchmarks;
 

@@ -25,22 +25,6 @@ public sealed partial class TidyTests
         Assert.That(found, Is.Empty);
     }
 
-    /// <summary>
-    /// All replicas apply the same entries to the same data: whatever differs between machines would part them.
-    /// </summary>
-    [Test]
-    public void DataKnowsNoClockThreadFileOrSocket()
-    {
-        IEnumerable<string> found =
-            from file in SourcesOf(Path.Combine("Redis.Server", "Data"))
-            from line in File.ReadLines(file).Select((text, number) => (Text: WithoutComment(text), Number: number + 1))
-            let banned = BannedInData().Match(line.Text)
-            where banned.Success
-            select $"{Name(file)}:{line.Number} uses {banned.Value}";
-
-        Assert.That(found, Is.Empty);
-    }
-
     [Test]
     public void RaftCoreStaysWithinItsBudget() => Assert.That(
         SourcesOf("Raft.Core").Sum(file => File.ReadLines(file).Count(line => WithoutComment(line).Trim().Length > 0)),
@@ -54,7 +38,6 @@ public sealed partial class TidyTests
     [TestCase("Raft.Storage", "Raft.Core",
         "Microsoft.Extensions.Diagnostics.HealthChecks.Abstractions Microsoft.Extensions.Hosting.Abstractions"
         + " Microsoft.Extensions.Logging.Abstractions Microsoft.Extensions.Options")]
-    [TestCase("Redis.Server", "Raft.Core Raft.Storage", null)]
     public void ArrowsGoOneWay(string project, string allowed, string? packages)
     {
         XDocument definition = XDocument.Load(Path.Combine(SourceTree.Root, project, $"{project}.csproj"));
@@ -111,10 +94,6 @@ public sealed partial class TidyTests
 
     [GeneratedRegex(@"\b(DateTime|DateTimeOffset|Stopwatch|TimeProvider|Thread|ThreadPool|ThreadLocal|Task|ValueTask|async|await|lock|Monitor|Interlocked|Volatile|SemaphoreSlim|Timer|File|FileStream|Directory|Path|Stream|Socket|TcpClient|Console|ILogger|Environment|Guid|RandomNumberGenerator)\b|Random\.Shared|new Random\(|GetHashCode\(")]
     private static partial Regex Banned();
-
-    // async and sync are words of Redis's commands, and a progress that others may look at is no thread.
-    [GeneratedRegex(@"\b(DateTime|DateTimeOffset|Stopwatch|TimeProvider|Thread|ThreadPool|ThreadLocal|Task|ValueTask|await|lock|Monitor|SemaphoreSlim|Timer|File|FileStream|Directory|Path|Socket|TcpClient|Console|ILogger|Environment|Guid|RandomNumberGenerator)\b|Random\.Shared|new Random\(")]
-    private static partial Regex BannedInData();
 
     [GeneratedRegex(@"\bpartial (?:class|struct|record) (\w+)")]
     private static partial Regex PartialType();

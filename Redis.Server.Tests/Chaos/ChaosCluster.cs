@@ -1,6 +1,7 @@
 using NUnit.Framework;
 using NUnit.Framework.Interfaces;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Chaos;
 

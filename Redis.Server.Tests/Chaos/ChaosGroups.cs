@@ -1,5 +1,6 @@
-using Redis.Server.Data;
-using Redis.Server.Operations;
+using Redis.Server.Engine;
+using Redis.Server.Modules.Sharding;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Chaos;
 

@@ -1,5 +1,5 @@
 using System.Net.Sockets;
-using Redis.Server.Operations;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Chaos;
 

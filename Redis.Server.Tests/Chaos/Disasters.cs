@@ -1,6 +1,8 @@
 using System.Text;
-using Redis.Server.Data;
-using Redis.Server.Operations;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.Backups;
+using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Chaos;
 

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using Redis.Server.Links;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Chaos;
 

@@ -1,8 +1,8 @@
 using NUnit.Framework;
 using NUnit.Framework.Interfaces;
-using Redis.Server.Operations;
 using Redis.Server.Tests.Chaos.Faults;
 using Redis.Server.Tests.Chaos.Workloads;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Chaos;
 

@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Configuration;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Configuration;
 
@@ -64,7 +64,7 @@ internal sealed class CommandLineTests
     public void StandardInput_ComesAfterTheFileAndBeforeTheCommandLine()
     {
         string file = Write("redis.conf", "port 7000\ntimeout 5\nmaxclients 10\n");
-        ServerOptions options = CommandLine.Parse([file, "--maxclients", "12", "-"],
+        ServerOptions options = CommandLine.Parse(ModuleList.All, [file, "--maxclients", "12", "-"],
             new StringReader("timeout 6\nmaxclients 11\n"));
         Assert.That((options.Port, options.ClientTimeout.Seconds, options.MaxClients), Is.EqualTo((7000, 6, 12)));
     }
@@ -325,7 +325,7 @@ internal sealed class CommandLineTests
         Assert.That(Refusal("--raft.cluster-password", "one", "two"),
             Does.Not.Contain("one").And.Contain("raft.cluster-password"));
 
-    private static ServerOptions Parse(params string[] arguments) => CommandLine.Parse(arguments, TextReader.Null);
+    private static ServerOptions Parse(params string[] arguments) => CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);
 
     private static string Refusal(params string[] arguments) =>
         Assert.Throws<ConfigurationException>(() => Parse(arguments))!.Report;

@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Configuration;
+using Redis.Server.Frontend;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Configuration;
@@ -9,7 +9,7 @@ internal sealed class ConfigRewriteTests
     [Test]
     public void Rewrite_KeepsCommentsAndOrder_AndAddsWhatChanged()
     {
-        ServerOptions options = new();
+        ServerOptions options = new(ModuleList.All);
         options.Table.Set([("timeout", "7"), ("maxmemory", "104857600"), ("requirepass", "a \"b\"")]);
         string old = "# my node\ntimeout 5\n\nuser alice on nopass\n# end\ntimeout 6\n";
 
@@ -22,17 +22,17 @@ internal sealed class ConfigRewriteTests
     {
         // What CONFIG SET takes as it is, in one word or in several.
         string[] names =
-            [.. new ServerOptions().Table.All.Where(o => o is TextOption or WordsOption
+            [.. new ServerOptions(ModuleList.All).Table.All.Where(o => o is TextOption or WordsOption
                 && !o.Has(OptionFlags.Immutable | OptionFlags.Protected)).Select(o => o.Name)];
         Assert.That(names, Has.Member("requirepass").And.Member("tls-protocols").And.Member("masterauth"));
         foreach (string value in new[] { "TLSv1.2\nmaxclients 77", "a\rmaxclients 77", "\"it's\" # a \\ b", "Schlüssel",
             ByteText.Of([0xE4, (byte)' ', 0xFF]), "a\u00A0b" })
         {
-            ServerOptions options = new();
+            ServerOptions options = new(ModuleList.All);
             string[] taken = [.. names.Where(name => options.Table.Set([(name, value)]) is null)];
             Assert.That(taken, Has.Member("requirepass").And.Member("tls-protocols"));
             string file = ConfigRewrite.Rewrite("maxclients 5\n", options.Table);
-            ServerOptions again = CommandLine.Parse(["-"], new StringReader(file));
+            ServerOptions again = CommandLine.Parse(ModuleList.All, ["-"], new StringReader(file));
             Assert.That(again.Table.Get(["*"]), Is.EqualTo(options.Table.Get(["*"])));
             Assert.That(ConfigRewrite.Rewrite(file, again.Table), Is.EqualTo(file), "nor does it grow");
         }
@@ -51,20 +51,20 @@ internal sealed class ConfigRewriteTests
             save ""
 
             """;
-        ServerOptions options = CommandLine.Parse(["-"], new StringReader(Others + "timeout 5\n"));
+        ServerOptions options = CommandLine.Parse(ModuleList.All, ["-"], new StringReader(Others + "timeout 5\n"));
         options.Table.Set([("timeout", "6")]);
         Assert.That(ConfigRewrite.Rewrite(Others + "timeout 5\n", options.Table), Is.EqualTo(Others + "timeout 6\n"));
     }
 
     [Test]
     public void Rewrite_KeepsTheFilesLineEnds() =>
-        Assert.That(ConfigRewrite.Rewrite("# a\r\nport 1\r\n\r\n# b\r\n", new ServerOptions().Table),
+        Assert.That(ConfigRewrite.Rewrite("# a\r\nport 1\r\n\r\n# b\r\n", new ServerOptions(ModuleList.All).Table),
             Is.EqualTo("# a\r\nport 6379\r\n\r\n# b\r\n"));
 
     [Test]
     public void Rewrite_Twice_ChangesNothing()
     {
-        ServerOptions options = new();
+        ServerOptions options = new(ModuleList.All);
         options.Table.Set(
             [("client-output-buffer-limit", "pubsub 1mb 2mb 3"), ("latency-tracking-info-percentiles", "50 99")]);
         string once = ConfigRewrite.Rewrite("port 1\n", options.Table);
@@ -79,12 +79,12 @@ internal sealed class ConfigRewriteTests
         {
             string file = Path.Combine(directory, "redis.conf");
             File.WriteAllText(file, $"port 7000\ndir {directory}\n");
-            ServerOptions options = CommandLine.Parse([file, "--raft.addr", "localhost:7000"], TextReader.Null);
+            ServerOptions options = CommandLine.Parse(ModuleList.All, [file, "--raft.addr", "localhost:7000"], TextReader.Null);
             options.Table.Set([("raft.follower-proxy", "yes")]);
 
             Assert.That(ConfigRewrite.Write(options), Is.Null);
 
-            ServerOptions again = CommandLine.Parse([file], TextReader.Null);
+            ServerOptions again = CommandLine.Parse(ModuleList.All, [file], TextReader.Null);
             Assert.That(again.Table.Get(["*"]), Is.EqualTo(options.Table.Get(["*"])));
             Assert.That(Directory.GetFiles(directory), Has.Length.EqualTo(1));
         }
@@ -100,12 +100,12 @@ internal sealed class ConfigRewriteTests
         string file = Path.GetTempFileName();
         try
         {
-            ServerOptions options = new();
+            ServerOptions options = new(ModuleList.All);
             string[] lines = ConfigRewrite.Rewrite("", options.Table, writesDefaults: true)
                 .Split('\n', StringSplitOptions.RemoveEmptyEntries);
             Assert.That(lines, Has.Length.GreaterThanOrEqualTo(options.Table.All.Count));
             File.WriteAllLines(file, lines);
-            ServerOptions again = CommandLine.Parse([file], TextReader.Null);
+            ServerOptions again = CommandLine.Parse(ModuleList.All, [file], TextReader.Null);
             Assert.That(again.Table.Get(["*"]), Is.EqualTo(options.Table.Get(["*"])));
         }
         finally
@@ -116,6 +116,6 @@ internal sealed class ConfigRewriteTests
 
     [Test]
     public void Write_WithoutAFile_SaysSo() =>
-        Assert.That(ConfigRewrite.Write(new ServerOptions()),
+        Assert.That(ConfigRewrite.Write(new ServerOptions(ModuleList.All)),
             Is.EqualTo("ERR The server is running without a config file"));
 }

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.Versioning;
 using NUnit.Framework;
-using Redis.Server.Configuration;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Configuration;
 

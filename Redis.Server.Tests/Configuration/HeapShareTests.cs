@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Configuration;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Configuration;
 
@@ -31,7 +31,7 @@ internal sealed class HeapShareTests
     [Test]
     public void WithoutALimit_NothingChanges()
     {
-        ServerOptions options = new();
+        ServerOptions options = new(ModuleList.All);
         HeapShare.Apply(options, 0);
         Assert.That(options.Table.All.Where(option => !option.IsDefault), Is.Empty);
         Assert.That(options.Data.MaxMemory, Is.Zero);
@@ -39,7 +39,7 @@ internal sealed class HeapShareTests
 
     private static ServerOptions Started(params string[] arguments)
     {
-        ServerOptions options = CommandLine.Parse(arguments, TextReader.Null);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);
         HeapShare.Apply(options, Limit);
         return options;
     }

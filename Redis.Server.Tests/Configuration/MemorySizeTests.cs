@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Configuration;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Configuration;
 

@@ -1,14 +1,16 @@
 using NUnit.Framework;
-using Redis.Server.Configuration;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
+using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Configuration;
 
 internal sealed class OptionTableTests
 {
-    private ServerOptions _options = new();
+    private ServerOptions _options = new(ModuleList.All);
 
     [SetUp]
-    public void StartAfresh() => _options = new ServerOptions();
+    public void StartAfresh() => _options = new ServerOptions(ModuleList.All);
 
     [Test]
     public void Get_TakesSeveralNamesAndPatterns()

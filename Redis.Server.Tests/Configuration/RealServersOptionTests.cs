@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Configuration;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Configuration;
 
@@ -28,7 +28,7 @@ internal sealed partial class RealServersOptionTests
         List<string> differences = [];
         foreach ((string name, string initial) in theirs)
         {
-            if (new ServerOptions().Table.Find(name) is not { } option)
+            if (new ServerOptions(ModuleList.All).Table.Find(name) is not { } option)
             {
                 differences.Add($"{name} is unknown");
                 continue;
@@ -56,7 +56,7 @@ internal sealed partial class RealServersOptionTests
         if (server.Length == 0 || !File.Exists(file))
             Assert.Ignore($"There is no etc/redis.conf beside {RealRedis.Redis8}.");
 
-        ServerOptions options = new();
+        ServerOptions options = new(ModuleList.All);
         Refusals refusals = new();
         // Its dir is the packager's, and need not exist.
         DirectiveLoader.Load(options, new ConfigReader().ReadFile(file).Where(line => !line.Is("dir")), refusals);
@@ -66,7 +66,7 @@ internal sealed partial class RealServersOptionTests
     [Test]
     public void ValkeysNames_SetTheSameOptions_AndKeepSecrets()
     {
-        ServerOptions options = new();
+        ServerOptions options = new(ModuleList.All);
         Assert.That(options.Table.Set([("primaryauth", "secret"), ("commandlog-execution-slower-than", "7")]), Is.Null);
         Assert.That(options.Table.Get(["masterauth", "slowlog-log-slower-than"]).Select(pair => pair.Value),
             Is.EquivalentTo(new[] { "secret", "7" }));
@@ -78,12 +78,12 @@ internal sealed partial class RealServersOptionTests
     [TestCase("rdma-port", "6380", "over TCP")]
     [TestCase("maxmemory-policy", "allkeys-lrm", "evict nothing")]
     public void WhatCannotBeIgnored_IsRefusedWithAReason(string name, string value, string reason) =>
-        Assert.That(new ServerOptions().Table.Set([(name, value)]), Does.Contain(reason));
+        Assert.That(new ServerOptions(ModuleList.All).Table.Set([(name, value)]), Does.Contain(reason));
 
     [Test]
     public void ARewrittenFile_KeepsAllEventClasses()
     {
-        ServerOptions options = new();
+        ServerOptions options = new(ModuleList.All);
         Assert.That(options.Table.Set([("notify-keyspace-events", "KEAnocS")]), Is.Null);
         Assert.That(ConfigRewrite.Rewrite("", options.Table), Does.Contain("AnocKES"));
     }

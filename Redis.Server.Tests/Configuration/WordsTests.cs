@@ -1,7 +1,6 @@
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Redis.Server.Configuration;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Configuration;

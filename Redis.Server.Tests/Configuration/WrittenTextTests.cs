@@ -1,9 +1,7 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
-using Redis.Server.Entries;
-using Redis.Server.Security;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Configuration;
 
@@ -40,11 +38,11 @@ internal sealed class WrittenTextTests
     public void AConfigurationFile_SaysTheSame(Func<string, byte[]> save)
     {
         File.WriteAllBytes(_file, save(Options));
-        ServerOptions options = CommandLine.Parse([_file], TextReader.Null);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, [_file], TextReader.Null);
         Assert.That(options.Table.Get(["timeout", "requirepass", "masteruser"]).Select(found => found.Value),
             Is.EquivalentTo(new[] { "7", "Schlüssel 1", "é" }));
 
-        ServerOptions typed = CommandLine.Parse(["-"],
+        ServerOptions typed = CommandLine.Parse(ModuleList.All, ["-"],
             new WrittenTextReader("standard input", () => File.OpenRead(_file)));
         Assert.That(typed.Table.Get(["*"]), Is.EqualTo(options.Table.Get(["*"])));
     }
@@ -53,7 +51,7 @@ internal sealed class WrittenTextTests
     public void AnAclFile_SaysTheSame(Func<string, byte[]> save)
     {
         File.WriteAllBytes(_file, save(Users));
-        ServerOptions options = CommandLine.Parse(["--aclfile", _file], TextReader.Null);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, ["--aclfile", _file], TextReader.Null);
         UserDirectory users = new(new CommandTable(ReplicatedCommands.Rows), options.Security);
         ConfiguredUsers.Load(users, options);
         Assert.That(users.All, Has.Count.EqualTo(2));
@@ -66,11 +64,11 @@ internal sealed class WrittenTextTests
     {
         File.WriteAllBytes(_file, Encoding.Unicode.GetBytes(Options));
         const string Cause = "save it as UTF-8";
-        Assert.That(() => CommandLine.Parse([_file], TextReader.Null),
+        Assert.That(() => CommandLine.Parse(ModuleList.All, [_file], TextReader.Null),
             Throws.TypeOf<ConfigurationException>().With.Message.Contains(Cause));
-        Assert.That(() => CommandLine.Parse(["-"], new WrittenTextReader("standard input", () => File.OpenRead(_file))),
+        Assert.That(() => CommandLine.Parse(ModuleList.All, ["-"], new WrittenTextReader("standard input", () => File.OpenRead(_file))),
             Throws.TypeOf<ConfigurationException>().With.Message.Contains(Cause));
-        ServerOptions options = CommandLine.Parse(["--aclfile", _file], TextReader.Null);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, ["--aclfile", _file], TextReader.Null);
         Assert.That(() => ConfiguredUsers.Load(new UserDirectory(new CommandTable(ReplicatedCommands.Rows), options.Security),
             options), Throws.TypeOf<ConfigurationException>().With.Message.Contains(Cause));
     }
@@ -80,13 +78,13 @@ internal sealed class WrittenTextTests
     {
         File.WriteAllBytes(_file,
             Encoding.Latin1.GetBytes("# für mich\nrequirepass \"\\xe4 meant\"\nmasterauth Schlüssel\n"));
-        Assert.That(CommandLine.Parse([_file], TextReader.Null).NotUtf8, Is.EqualTo(new[] { $"{_file}, line 3" }));
+        Assert.That(CommandLine.Parse(ModuleList.All, [_file], TextReader.Null).NotUtf8, Is.EqualTo(new[] { $"{_file}, line 3" }));
         File.WriteAllBytes(_file, Encoding.Latin1.GetBytes(Users));
-        ServerOptions options = CommandLine.Parse(["--aclfile", _file], TextReader.Null);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, ["--aclfile", _file], TextReader.Null);
         ConfiguredUsers.Load(new UserDirectory(new CommandTable(ReplicatedCommands.Rows), options.Security), options);
         Assert.That(options.NotUtf8, Is.EqualTo(new[] { $"{_file}, line 1", $"{_file}, line 3" }));
         File.WriteAllText(_file, Users + "user \U0001F480 off\n");
-        Assert.That(CommandLine.Parse([_file], TextReader.Null).NotUtf8, Is.Empty);
+        Assert.That(CommandLine.Parse(ModuleList.All, [_file], TextReader.Null).NotUtf8, Is.Empty);
     }
 
     private static TestCaseData<Func<string, byte[]>> Form(string name, Func<string, byte[]> save) =>

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using NUnit.Framework;
 using Raft.Storage;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Crashes;
 

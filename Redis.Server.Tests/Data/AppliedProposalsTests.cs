@@ -1,6 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 

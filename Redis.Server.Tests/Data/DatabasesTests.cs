@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 
@@ -15,7 +15,7 @@ internal sealed class DatabasesTests
         Databases databases = new() { Now = 100 };
         foreach (ushort operation in operations)
         {
-            Redis.Server.Data.Keyspace keyspace = databases[operation / 8 % 11];
+            Redis.Server.Engine.Keyspace keyspace = databases[operation / 8 % 11];
             byte[] key = Encoding.ASCII.GetBytes(
                 (operation / 88 % 5).ToString(CultureInfo.InvariantCulture));
             switch (operation % 8)

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 

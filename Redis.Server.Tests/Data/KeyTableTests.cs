@@ -1,6 +1,6 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 

@@ -1,8 +1,8 @@
 using System.Text;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Documents;
@@ -27,7 +27,7 @@ internal sealed partial class CommandLineExampleTests
     public void EveryCommandOptionAndTarget_Exists(string document)
     {
         CommandTable commands = new(Node.Commands);
-        OptionTable options = new ServerOptions().Table;
+        OptionTable options = new ServerOptions(ModuleList.All).Table;
         Assert.Multiple(() =>
         {
             foreach (string line in CommandLineExamples.EverywhereIn(document))

@@ -1,8 +1,7 @@
 using System.Text;
 using System.Text.Json;
-using Redis.Server.Clients;
-using Redis.Server.Data;
-using Redis.Server.Server;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Documents;
 

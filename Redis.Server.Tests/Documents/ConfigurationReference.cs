@@ -1,5 +1,5 @@
 using System.Text;
-using Redis.Server.Configuration;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Documents;
 
@@ -44,7 +44,7 @@ internal static class ConfigurationReference
 
     public static string Make()
     {
-        IReadOnlyList<Option> options = new ServerOptions().Table.All;
+        IReadOnlyList<Option> options = new ServerOptions(ModuleList.All).Table.All;
         StringBuilder page = new(Preface + "\n");
         foreach ((OptionSection section, string title, string text) in Chapters)
         {
@@ -66,7 +66,7 @@ internal static class ConfigurationReference
     /// <summary>docs/deploy/redis-raft-full.conf: every option with its default, to copy lines from.</summary>
     public static string MakeFile()
     {
-        IReadOnlyList<Option> options = new ServerOptions().Table.All;
+        IReadOnlyList<Option> options = new ServerOptions(ModuleList.All).Table.All;
         StringBuilder file =
             new("# Every option with its default. To set an option, remove the # in front of it. Generated from the option table.\n# docs/configuration.md says when an option can be changed.\n");
         foreach ((OptionSection section, string title, _) in Chapters.Where(

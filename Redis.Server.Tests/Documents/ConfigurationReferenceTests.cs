@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Configuration;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Documents;
 
@@ -30,7 +30,7 @@ internal sealed class ConfigurationReferenceTests
             [.. text.Split('\n').Where(line => line.Length > 1 && line[0] == '#' && char.IsAsciiLetterLower(line[1]))
                 .Select(line => line[1..])];
         Assert.That(lines, Has.Length.GreaterThan(80));
-        ServerOptions options = CommandLine.Parse(["-"],
+        ServerOptions options = CommandLine.Parse(ModuleList.All, ["-"],
             new StringReader(
                 string.Join('\n', lines.Where(line => !line.StartsWith("dir ", StringComparison.Ordinal)))));
         Assert.That(options.Table.All.Where(option => !option.IsDefault).Select(option => option.Name), Is.Empty);
@@ -40,7 +40,7 @@ internal sealed class ConfigurationReferenceTests
     public void TheSmallSampleFile_CanBeRead()
     {
         string[] lines = File.ReadAllLines(SourceTree.PathOf("docs", "deploy", "redis-raft.conf"));
-        ServerOptions options = CommandLine.Parse(["-"],
+        ServerOptions options = CommandLine.Parse(ModuleList.All, ["-"],
             new StringReader(
                 string.Join('\n', lines.Where(line => !line.StartsWith("dir ", StringComparison.Ordinal)))));
         Assert.That(options.AdvertisedAddress, Is.EqualTo("node1.example:6379"));

@@ -1,7 +1,7 @@
 using System.Net;
 using NUnit.Framework;
 using Raft.Storage;
-using Redis.Server.Links;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Links;
 

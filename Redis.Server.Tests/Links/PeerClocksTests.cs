@@ -1,7 +1,6 @@
 using NUnit.Framework;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Links;
 
 namespace Redis.Server.Tests.Links;
 

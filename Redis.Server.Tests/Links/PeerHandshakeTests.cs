@@ -2,8 +2,8 @@ using System.Net;
 using System.Text;
 using NUnit.Framework;
 using Raft.Storage;
-using Redis.Server.Data;
-using Redis.Server.Links;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Links;
 

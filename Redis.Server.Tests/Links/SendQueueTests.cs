@@ -2,6 +2,7 @@ using System.Net;
 using System.Runtime.InteropServices;
 using NUnit.Framework;
 using Raft.Storage;
+using Redis.Server.Frontend;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Links;
@@ -27,7 +28,7 @@ internal sealed class SendQueueTests
         }
 
         queue.Append("+first\r\n"u8);
-        reply.MoveTo(queue);
+        reply.MoveTo(new ReplyQueue(queue));
         Assert.That(reply.Length, Is.Zero);
         queue.Append("+last\r\n"u8);
         Assert.That(queue.Waiting, Is.EqualTo(whole.Length + 15));

@@ -2,8 +2,7 @@ using System.Text;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Entries;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Member;
 

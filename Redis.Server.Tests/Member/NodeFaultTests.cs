@@ -1,14 +1,10 @@
-using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Core;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
-using Redis.Server.Entries;
-using Redis.Server.Member;
+using Redis.Server.Engine;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.RedisReplication;
 using Redis.Server.Protocol;
-using Redis.Server.Replication;
-using Redis.Server.Scripting;
-using Redis.Server.Security;
 
 namespace Redis.Server.Tests.Member;
 
@@ -63,7 +59,7 @@ internal sealed class NodeFaultTests
     public void A_defect_in_decoding_an_entry_is_an_error_of_that_entry()
     {
         CommandContext context = new() { Databases = new Databases(), Table = new CommandTable(ReplicatedCommands.Rows) };
-        CommandRunner runner = new(context, new CommandMeter(new ServerOptions()), NullLogger.Instance);
+        CommandRunner runner = new(context);
         byte[] payload = OnBehalfPayload.Build("user guest nonsense"u8, TestClient.Encode(new Request("SET", "k", "v")));
         runner.Prepare(payload);
         runner.Apply(new LogEntry(new EntryId(1, 1), EntryType.Application, 1, payload), client: null);
@@ -75,9 +71,9 @@ internal sealed class NodeFaultTests
     public void A_defect_in_a_command_that_has_waited_is_an_error_of_that_command()
     {
         CommandContext context = new() { Databases = new Databases(), Table = new CommandTable(ReplicatedCommands.Rows) };
-        new CommandRunner(context, new CommandMeter(new ServerOptions()), NullLogger.Instance)
+        new CommandRunner(context)
             .Prepare(EntryPayload.TickBytes);
-        BlockedClient waiter = new(new EntryId(1, 1), 0, RedisType.List, [], [], 0);
+        BlockedClient waiter = new(new EntryPosition(1, 1), 0, RedisType.List, [], [], 0);
         context.Once.Serve(waiter, Failing(new KeyNotFoundException()), default);
         Assert.That(context.Reply.Written.StartsWith("-ERR internal error"u8));
     }
@@ -104,10 +100,11 @@ internal sealed class NodeFaultTests
     public void A_node_that_fails_does_nothing_more()
     {
         CommandContext context = new() { Databases = new Databases(), Table = new CommandTable(ReplicatedCommands.Rows) };
-        CommandRunner runner = new(context, new CommandMeter(new ServerOptions()), NullLogger.Instance);
+        CommandRunner runner = new(context);
         FailingNode node = new();
         using Application application =
-            new(runner, new UserDirectory(context.Table, new ServerOptions().Security), () => 0, node);
+            new(runner, new CommandMeter(new ServerOptions(ModuleList.All)),
+                new UserDirectory(context.Table, new ServerOptions(ModuleList.All).Security), () => 0, node);
         int runs = 0;
         application.Post(() =>
         {
@@ -125,6 +122,8 @@ internal sealed class NodeFaultTests
     private sealed class FailingHost : IScriptHost
     {
         public long BusyThreshold => long.MaxValue;
+
+        public long Milliseconds => Environment.TickCount64;
 
         public bool Leads => true;
 
@@ -146,6 +145,8 @@ internal sealed class NodeFaultTests
         public bool Leads => false;
 
         public long BusyThreshold => long.MaxValue;
+
+        public long Milliseconds => Environment.TickCount64;
 
         public void Fail(Exception exception) => Failures++;
 

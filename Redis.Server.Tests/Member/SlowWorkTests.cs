@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using NUnit.Framework;
 using Raft.Storage;
-using Redis.Server.Member;
 
 namespace Redis.Server.Tests.Member;
 

@@ -1,7 +1,7 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Links;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Operations;
 

@@ -4,8 +4,7 @@ using System.Runtime.Versioning;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Configuration;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Operations;
 
@@ -365,7 +364,7 @@ internal sealed class ContainerTests
             Assert.That(text, Does.Not.Contain("\t"));
             Assert.That(named, Is.Not.Empty);
             foreach (string name in named)
-                Assert.That(new ServerOptions().Table.Find(name[2..]), Is.Not.Null, name);
+                Assert.That(new ServerOptions(ModuleList.All).Table.Find(name[2..]), Is.Not.Null, name);
         });
     }
 

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Configuration;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Operations;
 
@@ -43,7 +43,7 @@ internal sealed class HelmChartTests
             + "updateStrategy=OnDelete,antiAffinity=false,storage.className=fast,imagePullSecrets[0].name=pull");
         string[] arguments = [.. Regex.Match(text, @"args:\n(?: +- (.*)\n)+").Groups[1].Captures
             .Select(argument => argument.Value.Trim('"'))];
-        ServerOptions options = CommandLine.Parse(arguments, TextReader.Null);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);
         Assert.That(options.Raft.Bootstrap,
             Is.EqualTo(new[] { "app-redis-raft-0.app-redis-raft:6379", "app-redis-raft-1.app-redis-raft:6379" }),
             "a name that ends in .app would be public");

@@ -1,5 +1,4 @@
 using NUnit.Framework;
-using Redis.Server.Operations;
 
 namespace Redis.Server.Tests.Operations;
 

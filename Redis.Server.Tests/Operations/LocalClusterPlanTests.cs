@@ -1,8 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
 using NUnit.Framework;
-using Redis.Server.Configuration;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations;
 

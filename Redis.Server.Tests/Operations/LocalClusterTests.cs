@@ -2,8 +2,8 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Links;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations;
 

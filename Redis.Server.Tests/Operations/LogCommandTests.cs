@@ -1,7 +1,7 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Configuration;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations;
 

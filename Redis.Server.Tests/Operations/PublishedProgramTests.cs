@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using NUnit.Framework;
-using Redis.Server.Configuration;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Operations;
 
@@ -36,7 +35,7 @@ internal sealed class PublishedProgramTests
         Assert.That(code, Is.Zero, output);
         Assert.Multiple(() =>
         {
-            foreach (Option option in new ServerOptions().Table.All.Where(
+            foreach (Option option in new ServerOptions(ModuleList.All).Table.All.Where(
                 option => option.Section is not (OptionSection.Accepted or OptionSection.Failures)))
             {
                 Assert.That(output, Does.Contain($"--{option.Name} <{option.Accepts}>  (default: "));

@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations;
 

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
 using Redis.Server.Tests.Documents.Walks;
 
 namespace Redis.Server.Tests.Operations;

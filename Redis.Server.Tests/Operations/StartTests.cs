@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Operations;
 

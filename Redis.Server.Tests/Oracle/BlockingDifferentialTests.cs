@@ -3,8 +3,7 @@ using System.Text;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Raft.Core;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Oracle;
@@ -118,7 +117,7 @@ internal sealed class BlockingDifferentialTests(int runs)
     /// <summary>What our clients receive, as the host would deliver it.</summary>
     private sealed class LateReplies : IWaiterReplies, IDisposable
     {
-        private readonly Dictionary<EntryId, int> _waiting = [];
+        private readonly Dictionary<EntryPosition, int> _waiting = [];
         private readonly string[] _received = new string[Clients];
         private readonly RespWriter _writer = new();
 
@@ -133,19 +132,19 @@ internal sealed class BlockingDifferentialTests(int runs)
             // The entry's own reply is at hand only after it has served others.
             local.RunRaw(request);
             if (local.Waiting.IsWaiting)
-                _waiting.Add(local.LastEntry, client);
+                _waiting.Add(new EntryPosition(local.LastEntry.Term, local.LastEntry.Index), client);
             else
                 _received[client] = Request.Quote(local.Writer.Written.ToArray());
             return [.. _received];
         }
 
-        public RespWriter Begin(EntryId waiter)
+        public RespWriter Begin(EntryPosition waiter)
         {
             _writer.Clear();
             return _writer;
         }
 
-        public void End(EntryId waiter)
+        public void End(EntryPosition waiter)
         {
             _received[_waiting[waiter]] += Request.Quote(_writer.Written.ToArray());
             _waiting.Remove(waiter);

@@ -1,8 +1,7 @@
 using System.Diagnostics;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Member;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Oracle;
 

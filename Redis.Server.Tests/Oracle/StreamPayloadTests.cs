@@ -1,6 +1,6 @@
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 using Redis.Server.Tests.Data;
 
 namespace Redis.Server.Tests.Oracle;

@@ -2,9 +2,8 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Entries;
-using Redis.Server.Replication;
+using Redis.Server.Engine;
+using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Tests.Replication;
 
@@ -153,7 +152,7 @@ internal sealed class FeedingReplicasTests()
                 .Select(row => row.Name),
         ];
         Assert.That(younger, Is.Empty,
-            "Redis.Server/Replication/Replicas/EffectWords.cs has to say how replicas hear of them");
+            "Redis.Server/Modules/RedisReplication/Replicas/EffectWords.cs has to say how replicas hear of them");
     }
 
     /// <summary>Its node's neighbour dies as the leader; the replica goes to the third node, then to the first.</summary>

@@ -1,7 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Entries;
-using Redis.Server.Replication;
+using Redis.Server.Engine;
+using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Tests.Replication;
 

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
-using Redis.Server.Data;
-using Redis.Server.Links;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Replication;

@@ -21,7 +21,7 @@ internal sealed class SwitchingOverTests() : FreshCluster(3)
         using RealRedis old = await RealRedis.StartAsync(), next = await RealRedis.StartAsync();
         using Relay address = new(long.MaxValue) { Target = old.Port };
         address.Begin();
-        (Application? queue, string missing) = await StartQueueAsync(address.Port);
+        (Applications.Application? queue, string missing) = await StartQueueAsync(address.Port);
         await using SteadyWriter writer = new(address.Port);
         TestNode leader = await Cluster.LeaderAsync();
 
@@ -65,7 +65,7 @@ internal sealed class SwitchingOverTests() : FreshCluster(3)
     }
 
     /// <summary>BullMQ waits a second before it connects again, unless it is told otherwise.</summary>
-    private static async Task<(Application? Queue, string Missing)> StartQueueAsync(int port)
+    private static async Task<(Applications.Application? Queue, string Missing)> StartQueueAsync(int port)
     {
         try
         {
@@ -89,7 +89,7 @@ internal sealed class SwitchingOverTests() : FreshCluster(3)
     }
 
     /// <summary>Both write. The longest time since the last call in which one of them was not answered.</summary>
-    private static async Task<(TimeSpan Writer, TimeSpan Queue)> GoOnAsync(SteadyWriter writer, Application? queue) =>
+    private static async Task<(TimeSpan Writer, TimeSpan Queue)> GoOnAsync(SteadyWriter writer, Applications.Application? queue) =>
         (await writer.ProgressAsync(50), queue is null ? default : await queue.GoesOnAsync());
 
     private static void Report(string way, (TimeSpan Writer, TimeSpan Queue) gaps)

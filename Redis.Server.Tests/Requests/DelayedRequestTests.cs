@@ -1,9 +1,7 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Clients;
-using Redis.Server.Data;
-using Redis.Server.Entries;
-using Redis.Server.Member;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Requests;

@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Shards;
+using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Requests;

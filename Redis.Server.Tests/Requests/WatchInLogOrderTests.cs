@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Requests;

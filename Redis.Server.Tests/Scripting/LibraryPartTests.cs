@@ -1,6 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Scripting.Language;
+using Redis.Server.Engine;
+using Redis.Server.Engine.Scripting.Language;
 
 namespace Redis.Server.Tests.Scripting;
 

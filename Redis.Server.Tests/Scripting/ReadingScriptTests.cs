@@ -1,7 +1,7 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Scripting;
-using Redis.Server.Scripting.Language;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Engine.Scripting.Language;
 
 namespace Redis.Server.Tests.Scripting;
 

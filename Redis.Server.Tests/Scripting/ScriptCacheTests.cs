@@ -1,7 +1,7 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Scripting;
+using Redis.Server.Engine;
+using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Tests.Scripting;
 

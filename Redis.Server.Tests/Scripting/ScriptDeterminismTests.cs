@@ -1,7 +1,6 @@
 using NUnit.Framework;
-using Raft.Core;
-using Redis.Server.Scripting;
-using Digest = Redis.Server.Data.Digest;
+using Redis.Server.Engine.Scripting;
+using Digest = Redis.Server.Engine.Digest;
 
 namespace Redis.Server.Tests.Scripting;
 
@@ -109,7 +108,7 @@ internal sealed class ScriptDeterminismTests
     /// </summary>
     private static void Wear(LocalExecutor executor, int scripts)
     {
-        EntryId last = executor.LastEntry;
+        Raft.Core.EntryId last = executor.LastEntry;
         for (int i = 0; i < scripts; i++)
         {
             executor.RunRaw(
@@ -123,6 +122,8 @@ internal sealed class ScriptDeterminismTests
     private sealed class Decider(Func<ScriptVerdict> decide) : IScriptHost
     {
         public long BusyThreshold => long.MaxValue;
+
+        public long Milliseconds => Environment.TickCount64;
 
         public bool Leads => true;
 

@@ -4,9 +4,9 @@ using System.Text.RegularExpressions;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 using Redis.Server.Tests.Oracle.Families;
-using Digest = Redis.Server.Data.Digest;
+using Digest = Redis.Server.Engine.Digest;
 
 namespace Redis.Server.Tests.Scripting;
 

@@ -1,5 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Security;
 

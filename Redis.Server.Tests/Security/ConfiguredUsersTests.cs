@@ -1,10 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Clients;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
-using Redis.Server.Entries;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
 using Redis.Server.Protocol;
-using Redis.Server.Security;
 
 namespace Redis.Server.Tests.Security;
 
@@ -85,7 +82,7 @@ internal sealed class ConfiguredUsersTests
     [Test]
     public void Rewrite_KeepsANodesOwnUsers()
     {
-        ServerOptions options = CommandLine.Parse(["--requirepass", "x"], TextReader.Null);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, ["--requirepass", "x"], TextReader.Null);
         UserDirectory users = new(Table, options.Security);
         ConfiguredUsers.Load(users, options);
         _ = users.Rules.Apply(users.Rules.NewUser(), ["on", "nopass", "~a", "+get"], out AclRights rights);
@@ -101,7 +98,7 @@ internal sealed class ConfiguredUsersTests
     [Test]
     public void Rewrite_TakesWhatTheClusterMadeOfThem()
     {
-        ServerOptions options = CommandLine.Parse(
+        ServerOptions options = CommandLine.Parse(ModuleList.All,
             ["--requirepass", "old", "--user", "alice", "on", ">a", "--user", "bob", "on", ">b"], TextReader.Null);
         UserDirectory users = new(Table, options.Security);
         ConfiguredUsers.Load(users, options);
@@ -111,7 +108,7 @@ internal sealed class ConfiguredUsersTests
         string text = ConfigRewrite.Rewrite("requirepass old\nuser alice on >a\nuser bob on >b\n", options.Table,
             ConfiguredUsers.Lines(users, options.Security));
 
-        ServerOptions rewritten = CommandLine.Parse(["-"], new StringReader(text));
+        ServerOptions rewritten = CommandLine.Parse(ModuleList.All, ["-"], new StringReader(text));
         UserDirectory restarted = new(Table, rewritten.Security);
         ConfiguredUsers.Load(restarted, rewritten);
         Assert.That(restarted.Authenticate("default"u8, "old"u8), Is.Null);
@@ -122,7 +119,7 @@ internal sealed class ConfiguredUsersTests
     [Test]
     public void RequirePass_IsRefused_OnceTheDefaultUserIsTheClusters()
     {
-        ServerOptions options = CommandLine.Parse([], TextReader.Null);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, [], TextReader.Null);
         UserDirectory users = new(Table, options.Security);
         options.Table.OnApply(_ => true, _ => ConfiguredUsers.Reconfigure(users, options.Security));
         Assert.That(options.Table.Set([("requirepass", "one")]), Is.Null);
@@ -155,8 +152,8 @@ internal sealed class ConfiguredUsersTests
             Assert.That(AclFile.Load(path, users.Rules, [], out Dictionary<string, AclRights> loaded), Is.Null);
             File.WriteAllBytes(path,
                 ByteText.Bytes(
-                    ConfigRewrite.Rewrite("", new ServerOptions().Table,
-                        ConfiguredUsers.Lines(users, new ServerOptions().Security))));
+                    ConfigRewrite.Rewrite("", new ServerOptions(ModuleList.All).Table,
+                        ConfiguredUsers.Lines(users, new ServerOptions(ModuleList.All).Security))));
             UserDirectory configured = Load(path);
             foreach (string name in names)
             {
@@ -179,7 +176,7 @@ internal sealed class ConfiguredUsersTests
 
     private static UserDirectory Load(params string[] arguments)
     {
-        ServerOptions options = CommandLine.Parse(arguments, TextReader.Null);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);
         UserDirectory users = new(Table, options.Security);
         ConfiguredUsers.Load(users, options);
         return users;

@@ -4,8 +4,7 @@ using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Logging;
 using NUnit.Framework;
-using Redis.Server.Configuration;
-using Redis.Server.Links;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Security;
 
@@ -101,7 +100,7 @@ internal sealed class RefusalTests
     {
         List<string> lines = [];
         long now = 0;
-        PeerRefusals refusals = new(new ServerOptions(), () => now, new Lines(lines));
+        PeerRefusals refusals = new(new ServerOptions(ModuleList.All), () => now, new Lines(lines));
         refusals.Note("10.0.0.1:5000", "one");
         refusals.Note("10.0.0.1:5001", "two");
         refusals.NoteCertificate("10.0.0.1:5002", "three");

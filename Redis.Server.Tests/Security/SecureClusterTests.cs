@@ -1,5 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Security;
 
@@ -22,7 +23,7 @@ internal sealed class SecureClusterTests
     [
         .. _authority.ServerOptions("node"), "--tls-cluster", "yes", "--requirepass", "admin's secret",
         "--user", ClusterUser,
-        "on", $"#{Redis.Server.Security.AclPassword.Hash(System.Text.Encoding.UTF8.GetBytes(ClusterPassword))}",
+        "on", $"#{Redis.Server.Engine.AclPassword.Hash(System.Text.Encoding.UTF8.GetBytes(ClusterPassword))}",
         "-@all", "+raft.peer", "+raft.node", "+raft.nodeshutdown",
         "--raft.cluster-user", ClusterUser, "--raft.cluster-password", ClusterPassword,
     ];

@@ -1,7 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Entries;
-using Redis.Server.Security;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Security;
 

@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Member;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Server;
 

@@ -2,8 +2,7 @@ using System.Net.Sockets;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using NUnit.Framework;
-using Redis.Server.Configuration;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Server;
 
@@ -47,7 +46,7 @@ internal sealed class LogSinkTests
         system.ReceiveTimeout = 10_000;
         system.Bind(new UnixDomainSocketEndPoint(path));
         ServerOptions options =
-            CommandLine.Parse(["--syslog-ident", "node1", "--syslog-facility", "LOCAL3"], TextReader.Null);
+            CommandLine.Parse(ModuleList.All, ["--syslog-ident", "node1", "--syslog-facility", "LOCAL3"], TextReader.Null);
         using (LogSink sink = new(LogFile, new StoppedClock(), system: new SystemLog(options.Syslog, path)))
             sink.Write(LogVerbosity.Notice, "Ready");
         byte[] line = new byte[100];
@@ -74,11 +73,11 @@ internal sealed class LogSinkTests
     [Test]
     public void LogLevel_TakesEffectWhenSet()
     {
-        ServerOptions options = new();
+        ServerOptions options = new(ModuleList.All);
         using (LogSink sink = new(LogFile, new StoppedClock()))
         using (ILoggerFactory loggers = RedisLogProvider.CreateFactory(options, sink))
         {
-            ILogger logger = loggers.CreateLogger("Redis.Server.Clients.Listener");
+            ILogger logger = loggers.CreateLogger("Redis.Server.Frontend.Listener");
             logger.LogDebug("hidden");
             options.Table.Set([("loglevel", "verbose")]);
             logger.LogDebug("verbose");
@@ -93,16 +92,16 @@ internal sealed class LogSinkTests
     [Test]
     public void RaftLogLevel_ConcernsConsensusOnly()
     {
-        ServerOptions options = new();
+        ServerOptions options = new(ModuleList.All);
         using LogSink sink = new(LogFile, new StoppedClock());
         using ILoggerFactory loggers = RedisLogProvider.CreateFactory(options, sink);
         options.Table.Set([("raft.loglevel", "warning")]);
         Assert.Multiple(() =>
         {
-            Assert.That(loggers.CreateLogger("Redis.Server.Member.Consensus").IsEnabled(LogLevel.Information),
+            Assert.That(loggers.CreateRaftLogger<Node>().IsEnabled(LogLevel.Information),
                 Is.False);
-            Assert.That(loggers.CreateLogger("Redis.Server.Member.Consensus").IsEnabled(LogLevel.Warning), Is.True);
-            Assert.That(loggers.CreateLogger("Redis.Server.Clients.Listener").IsEnabled(LogLevel.Information), Is.True);
+            Assert.That(loggers.CreateRaftLogger<Node>().IsEnabled(LogLevel.Warning), Is.True);
+            Assert.That(loggers.CreateLogger("Redis.Server.Frontend.Listener").IsEnabled(LogLevel.Information), Is.True);
         });
     }
 

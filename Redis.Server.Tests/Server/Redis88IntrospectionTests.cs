@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Security;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Server;
 

@@ -1,8 +1,8 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Scripting;
-using Redis.Server.Shards;
+using Redis.Server.Engine;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Shards;
 

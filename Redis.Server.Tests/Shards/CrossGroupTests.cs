@@ -1,6 +1,7 @@
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Shards;
 

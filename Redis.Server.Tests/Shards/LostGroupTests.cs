@@ -1,6 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Operations;
-using Redis.Server.Shards;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Shards;
 

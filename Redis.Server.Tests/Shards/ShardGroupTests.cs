@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.Sharding;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Shards;
 

@@ -1,6 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Shards;
+using Redis.Server.Engine;
+using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Shards;
 

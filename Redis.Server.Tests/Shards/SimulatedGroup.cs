@@ -1,14 +1,10 @@
 using System.Text;
-using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
-using Redis.Server.Entries;
-using Redis.Server.Member;
+using Redis.Server.Engine;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.Sharding;
 using Redis.Server.Protocol;
-using Redis.Server.Scripting;
-using Redis.Server.Security;
-using Redis.Server.Shards;
 
 namespace Redis.Server.Tests.Shards;
 
@@ -72,7 +68,7 @@ internal sealed class SimulatedGroup : IDisposable
 
     public ShardState State => _replicas[0].Context.Shards;
 
-    public Redis.Server.Data.Keyspace Keyspace => _replicas[0].Context.Keyspace;
+    public Redis.Server.Engine.Keyspace Keyspace => _replicas[0].Context.Keyspace;
 
     /// <summary>The last entry.</summary>
     public EntryId Last => new(_term, _index);
@@ -144,16 +140,11 @@ internal sealed class SimulatedGroup : IDisposable
 
         public Replica()
         {
-            UserDirectory users = new(All, new ServerOptions().Security);
-            Context = new CommandContext
-            {
-                Databases = new Databases(),
-                Table = new CommandTable([.. ReplicatedCommands.Rows, .. new UserEntries(users).Rows])
-            };
-            SnapshotContents.Register(Context);
-            Context.SnapshotParts.Add(users.Shared);
-            Context.Shards.Common.Users = users.Shared;
-            Runner = new CommandRunner(Context, new CommandMeter(new ServerOptions()), NullLogger.Instance);
+            UserDirectory users = new(All, new ServerOptions(ModuleList.All).Security);
+            Context = EngineState.Create(
+                new CommandTable([.. ReplicatedCommands.Rows, .. new UserEntries(users).Rows]), users.Shared,
+                state => ModuleList.All.ToList().ForEach(module => module.AddState(state)));
+            Runner = new CommandRunner(Context);
         }
 
         public CommandContext Context { get; }
@@ -172,7 +163,7 @@ internal sealed class SimulatedGroup : IDisposable
         {
             Context.Reply.Clear();
             Runner.Prepare(payload);
-            Runner.Read(at, Context.Now, Context.Now, isByClusterTime: true, client: null);
+            Runner.Read(at.Position, Context.Now, Context.Now, isByClusterTime: true, client: null);
             return Answer();
         }
 

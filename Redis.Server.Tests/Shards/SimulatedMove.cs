@@ -1,5 +1,5 @@
 using Raft.Core;
-using Redis.Server.Shards;
+using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Shards;
 

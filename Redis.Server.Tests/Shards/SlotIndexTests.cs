@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 using FsCheck;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Shards;
 
@@ -11,7 +11,7 @@ internal sealed class SlotIndexTests
     [FsCheck.NUnit.Property(MaxTest = 300)]
     public bool It_knows_every_key_whenever_it_begins(int[] operations, PositiveInt beginning)
     {
-        Redis.Server.Data.Keyspace keyspace = new Databases()[0];
+        Redis.Server.Engine.Keyspace keyspace = new Databases()[0];
         int step = 0;
         foreach (int operation in operations)
         {

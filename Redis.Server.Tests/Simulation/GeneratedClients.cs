@@ -1,6 +1,6 @@
 using System.Text;
-using Redis.Server.Clients;
-using Redis.Server.Data;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Simulation;

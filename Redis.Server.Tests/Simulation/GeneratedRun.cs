@@ -1,7 +1,7 @@
 using System.Globalization;
 using Raft.Core;
-using Redis.Server.Entries;
-using Redis.Server.Member;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Simulation;
 

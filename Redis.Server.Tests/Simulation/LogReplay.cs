@@ -1,11 +1,10 @@
 using System.Globalization;
 using System.Text;
 using Raft.Core;
-using Redis.Server.Clients;
-using Redis.Server.Data;
-using Redis.Server.Entries;
+using Redis.Server.Engine;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend;
 using Redis.Server.Protocol;
-using Redis.Server.Scripting;
 
 namespace Redis.Server.Tests.Simulation;
 

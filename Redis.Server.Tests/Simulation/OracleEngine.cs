@@ -1,13 +1,9 @@
-using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
-using Redis.Server.Entries;
-using Redis.Server.Member;
+using Redis.Server.Engine;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend;
 using Redis.Server.Protocol;
-using Redis.Server.Scripting;
-using Redis.Server.Security;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -17,24 +13,24 @@ namespace Redis.Server.Tests.Simulation;
 /// </summary>
 internal sealed class OracleEngine : IWaiterReplies, IDisposable
 {
-    private readonly Node.State _state = Node.State.New(new ServerOptions());
+    private readonly Node.State _state = Node.State.New(new ServerOptions(ModuleList.All));
     private readonly CommandRunner _runner;
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly RespWriter _reply = new();
     private readonly RespWriter _late = new();
-    private readonly Dictionary<EntryId, (Operation Operation, Outcome Outcome)> _blocked = [];
+    private readonly Dictionary<EntryPosition, (Operation Operation, Outcome Outcome)> _blocked = [];
     private readonly Dictionary<string, Operation> _interrupted = [];
 
     public OracleEngine()
     {
         Context.Reply = _reply;
         Context.Waiting.Replies = this;
-        _runner = new CommandRunner(Context, new CommandMeter(new ServerOptions()), NullLogger.Instance);
+        _runner = new CommandRunner(Context);
     }
 
     public CommandContext Context => _state.Context;
 
-    public EntryId Last { get; private set; }
+    public EntryPosition Last { get; private set; }
 
     /// <summary>Cluster time as of <see cref="Last"/>.</summary>
     public long Time { get; private set; }
@@ -60,7 +56,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     {
         ReadOnlyMemory<byte> payload = entry.Payload;
         EntryName name = entry.Type == EntryType.Application ? NamedPayload.Names.Take(ref payload) : default;
-        (Last, Time) = (entry.Id, entry.Time);
+        (Last, Time) = (entry.Id.Position, entry.Time);
         Context.Waiting.Run = name.Run;
         Context.Proposals.Add(name.Run, name.Number);
         if (entry.Type != EntryType.Application)
@@ -87,7 +83,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
             throw new SimulationException("exception", $"entry {entry.Id} throws: {operation}");
 
         if (operation is not null && Context.Waiting.IsWaiting)
-            _blocked[entry.Id] = (operation, outcome!);
+            _blocked[entry.Id.Position] = (operation, outcome!);
         else
             outcome?.Reply = _reply.Written.ToArray();
     }
@@ -118,9 +114,9 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         _late.Dispose();
     }
 
-    RespWriter IWaiterReplies.Begin(EntryId waiter) => Begin(_late, _blocked.GetValueOrDefault(waiter).Operation);
+    RespWriter IWaiterReplies.Begin(EntryPosition waiter) => Begin(_late, _blocked.GetValueOrDefault(waiter).Operation);
 
-    void IWaiterReplies.End(EntryId waiter)
+    void IWaiterReplies.End(EntryPosition waiter)
     {
         if (_blocked.Remove(waiter, out (Operation, Outcome Outcome) blocked))
             (blocked.Outcome.Reply, blocked.Outcome.RepliedAt) = (_late.Written.ToArray(), Last.Index);

@@ -1,4 +1,4 @@
-using Redis.Server.Clients;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,6 +1,6 @@
 using Raft.Core;
-using Redis.Server.Data;
-using Redis.Server.Scripting;
+using Redis.Server.Engine;
+using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using Redis.Server.Clients;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -72,7 +72,7 @@ internal sealed class SimulatedCluster : IDisposable
     {
         _nodes.ForEach(node => node.Start());
         RunUntil(() => _nodes.TrueForAll(node => node.Voters == _nodes.Count
-            && node.Server.Host.GroupVersion == Redis.Server.Data.GroupVersion.Newest));
+            && node.Server.Host.GroupVersion == Redis.Server.Engine.GroupVersion.Newest));
         RunFor(Settings.ElectionTimeout / 2);
     }
 

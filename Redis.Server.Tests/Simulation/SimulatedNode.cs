@@ -2,9 +2,9 @@ using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Core.Tests.Harness;
 using Raft.Storage;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
-using Redis.Server.Scripting;
+using Redis.Server.Engine;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend;
 using Timeout = System.Threading.Timeout;
 
 namespace Redis.Server.Tests.Simulation;
@@ -92,7 +92,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         (_isSyncing, _isApplyStalled) = (false, false);
         process.Run(() =>
         {
-            _options = CommandLine.Parse(Arguments(), TextReader.Null);
+            _options = CommandLine.Parse(ModuleList.All, Arguments(), TextReader.Null);
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
             _ = RunAsync(_server, process);
         }, "main");

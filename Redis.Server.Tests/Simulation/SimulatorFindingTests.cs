@@ -1,7 +1,6 @@
 using NUnit.Framework;
 using Raft.Core;
-using Redis.Server.Data;
-using Redis.Server.Entries;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -78,7 +77,7 @@ public sealed class SimulatorFindingTests
     {
         PayloadCommands commands = new(Workload.Table);
         IEnumerable<byte[]> payloads = Enumerable.Range(1, 3000)
-            .Select(index => UnblockPayload.Build(new EntryId(10, index), UnblockReason.Disconnected));
+            .Select(index => UnblockPayload.Build(new EntryPosition(10, index), UnblockReason.Disconnected));
 
         Assert.That(payloads.Count(payload => commands.Any(payload, static _ => true)), Is.Zero);
     }

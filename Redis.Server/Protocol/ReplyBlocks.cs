@@ -1,5 +1,3 @@
-using Raft.Storage;
-
 namespace Redis.Server.Protocol;
 
 /// <summary>
@@ -7,6 +5,9 @@ namespace Redis.Server.Protocol;
 /// </summary>
 internal sealed class ReplyBlocks
 {
+    /// <summary>The block size of send queues, which can then keep these buffers as they are.</summary>
+    public const int BlockSize = 256 * 1024;
+
     private readonly List<Block> _blocks = [];
 
     /// <summary>The total bytes in the blocks.</summary>
@@ -33,7 +34,7 @@ internal sealed class ReplyBlocks
         // Split the block at the offset. The second part starts with the inserted bytes.
         Block divided = _blocks[index];
         ReadOnlySpan<byte> rest = divided.Bytes[(place - start)..];
-        byte[] buffer = Buffers.Rent(bytes.Length + rest.Length);
+        byte[] buffer = BufferPool.Rent(bytes.Length + rest.Length);
         bytes.CopyTo(buffer);
         rest.CopyTo(buffer.AsSpan(bytes.Length));
         Block inserted = new(buffer, bytes.Length + rest.Length);
@@ -44,7 +45,7 @@ internal sealed class ReplyBlocks
         }
         else
         {
-            Buffers.Return(divided.Buffer);
+            BufferPool.Return(divided.Buffer);
             _blocks[index] = inserted;
         }
 
@@ -70,7 +71,8 @@ internal sealed class ReplyBlocks
     }
 
     /// <summary>Moves all blocks to a send queue without copying them.</summary>
-    public void MoveTo(SendQueue queue)
+    public void MoveTo<TQueue>(TQueue queue)
+        where TQueue : IReplyQueue
     {
         foreach (Block block in _blocks)
             queue.Append(block.Buffer, block.Length);
@@ -82,7 +84,7 @@ internal sealed class ReplyBlocks
     public void Clear()
     {
         foreach (Block block in _blocks)
-            Buffers.Return(block.Buffer);
+            BufferPool.Return(block.Buffer);
 
         _blocks.Clear();
         Length = 0;
@@ -92,4 +94,14 @@ internal sealed class ReplyBlocks
     {
         public ReadOnlySpan<byte> Bytes => Buffer.AsSpan(0, Length);
     }
+}
+
+/// <summary>A connection's output, which can take over large buffers instead of copying them.</summary>
+internal interface IReplyQueue
+{
+    /// <summary>Appends a copy of the bytes.</summary>
+    void Append(ReadOnlySpan<byte> bytes);
+
+    /// <summary>Appends the start of a buffer from <see cref="BufferPool"/>, and takes ownership of it.</summary>
+    void Append(byte[] buffer, int length);
 }

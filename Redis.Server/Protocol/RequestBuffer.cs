@@ -1,5 +1,3 @@
-using Raft.Storage;
-
 namespace Redis.Server.Protocol;
 
 /// <summary>
@@ -11,7 +9,7 @@ internal sealed class RequestBuffer
     private const int KeptCapacity = 64 * 1024;
     private const int AnnouncedRoom = 32 * 1024;
 
-    private byte[] _bytes = Buffers.Rent(InitialCapacity);
+    private byte[] _bytes = BufferPool.Rent(InitialCapacity);
     private int _start;
     private int _end;
 
@@ -52,9 +50,9 @@ internal sealed class RequestBuffer
         if (length + room > _bytes.Length || length > _bytes.Length / 2)
         {
             long capacity = Math.Clamp(needed, Math.Max(length + room, length * 2L), length * 4L + AnnouncedRoom);
-            byte[] larger = Buffers.Rent((int)Math.Clamp(capacity, InitialCapacity, Array.MaxLength));
+            byte[] larger = BufferPool.Rent((int)Math.Clamp(capacity, InitialCapacity, Array.MaxLength));
             _bytes.AsSpan(_start, length).CopyTo(larger);
-            Buffers.Return(_bytes);
+            BufferPool.Return(_bytes);
             _bytes = larger;
         }
         else
@@ -70,8 +68,8 @@ internal sealed class RequestBuffer
     {
         if (_bytes.Length > KeptCapacity)
         {
-            Buffers.Return(_bytes);
-            _bytes = Buffers.Rent(InitialCapacity);
+            BufferPool.Return(_bytes);
+            _bytes = BufferPool.Rent(InitialCapacity);
         }
     }
 }

@@ -1,7 +1,6 @@
 using System.Buffers.Text;
 using System.Runtime.CompilerServices;
 using System.Text;
-using Raft.Storage;
 
 namespace Redis.Server.Protocol;
 
@@ -97,7 +96,7 @@ internal sealed class RespWriter : IDisposable
         {
             if (_blocks is { Length: > 0 } blocks)
             {
-                byte[] whole = Buffers.Rent(Length);
+                byte[] whole = BufferPool.Rent(Length);
                 blocks.CopyTo(whole);
                 _buffer.AsSpan(0, _length).CopyTo(whole.AsSpan(blocks.Length));
                 int length = Length;
@@ -115,7 +114,8 @@ internal sealed class RespWriter : IDisposable
     public int Length => _length + (_blocks?.Length ?? 0);
 
     /// <summary>Moves the output to a send queue, leaving the writer empty.</summary>
-    public void MoveTo(SendQueue queue)
+    public void MoveTo<TQueue>(TQueue queue)
+        where TQueue : IReplyQueue
     {
         _blocks?.MoveTo(queue);
         if (_length > KeptSize)
@@ -150,7 +150,7 @@ internal sealed class RespWriter : IDisposable
     {
         while (_blocks is { } blocks && blocks.Length > length)
         {
-            Buffers.Return(_buffer);
+            BufferPool.Return(_buffer);
             (_buffer, _length) = blocks.TakeLast();
         }
 
@@ -161,7 +161,7 @@ internal sealed class RespWriter : IDisposable
     public void Dispose()
     {
         if (_buffer.Length > 0)
-            Buffers.Return(_buffer);
+            BufferPool.Return(_buffer);
         _buffer = [];
         _length = 0;
         _blocks?.Clear();
@@ -378,8 +378,8 @@ internal sealed class RespWriter : IDisposable
             return;
         while (reply.Length > KeptSize && _blocks is not null)
         {
-            int part = Math.Min(reply.Length, _length < SendQueue.BlockSize
-                ? SendQueue.BlockSize - _length : SendQueue.BlockSize);
+            int part = Math.Min(reply.Length, _length < ReplyBlocks.BlockSize
+                ? ReplyBlocks.BlockSize - _length : ReplyBlocks.BlockSize);
             reply[..part].CopyTo(Reserve(part));
             _length += part;
             reply = reply[part..];
@@ -490,21 +490,21 @@ internal sealed class RespWriter : IDisposable
 
         if (MayGrowTo is { } mayGrowTo && Length > KeptSize && !mayGrowTo((long)Length + size))
             CutOff();
-        bool isFull = _blocks is not null && _length > 0 && _length + (long)size > SendQueue.BlockSize;
-        long most = _blocks is null ? Array.MaxLength : SendQueue.BlockSize;
+        bool isFull = _blocks is not null && _length > 0 && _length + (long)size > ReplyBlocks.BlockSize;
+        long most = _blocks is null ? Array.MaxLength : ReplyBlocks.BlockSize;
         long doubled = isFull ? most : Math.Min(most, Math.Max(_buffer.Length * 2L, InitialSize));
         long needed = isFull ? size : Math.Min((long)_length + size, Array.MaxLength);
         byte[] larger;
         try
         {
-            larger = Buffers.Rent((int)Math.Max(needed, doubled));
+            larger = BufferPool.Rent((int)Math.Max(needed, doubled));
         }
         catch (OutOfMemoryException) when (IsExpendable && Length > 0)
         {
             CutOff();
             LacksMemory = true;
             isFull = false;
-            larger = Buffers.Rent(size);
+            larger = BufferPool.Rent(size);
         }
 
         if (isFull)
@@ -516,7 +516,7 @@ internal sealed class RespWriter : IDisposable
         {
             _buffer.AsSpan(0, _length).CopyTo(larger);
             if (_buffer.Length > 0)
-                Buffers.Return(_buffer);
+                BufferPool.Return(_buffer);
         }
 
         _buffer = larger;

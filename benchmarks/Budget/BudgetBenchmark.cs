@@ -1,8 +1,8 @@
 using System.Globalization;
 using Benchmarks.ClusterBenchmark;
 using Benchmarks.Measuring;
-using Redis.Server.Operations;
 using Redis.Server.Tests.Harness;
+using Redis.Server.Tools;
 
 namespace Benchmarks.Budget;
 

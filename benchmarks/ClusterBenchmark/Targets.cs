@@ -1,7 +1,7 @@
 using Benchmarks.BareLoop;
 using Benchmarks.Measuring;
-using Redis.Server.Operations;
 using Redis.Server.Tests.Harness;
+using Redis.Server.Tools;
 
 namespace Benchmarks.ClusterBenchmark;
 

@@ -1,5 +1,5 @@
 using Benchmarks.Measuring;
-using Redis.Server.Operations;
+using Redis.Server.Tools;
 
 namespace Benchmarks.ClusterBenchmark;
 

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
-using Redis.Server.Links;
+using Redis.Server.Frontend;
 
 namespace Benchmarks.ClusterBenchmark;
 

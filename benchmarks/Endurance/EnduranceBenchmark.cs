@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using Benchmarks.Measuring;
-using Redis.Server.Operations;
+using Redis.Server.Tools;
 
 namespace Benchmarks.Endurance;
 

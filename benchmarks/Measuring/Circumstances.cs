@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
-using Redis.Server.Configuration;
+using Redis.Server.Frontend;
 
 namespace Benchmarks.Measuring;
 

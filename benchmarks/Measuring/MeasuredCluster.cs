@@ -1,5 +1,5 @@
-using Redis.Server.Operations;
 using Redis.Server.Tests.Harness;
+using Redis.Server.Tools;
 
 namespace Benchmarks.Measuring;
 

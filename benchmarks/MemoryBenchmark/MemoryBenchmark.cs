@@ -2,8 +2,8 @@ using System.Diagnostics;
 using System.Globalization;
 using Benchmarks.ClusterBenchmark;
 using Benchmarks.Measuring;
-using Redis.Server.Operations;
 using Redis.Server.Tests.Harness;
+using Redis.Server.Tools;
 
 namespace Benchmarks.MemoryBenchmark;
 

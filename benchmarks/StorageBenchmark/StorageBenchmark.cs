@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Globalization;
 using Benchmarks.Measuring;
-using Redis.Server.Links;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
+using Redis.Server.Tools;
 
 namespace Benchmarks.StorageBenchmark;
 

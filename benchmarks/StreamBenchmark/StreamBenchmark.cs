@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using Benchmarks.Measuring;
-using Redis.Server.Operations;
+using Redis.Server.Tools;
 
 namespace Benchmarks.StreamBenchmark;
 

@@ -1,4 +1,4 @@
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Chaos.Faults;
 

@@ -1,5 +1,4 @@
 using NUnit.Framework;
-using Redis.Server.Member;
 
 namespace Redis.Server.Tests.Cluster;
 

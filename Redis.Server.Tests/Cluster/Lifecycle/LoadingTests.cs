@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 

@@ -3,8 +3,8 @@ using System.Net;
 using System.Net.Sockets;
 using Benchmarks.Measuring;
 using NUnit.Framework;
-using Redis.Server.Operations;
-using Redis.Server.Server;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.Monitoring;
 
 namespace Redis.Server.Tests.Cluster;
 

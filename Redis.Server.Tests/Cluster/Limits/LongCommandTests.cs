@@ -1,6 +1,6 @@
 using System.Net.Sockets;
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 

@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Raft.Core;
-using Redis.Server.Member;
 
 namespace Redis.Server.Tests.Cluster;
 

@@ -1,7 +1,5 @@
 using NUnit.Framework;
 using Raft.Storage;
-using Redis.Server.Configuration;
-using Redis.Server.Links;
 
 namespace Redis.Server.Tests.Cluster;
 

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage;
-using Redis.Server.Operations;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 

@@ -1,6 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Operations;
+using Redis.Server.Engine;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 

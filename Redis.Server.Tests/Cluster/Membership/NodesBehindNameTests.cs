@@ -1,7 +1,6 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
-using Redis.Server.Configuration;
-using Redis.Server.Member;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Cluster;
 
@@ -18,7 +17,7 @@ internal sealed class NodesBehindNameTests
             Is.EqualTo(("tasks.server", 6379, 3, "tasks.server:6379/3")));
         foreach (string other in (string[])["tasks.server:6379", "tasks.server/3", "a:1/0", "a:1/", "a:1/2/3", "a:1/x"])
             Assert.That(BootstrapName.Parse(other), Is.Null, other);
-        ServerOptions options = new();
+        ServerOptions options = new(ModuleList.All);
         Assert.That(options.Table.Find("raft.bootstrap")!.Load(["a:1/3,b:1"]), Does.Contain("'a:1/3'"));
     }
 

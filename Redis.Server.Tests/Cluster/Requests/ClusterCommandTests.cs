@@ -1,6 +1,6 @@
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 

@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Net.Sockets;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Operations;
+using Redis.Server.Engine;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 

@@ -1,10 +1,7 @@
 using System.Text;
 using NUnit.Framework;
-using Raft.Core;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
-using Redis.Server.Entries;
-using Redis.Server.Member;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Data;
@@ -42,7 +39,7 @@ internal sealed class AllocationTests
     [Test]
     public void Measuring_a_request_allocates_nothing()
     {
-        ServerOptions options = new();
+        ServerOptions options = new(ModuleList.All);
         options.Table.Set([("slowlog-log-slower-than", "-1")]); // this machine may be slow
         CommandMeter meter = new(options);
         Command command = new CommandTable(ReplicatedCommands.Rows).Find("get"u8)!;
@@ -59,7 +56,7 @@ internal sealed class AllocationTests
         context.Reply.Clear();
         parser.Parse(frame, out _);
         CommandArgs args = parser.Args(frame);
-        context.BeginEntry(new EntryId(1, index + 1), 1000 + index);
+        context.BeginEntry(new EntryPosition(1, index + 1), 1000 + index);
         context.Table.Resolve(args, context.Reply)!.Handler!(context, args);
         context.EndEntry(64);
     }

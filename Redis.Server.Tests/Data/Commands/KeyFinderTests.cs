@@ -1,9 +1,8 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Entries;
+using Redis.Server.Engine;
+using Redis.Server.Modules.Sharding;
 using Redis.Server.Protocol;
-using Redis.Server.Server;
 
 namespace Redis.Server.Tests.Data;
 

@@ -1,7 +1,6 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Entries;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 
@@ -100,7 +99,7 @@ internal sealed class OnceTokenTests
     [TestCase("EXEC NX k;SELECT 3", "*-1\r\n", ExpectedResult = 1)]
     [TestCase("SELECT 3", "", ExpectedResult = 1)]
     public int ARepeatedTransaction_SelectsOnlyWhatItSelectedFirst(string commands, string answer) =>
-        new PayloadCommands(new CommandTable([.. ReplicatedCommands.Rows, .. Clients.ConnectionCommands.Rows]))
+        new PayloadCommands(new CommandTable([.. ReplicatedCommands.Rows, .. Frontend.ConnectionCommands.Rows]))
             .DatabaseAfter(
                 TransactionPayload.Build([.. commands.Split(';').Select(line => TestClient.Encode(Request.Parse(line)))]),
                 Encoding.ASCII.GetBytes(answer), before: 1);

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using NUnit.Framework;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 

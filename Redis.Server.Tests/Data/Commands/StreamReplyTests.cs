@@ -1,8 +1,7 @@
 using System.Globalization;
 using System.Text;
 using NUnit.Framework;
-using Raft.Core;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Data;
@@ -183,13 +182,13 @@ internal sealed class StreamReplyTests
 
         public List<string> Replies { get; } = [];
 
-        public RespWriter Begin(EntryId waiter)
+        public RespWriter Begin(EntryPosition waiter)
         {
             _writer.Clear();
             return _writer;
         }
 
-        public void End(EntryId waiter) => Replies.Add(Encoding.Latin1.GetString(_writer.Written));
+        public void End(EntryPosition waiter) => Replies.Add(Encoding.Latin1.GetString(_writer.Written));
 
         public void Dispose() => _writer.Dispose();
     }

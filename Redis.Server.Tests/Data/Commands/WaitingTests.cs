@@ -1,7 +1,6 @@
 using System.Text;
 using NUnit.Framework;
-using Raft.Core;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Data;
@@ -53,8 +52,8 @@ internal sealed class WaitingTests
         Received received = new();
         local.Waiting.Replies = received;
         local.RunRaw(new Request("BZPOPMIN", "a", "b", "0"));
-        local.Waiting.Unblock(new EntryId(1, 1), (UnblockReason)reason);
-        local.Waiting.Unblock(new EntryId(1, 1), (UnblockReason)reason);
+        local.Waiting.Unblock(new EntryPosition(1, 1), (UnblockReason)reason);
+        local.Waiting.Unblock(new EntryPosition(1, 1), (UnblockReason)reason);
         Assert.That(received.Replies, Is.EqualTo(new[] { "1:1 " + reply }));
         Assert.That(local.Databases.Blocked.Count, Is.Zero);
     }
@@ -87,12 +86,12 @@ internal sealed class WaitingTests
 
         public List<string> Replies { get; } = [];
 
-        public RespWriter Begin(EntryId waiter)
+        public RespWriter Begin(EntryPosition waiter)
         {
             Writer.Clear();
             return Writer;
         }
 
-        public void End(EntryId waiter) => Replies.Add($"{waiter} {Encoding.Latin1.GetString(Writer.Written)}");
+        public void End(EntryPosition waiter) => Replies.Add($"{waiter} {Encoding.Latin1.GetString(Writer.Written)}");
     }
 }

@@ -1,6 +1,6 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 using static Redis.Server.Tests.Data.ZipListBuilder;
 
 namespace Redis.Server.Tests.Data;

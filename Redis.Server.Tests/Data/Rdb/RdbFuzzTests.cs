@@ -1,6 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Member;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 

@@ -2,8 +2,7 @@ using System.Text;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Member;
+using Redis.Server.Engine;
 using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Data;
@@ -239,7 +238,7 @@ internal sealed class SnapshotViewTests
         return databases.Used.ToArray().All(CanBeChanged);
     }
 
-    private static bool CanBeChanged(Redis.Server.Data.Keyspace keyspace)
+    private static bool CanBeChanged(Redis.Server.Engine.Keyspace keyspace)
     {
         while (keyspace.ExpireDue(10) > 0)
         {

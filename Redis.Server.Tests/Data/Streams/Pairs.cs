@@ -1,5 +1,5 @@
 using System.Text;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Data;

@@ -1,8 +1,7 @@
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Member;
+using Redis.Server.Engine;
 using Redis.Server.Tests.Oracle;
 using Redis.Server.Tests.Oracle.Families;
 
@@ -16,7 +15,7 @@ internal sealed class StreamSnapshotTests
     public void A_stream_that_changes_meanwhile_is_saved_as_it_was(int entries)
     {
         Databases databases = new();
-        Redis.Server.Data.Keyspace keyspace = databases[0];
+        Redis.Server.Engine.Keyspace keyspace = databases[0];
         foreach (byte key in "abcd"u8)
             keyspace.Set([key], new RedisValue(Pairs.StreamWithGroup(entries)));
         keyspace.EndEntry();

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Runtime.Versioning;
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Documents.Walks;
 

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Harness;
 

@@ -1,15 +1,11 @@
-using Microsoft.Extensions.Logging;
+using System.Runtime.ExceptionServices;
 using Raft.Core;
-using Redis.Server.Clients;
-using Redis.Server.Configuration;
-using Redis.Server.Data;
-using Redis.Server.Entries;
-using Redis.Server.Member;
+using Redis.Server.Engine;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.Debugging;
+using Redis.Server.Modules.RedisReplication;
 using Redis.Server.Protocol;
-using Redis.Server.Replication;
-using Redis.Server.Scripting;
-using Redis.Server.Security;
-using Redis.Server.Server;
 
 namespace Redis.Server.Tests.Harness;
 
@@ -48,7 +44,9 @@ internal sealed class LocalExecutor : IDisposable
             ]),
             Reply = Writer,
         };
-        _runner = new CommandRunner(_context, new CommandMeter(new ServerOptions()), new RethrowingLogger());
+
+        // The runner survives a defective handler; a test must not.
+        _runner = new CommandRunner(_context, new CommandMeter(new ServerOptions(ModuleList.All)), ExceptionDispatchInfo.Throw);
     }
 
     /// <summary>
@@ -60,7 +58,7 @@ internal sealed class LocalExecutor : IDisposable
     public Databases Databases => _context.Databases;
 
     /// <summary>The data of database 0.</summary>
-    public Redis.Server.Data.Keyspace Keyspace => _context.Databases[0];
+    public Redis.Server.Engine.Keyspace Keyspace => _context.Databases[0];
 
     /// <summary>Which database requests are about: what SELECT has made it.</summary>
     public int Database { get; set; }
@@ -137,11 +135,11 @@ internal sealed class LocalExecutor : IDisposable
         {
             Apply();
         }
-        else if (!_runner.Read(LastEntry, Now, Now, isByClusterTime: false, client: null))
+        else if (!_runner.Read(LastEntry.Position, Now, Now, isByClusterTime: false, client: null))
         {
             Apply(); // what the read found, it keeps
             Writer.Clear();
-            _runner.Read(LastEntry, Now, Now, isByClusterTime: true, client: null);
+            _runner.Read(LastEntry.Position, Now, Now, isByClusterTime: true, client: null);
         }
 
         Database = _context.Keyspace.Number;
@@ -161,7 +159,7 @@ internal sealed class LocalExecutor : IDisposable
     {
         Writer.Clear();
         LogEntry entry = new(new EntryId(1, ++_index), EntryType.Application, Now, payload);
-        _runner.Lookahead.Cover([.. Enumerable.Repeat(Work.Apply(entry, default, default, null), 4)]);
+        new Lookahead(_runner.Prefetcher).Cover([.. Enumerable.Repeat(Work.Apply(entry, default, default, null), 4)]);
         _runner.Prepare(payload);
         _runner.Apply(entry, client: null);
     }
@@ -184,21 +182,5 @@ internal sealed class LocalExecutor : IDisposable
         _context.Scripts.Dispose();
         _frame.Dispose();
         Writer.Dispose();
-    }
-
-    /// <summary>The runner survives a defective handler; a test must not.</summary>
-    private sealed class RethrowingLogger : ILogger
-    {
-        public IDisposable? BeginScope<TState>(TState state)
-            where TState : notnull => null;
-
-        public bool IsEnabled(LogLevel logLevel) => true;
-
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
-            Func<TState, Exception?, string> formatter)
-        {
-            if (exception != null)
-                throw new InvalidOperationException(formatter(state, exception), exception);
-        }
     }
 }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net.Sockets;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Harness;
 

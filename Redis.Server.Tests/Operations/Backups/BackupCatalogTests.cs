@@ -1,8 +1,8 @@
 using System.Formats.Tar;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Operations;
+using Redis.Server.Engine;
+using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Operations.Backups;
 

@@ -1,7 +1,8 @@
 using NUnit.Framework;
 using Raft.Core;
-using Redis.Server.Data;
-using Redis.Server.Replication;
+using Redis.Server.Engine;
+using Redis.Server.Modules.Backups;
+using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Tests.Operations.Backups;
 
@@ -39,7 +40,7 @@ internal sealed class BackupTimesTests
 
     private BackupTimes At(long later)
     {
-        _context.BeginEntry(new EntryId(1, ++_index), _now += later);
+        _context.BeginEntry(new EntryPosition(1, ++_index), _now += later);
         return Times;
     }
 

@@ -1,5 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.Backups;
+using Redis.Server.Modules.Sharding;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations.Backups;
 

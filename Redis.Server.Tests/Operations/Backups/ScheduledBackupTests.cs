@@ -1,6 +1,6 @@
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Operations;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Operations.Backups;
 

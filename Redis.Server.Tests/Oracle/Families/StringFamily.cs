@@ -2,7 +2,7 @@ using System.Globalization;
 using System.IO.Hashing;
 using FsCheck;
 using FsCheck.Fluent;
-using Redis.Server.Data;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Oracle.Families;
 

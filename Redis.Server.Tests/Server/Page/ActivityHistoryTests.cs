@@ -1,6 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Clients;
-using Redis.Server.Server;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.Monitoring;
 
 namespace Redis.Server.Tests.Server.Page;
 

@@ -1,9 +1,9 @@
 using System.Text;
 using System.Text.Json;
 using NUnit.Framework;
-using Redis.Server.Data;
-using Redis.Server.Member;
-using Redis.Server.Server;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.Monitoring;
 using Redis.Server.Tests.Server.Alerts;
 
 namespace Redis.Server.Tests.Server.Page;

@@ -1,0 +1,118 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A user's credentials and permissions. Built by <see cref="AclRules"/>, and immutable once assigned to a user.
+/// </summary>
+internal sealed class AclRights
+{
+    [ThreadStatic]
+    private static List<KeyPosition>? _threadKeys;
+
+    private byte[]? _rules;
+
+    /// <summary>The "on" flag: the user may authenticate.</summary>
+    public bool IsEnabled { get; set; }
+
+    /// <summary>The "nopass" flag: any password is accepted.</summary>
+    public bool NeedsNoPassword { get; set; }
+
+    /// <summary>
+    /// The "skip-sanitize-payload" flag. It is stored and listed only: RESTORE always validates its payload.
+    /// </summary>
+    public bool SkipsPayloadCheck { get; set; }
+
+    /// <summary>SHA-256 of each password, 64 hexadecimal digits.</summary>
+    public List<string> Passwords { get; private init; } = [];
+
+    /// <summary>The root selector, followed by the selectors given in parentheses.</summary>
+    public List<AclSelector> Selectors { get; private init; } = [new AclSelector()];
+
+    /// <summary>Everything is allowed, so no further check is needed.</summary>
+    public bool IsUnrestricted { get; private set; }
+
+    /// <summary>Computes <see cref="IsUnrestricted"/>. Must be called after the last rule has been applied.</summary>
+    public AclRights Complete()
+    {
+        IsUnrestricted = Selectors.Exists(selector => selector.IsUnrestricted);
+        return this;
+    }
+
+    public AclRights Copy() => new()
+    {
+        IsEnabled = IsEnabled,
+        NeedsNoPassword = NeedsNoPassword,
+        SkipsPayloadCheck = SkipsPayloadCheck,
+        Passwords = [.. Passwords],
+        Selectors = [.. Selectors.Select(selector => selector.Copy())],
+    };
+
+    /// <summary>
+    /// Checks a command call. A single selector must allow the command and all of its keys and channels.
+    /// </summary>
+    public AclDenial Check(Command command, CommandArgs args, int version = GroupVersion.Newest)
+    {
+        if (IsUnrestricted)
+            return default;
+
+        List<KeyPosition> keys = FindKeys(command, args, version);
+        AclDenial closest = new(AclReason.Command, 0);
+        foreach (AclSelector selector in Selectors)
+        {
+            AclDenial denial = selector.Check(command, args, keys);
+            if (!denial.IsDenied)
+                return default;
+
+            if (denial.Reason > closest.Reason
+                || (denial.Reason == closest.Reason && denial.Position > closest.Position))
+            {
+                closest = denial;
+            }
+        }
+
+        return closest;
+    }
+
+    /// <summary>Whether the command may read keys that its arguments do not name (BY and GET of SORT).</summary>
+    public bool AllowsReadingAnyKey(Command command, CommandArgs args, int version)
+    {
+        if (IsUnrestricted)
+            return true;
+
+        List<KeyPosition> keys = FindKeys(command, args, version);
+        foreach (AclSelector selector in Selectors)
+        {
+            if (selector.ReadsAllKeys && !selector.Check(command, args, keys).IsDenied)
+                return true;
+        }
+
+        return false;
+    }
+
+    public bool AllowsChannel(ReadOnlySpan<byte> channel, bool isPattern = false)
+    {
+        foreach (AclSelector selector in Selectors)
+        {
+            if (selector.AllowsChannel(channel, isPattern))
+                return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>The serialized rules, for log entries that carry their caller's permissions.</summary>
+    public byte[] RulesBytes() => _rules ??= AclText.Bytes(AclText.Rules(this));
+
+    private static List<KeyPosition> FindKeys(Command command, CommandArgs args, int version)
+    {
+        List<KeyPosition> keys = _threadKeys ??= [];
+        keys.Clear();
+        if (command.Keys.Count > 0)
+        {
+            // TryFind fails on malformed arguments, which the command itself reports. The keys found so far are still
+            // checked.
+            _ = KeyFinder.TryFind(command, args, keys, version);
+        }
+
+        return keys;
+    }
+}

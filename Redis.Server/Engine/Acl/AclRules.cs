@@ -1,0 +1,208 @@
+using System.Buffers;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Applies ACL rules to an <see cref="AclRights"/> under construction. See
+/// https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl/
+/// </summary>
+/// <param name="table">The commands under their original names: rename-command does not affect the ACL.</param>
+/// <param name="newSeeAllChannels">Whether acl-pubsub-default is allchannels.</param>
+/// <param name="groupVersion">The group version, when the rules come from a log entry.</param>
+internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int groupVersion = GroupVersion.Newest)
+{
+    public const string InvalidName = "ERR Usernames can't contain spaces or null characters";
+    public const string DefaultStays = "ERR The 'default' user cannot be removed";
+
+    private static readonly SearchValues<byte> Spaces = SearchValues.Create(" \t\n\v\f\r\0"u8);
+
+    public static bool IsValidName(ReadOnlySpan<byte> name) => !name.ContainsAny(Spaces);
+
+    /// <summary>The rights of a newly created user: disabled, with no passwords and no permissions.</summary>
+    public AclRights NewUser()
+    {
+        AclRights rights = new();
+        rights.Selectors[0].AllChannels = newSeeAllChannels;
+        return rights;
+    }
+
+    /// <summary>
+    /// Applies the rules of ACL SETUSER to a copy of the rights. Returns null on success, or else the error.
+    /// </summary>
+    public string? Apply(AclRights before, IReadOnlyList<string> rules, out AclRights after)
+    {
+        after = before.Copy();
+        if (!TryMerge(rules, out List<string> merged, out string unmatched))
+            return $"Unmatched parenthesis in acl selector starting at '{unmatched}'.";
+
+        foreach (string rule in merged)
+        {
+            AclRuleError error = Apply(after, rule);
+            if (error != AclRuleError.None)
+                return $"Error in ACL SETUSER modifier '{rule}': {error.Text()}";
+        }
+
+        after.Complete();
+        return null;
+    }
+
+    /// <summary>Whether any rule is invalid regardless of the user it is applied to.</summary>
+    public bool AreWrong(IReadOnlyList<string> rules) =>
+        !TryMerge(rules, out List<string> merged, out _) || merged.Exists(rule => Apply(NewUser(), rule)
+            is AclRuleError.Syntax or AclRuleError.UnknownCommand or AclRuleError.BadHash
+            or AclRuleError.FirstArgumentOfSubcommand or AclRuleError.Databases);
+
+    /// <summary>Parses rules serialized by <see cref="AclText.Rules(AclRights)"/>.</summary>
+    public AclRights Parse(string text)
+    {
+        List<string> words = [];
+        foreach (string word in text.Split(' ', StringSplitOptions.RemoveEmptyEntries))
+        {
+            // Before version 0.3.0 the pattern %RW~* was written as ~*, which no other pattern may follow.
+            if (words is [.., "~*" or "(~*"] && word.TrimStart('"') is ['~' or '%', ..])
+                words[^1] = words[^1].Replace("~*", KeyPattern.ReadWriteAll, StringComparison.Ordinal);
+
+            // Version 0.1.0 did not escape spaces in a first argument: "+select|a b". Only commands and selectors can
+            // follow such a rule, so any other word is part of the argument.
+            if (words is [.., ['+', ..] last] && last.Contains('|') && word[0] is not ('+' or '-' or '(' or '"'))
+                words[^1] = $"{last} {word}";
+            else
+                words.Add(word);
+        }
+
+        List<string> rules = TryMerge(words, out List<string> merged, out _) ? [.. merged.Select(Unquoted)] : words;
+        return Apply(NewUser(), rules, out AclRights rights) is { } error
+            ? throw new FormatException($"A user's rules cannot be read: {error}")
+            : rights;
+    }
+
+    /// <summary>
+    /// Joins the words of each parenthesized selector into one rule. If a selector is not closed, returns false and its
+    /// first word in <paramref name="unmatched"/>.
+    /// </summary>
+    public static bool TryMerge(IReadOnlyList<string> rules, out List<string> merged, out string unmatched)
+    {
+        merged = [];
+        unmatched = "";
+        string? open = null;
+        foreach (string rule in rules)
+        {
+            if (open is null && rule.StartsWith('(') && !rule.EndsWith(')'))
+            {
+                open = unmatched = rule;
+                continue;
+            }
+
+            open = open is null ? rule : $"{open} {rule}";
+            if (rule.EndsWith(')') || !open.StartsWith('(') || ReferenceEquals(open, rule))
+            {
+                merged.Add(open);
+                open = null;
+            }
+        }
+
+        return open is null;
+    }
+
+    private static string Unquoted(string rule) =>
+        rule[0] == '"' && InlineCommand.TrySplit(AclText.Bytes(rule), out List<byte[]> words)
+            ? AclText.Of(words[0]) : rule;
+
+    /// <summary>Applies one rule.</summary>
+    public AclRuleError Apply(AclRights rights, string rule)
+    {
+        switch (rule.ToLowerInvariant())
+        {
+            case "":
+                return AclRuleError.None;
+            case "on" or "off":
+                rights.IsEnabled = rule.Length == 2;
+                return AclRuleError.None;
+            case "nopass":
+                rights.NeedsNoPassword = true;
+                rights.Passwords.Clear();
+                return AclRuleError.None;
+            case "skip-sanitize-payload":
+                rights.SkipsPayloadCheck = true;
+                return AclRuleError.None;
+            case "sanitize-payload":
+                rights.SkipsPayloadCheck = false;
+                return AclRuleError.None;
+            case "resetpass":
+                rights.NeedsNoPassword = false;
+                rights.Passwords.Clear();
+                return AclRuleError.None;
+            case "clearselectors":
+                rights.Selectors.RemoveRange(1, rights.Selectors.Count - 1);
+                return AclRuleError.None;
+            case "reset":
+                Reset(rights);
+                return AclRuleError.None;
+            default:
+                return ApplyMarked(rights, rule);
+        }
+    }
+
+    private AclRuleError ApplyMarked(AclRights rights, string rule)
+    {
+        switch (rule.Length > 0 ? rule[0] : ' ')
+        {
+            case '>':
+                return AddPassword(rights, AclPassword.Hash(AclText.Bytes(rule[1..])));
+            case '#':
+                return AddPassword(rights, rule[1..]);
+            case '<':
+                return RemovePassword(rights, AclPassword.Hash(AclText.Bytes(rule[1..])));
+            case '!':
+                return RemovePassword(rights, rule[1..]);
+            case '(' when rule[^1] == ')':
+                return AddSelector(rights, rule);
+            default:
+                return new SelectorRules(table, groupVersion).Apply(rights.Selectors[0], rule);
+        }
+    }
+
+    private static AclRuleError AddPassword(AclRights rights, string hash)
+    {
+        if (!AclPassword.IsHash(hash))
+            return AclRuleError.BadHash;
+
+        if (!rights.Passwords.Contains(hash))
+            rights.Passwords.Add(hash);
+
+        rights.NeedsNoPassword = false;
+        return AclRuleError.None;
+    }
+
+    private static AclRuleError RemovePassword(AclRights rights, string hash) =>
+        !AclPassword.IsHash(hash) ? AclRuleError.BadHash
+        : rights.Passwords.Remove(hash) ? AclRuleError.None
+        : AclRuleError.NoSuchPassword;
+
+    private AclRuleError AddSelector(AclRights rights, string rule)
+    {
+        AclSelector selector = new() { AllChannels = newSeeAllChannels };
+        if (!InlineCommand.TrySplit(AclText.Bytes(rule[1..^1]), out List<byte[]> words))
+            words = []; // as in Redis, a line with an unbalanced quote counts as empty
+
+        SelectorRules rules = new(table, groupVersion);
+        foreach (byte[] word in words)
+        {
+            AclRuleError error = rules.Apply(selector, AclText.Of(word));
+            if (error != AclRuleError.None)
+                return error;
+        }
+
+        rights.Selectors.Add(selector);
+        return AclRuleError.None;
+    }
+
+    private void Reset(AclRights rights)
+    {
+        rights.IsEnabled = rights.NeedsNoPassword = false;
+        rights.SkipsPayloadCheck = false;
+        rights.Passwords.Clear();
+        rights.Selectors.Clear();
+        rights.Selectors.Add(new AclSelector { AllChannels = newSeeAllChannels });
+    }
+}

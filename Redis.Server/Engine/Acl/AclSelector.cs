@@ -1,0 +1,101 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// An ACL selector: a set of commands, keys and channels that are allowed together. Immutable once assigned to a user.
+/// </summary>
+internal sealed class AclSelector
+{
+    public CommandSet Commands { get; private init; } = new();
+
+    /// <summary>allkeys, ~*</summary>
+    public bool AllKeys { get; set; }
+
+    public List<KeyPattern> Keys { get; private init; } = [];
+
+    /// <summary>allchannels, &amp;*</summary>
+    public bool AllChannels { get; set; }
+
+    public List<byte[]> Channels { get; private init; } = [];
+
+    public bool IsUnrestricted => AllKeys && AllChannels && Commands.IsAll;
+
+    /// <summary>Whether the selector allows reading every key.</summary>
+    public bool ReadsAllKeys => AllKeys
+        || Keys.Exists(pattern => (pattern.Permissions & KeyPermissions.Read) != 0 && pattern.Glob is [(byte)'*']);
+
+    public AclSelector Copy() => new()
+    {
+        Commands = Commands.Copy(),
+        AllKeys = AllKeys,
+        Keys = [.. Keys],
+        AllChannels = AllChannels,
+        Channels = [.. Channels],
+    };
+
+    /// <summary>Checks the command, then its keys, then its channels, and returns the first denial.</summary>
+    public AclDenial Check(Command command, CommandArgs args, List<KeyPosition> keys)
+    {
+        if (!Commands.Allows(command, args))
+            return new AclDenial(AclReason.Command, 0);
+
+        if (!AllKeys)
+        {
+            foreach (KeyPosition key in keys)
+            {
+                if ((key.Flags & KeyFlags.NotKey) == 0 && !AllowsKey(args[key.Position], key.Flags))
+                    return new AclDenial(AclReason.Key, key.Position);
+            }
+        }
+
+        return !AllChannels && command.Has(CommandFlags.PubSub) ? CheckChannels(command, args) : default;
+    }
+
+    public bool AllowsKey(ReadOnlySpan<byte> key, KeyFlags use)
+    {
+        KeyPermissions needed = (use & KeyFlags.Access) != 0 ? KeyPermissions.Read : KeyPermissions.None;
+        needed |= (use & (KeyFlags.Insert | KeyFlags.Delete | KeyFlags.Update)) != 0
+            ? KeyPermissions.Write : KeyPermissions.None;
+        if (AllKeys)
+            return true;
+
+        foreach (KeyPattern pattern in Keys)
+        {
+            if ((pattern.Permissions & needed) == needed && Glob.Matches(pattern.Glob, key))
+                return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>
+    /// Whether the selector allows a channel. As in Redis, a PSUBSCRIBE pattern must equal an allowed pattern
+    /// literally.
+    /// </summary>
+    public bool AllowsChannel(ReadOnlySpan<byte> channel, bool isPattern)
+    {
+        if (AllChannels)
+            return true;
+
+        foreach (byte[] pattern in Channels)
+        {
+            if (isPattern ? channel.SequenceEqual(pattern) : Glob.Matches(pattern, channel))
+                return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>Publishing and subscribing need permission for the channel; unsubscribing is always allowed.</summary>
+    private AclDenial CheckChannels(Command command, CommandArgs args)
+    {
+        int last = command.Has(CommandTraits.NamesChannels) ? args.Count - 1
+            : command.Has(CommandTraits.NamesChannel) ? 1 : 0;
+        for (int i = 1; i <= last; i++)
+        {
+            if (!AllowsChannel(args[i], isPattern: command.Has(CommandTraits.NamesPatterns)))
+                return new AclDenial(AclReason.Channel, i);
+        }
+
+        return default;
+    }
+}

@@ -1,0 +1,122 @@
+using System.Text;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Serializes users for ACL LIST, configuration files and messages between nodes. The strings are Latin-1, so each char
+/// represents one byte.
+/// </summary>
+internal static class AclText
+{
+    public static string Of(ReadOnlySpan<byte> bytes) => Encoding.Latin1.GetString(bytes);
+
+    public static byte[] Bytes(string text) => Encoding.Latin1.GetBytes(text);
+
+    /// <summary>The arguments from <paramref name="first"/> on.</summary>
+    public static string[] Of(CommandArgs args, int first)
+    {
+        string[] words = new string[args.Count - first];
+        for (int i = 0; i < words.Length; i++)
+            words[i] = Of(args[first + i]);
+
+        return words;
+    }
+
+    /// <summary>Converts the value of a configuration option to the Latin-1 representation.</summary>
+    public static string OfOption(string value) => Of(ByteText.Bytes(value));
+
+    /// <summary>Serializes rights for <see cref="AclRules.Parse"/>. Spaces inside a rule are escaped.</summary>
+    public static string Rules(AclRights rights) => Joined(List(rights, isStored: true));
+
+    /// <summary>
+    /// Serializes rights without the rules about unimplemented commands, which release 0.2.0 cannot parse.
+    /// </summary>
+    public static string PortableRules(AclRights rights) =>
+        Joined(List(rights, static commands => commands.Rules.Where(rule => !AbsentCommands.AreNamedBy(rule)),
+            isStored: true));
+
+    /// <summary>
+    /// The canonical form of a user's permissions, without flags and passwords. Users with equal permissions get equal
+    /// text.
+    /// </summary>
+    public static string Permissions(AclRights rights, CommandTable table) =>
+        Joined(Permitted(rights, commands => CommandRules.Of(commands, table), isStored: false));
+
+    /// <summary>Formats a user as a line of an aclfile or configuration file.</summary>
+    public static string Line(string name, AclRights rights) =>
+        $"user {string.Join(' ', List(rights, isStored: true).SelectMany(WordsOf).Prepend(name).Select(word => IsPlain(word) ? word : Quoted(word)))}";
+
+    /// <summary>A user's rules as ACL LIST shows them. Each parenthesized selector is one item.</summary>
+    public static IEnumerable<string> List(AclRights rights, bool isStored = false) =>
+        List(rights, static commands => commands.Rules, isStored);
+
+    public static IEnumerable<string> Flags(AclRights rights)
+    {
+        yield return rights.IsEnabled ? "on" : "off";
+        if (rights.NeedsNoPassword)
+            yield return "nopass";
+
+        yield return rights.SkipsPayloadCheck ? "skip-sanitize-payload" : "sanitize-payload";
+    }
+
+    public static string Keys(AclSelector selector) =>
+        selector.AllKeys ? "~*" : string.Join(' ', selector.Keys.Select(pattern => pattern.Rule));
+
+    public static string Channels(AclSelector selector) =>
+        selector.AllChannels ? "&*" : string.Join(' ', selector.Channels.Select(pattern => "&" + Of(pattern)));
+
+    private static IEnumerable<string> List(AclRights rights, Func<CommandSet, IEnumerable<string>> describe,
+        bool isStored) =>
+        [.. Flags(rights), .. rights.Passwords.Select(hash => '#' + hash), .. Permitted(rights, describe, isStored)];
+
+    private static string Joined(IEnumerable<string> rules) =>
+        string.Join(' ', rules.Select(rule => HasSpace(rule) && !IsSelector(rule) ? Quoted(rule) : rule));
+
+    private static IEnumerable<string> Permitted(AclRights rights, Func<CommandSet, IEnumerable<string>> describe,
+        bool isStored) =>
+    [
+        .. Rules(rights.Selectors[0], describe, isStored),
+        .. rights.Selectors.Skip(1)
+            .Select(selector => $"({string.Join(' ', Rules(selector, describe, isStored).Select(InSelector))})"),
+    ];
+
+    private static IEnumerable<string> Rules(AclSelector selector, Func<CommandSet, IEnumerable<string>> describe,
+        bool isStored) =>
+    [
+        .. selector.AllKeys ? ["~*"] : selector.Keys.Select(pattern => isStored ? pattern.StoredRule : pattern.Rule),
+        .. selector.AllChannels ? ["&*"]
+            : selector.Channels.Select(pattern => "&" + Of(pattern)).Prepend("resetchannels"),
+        .. describe(selector.Commands),
+    ];
+
+    /// <summary>
+    /// Quotes a rule inside a selector if it contains quotes or spaces, or ends with a parenthesis that would close the
+    /// selector.
+    /// </summary>
+    private static string InSelector(string rule) => IsPlain(rule) && !rule.EndsWith(')') ? rule : Quoted(rule);
+
+    private static bool IsSelector(string rule) => rule.StartsWith('(');
+
+    /// <summary>Splits a selector into words, as it is written in a file.</summary>
+    private static string[] WordsOf(string rule) => IsSelector(rule) ? rule.Split(' ') : [rule];
+
+    private static bool IsPlain(string word) =>
+        word.Length > 0 && !HasSpace(word) && !word.AsSpan().ContainsAny('"', '\'');
+
+    private static bool HasSpace(string word) => word.AsSpan().ContainsAny(SelectorRules.Spaces);
+
+    /// <summary>
+    /// Quotes a word and escapes its spaces, so that a parser can split at spaces without tracking quotes.
+    /// </summary>
+    private static string Quoted(string word)
+    {
+        StringBuilder quoted = new("\"");
+        foreach (char c in word)
+        {
+            quoted.Append(c is '\\' or '"' ? $"\\{c}" : SelectorRules.Spaces.Contains(c)
+                ? $"\\x{(int)c:x2}" : c.ToString());
+        }
+
+        return quoted.Append('"').ToString();
+    }
+}

@@ -1,0 +1,31 @@
+namespace Redis.Server.Engine;
+
+/// <summary>What a user may do with the keys that match a pattern.</summary>
+[Flags]
+internal enum KeyPermissions
+{
+    None = 0,
+    Read = 1 << 0,
+    Write = 1 << 1,
+    All = Read | Write,
+}
+
+/// <summary>An ACL key pattern: ~pattern, %R~pattern or %W~pattern.</summary>
+/// <param name="Glob">The glob-style pattern.</param>
+/// <param name="Permissions">The access granted to matching keys.</param>
+internal sealed record KeyPattern(byte[] Glob, KeyPermissions Permissions)
+{
+    /// <summary>Grants the same access as ~*, but other patterns may follow it.</summary>
+    public const string ReadWriteAll = "%RW~*";
+
+    /// <summary>The rule to persist: parsing it yields exactly this pattern.</summary>
+    public string StoredRule => Rule is "~*" ? ReadWriteAll : Rule;
+
+    /// <summary>The pattern as an ACL rule.</summary>
+    public string Rule => Permissions switch
+    {
+        KeyPermissions.Read => "%R~",
+        KeyPermissions.Write => "%W~",
+        _ => "~",
+    } + AclText.Of(Glob);
+}

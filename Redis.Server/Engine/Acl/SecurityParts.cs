@@ -1,0 +1,11 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The ACL components attached to a <see cref="CommandContext"/>.</summary>
+internal static class SecurityParts
+{
+    extension(CommandContext context)
+    {
+        /// <summary>The cache of caller permissions parsed from log entries.</summary>
+        public CallerRights CallerRights => context.Parts.Get(static own => new CallerRights(own));
+    }
+}

@@ -1,0 +1,180 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Exponentials, logarithms and powers with the same bits on every processor and system. <see cref="Math"/> calls the
+/// C library, whose last digit depends on both, so replicas would diverge.
+/// </summary>
+/// <remarks>
+/// Exp, Log and Pow are computed to about 65 bits and rounded once, so they almost always equal glibc's. Log10 and the
+/// hyperbolic functions use the same identities as glibc, for the same reason. The results are part of
+/// <see cref="GroupVersion.PortableMath"/>: changing any bit needs a new group version.
+/// </remarks>
+internal static class PortableExponentials
+{
+    // Table entries for each power of two, and for each unit of a logarithm's argument.
+    private const int PowerSteps = 64;
+    private const int LogSteps = 128;
+
+    // Beyond this, e^x overflows or is zero, and e^-x is negligible beside e^x.
+    private const double ExponentLimit = 800;
+    private const double Saturation = 22;
+
+    private static readonly DoubleDouble Ln2 = new(0.6931471805599453, 2.3190468138462996e-17);
+    private static readonly DoubleDouble PowerStep = new(Ln2.High / PowerSteps, Ln2.Low / PowerSteps);
+
+    // 2^(i/64), and log(0.75 + i/128).
+    private static readonly DoubleDouble[] Powers =
+        [.. Enumerable.Range(0, PowerSteps).Select(i => ExpSeries(PowerStep * i))];
+
+    private static readonly DoubleDouble[] Logarithms =
+        [.. Enumerable.Range(0, (LogSteps * 3 / 4) + 1).Select(i => LogSeries(0.75 + ((double)i / LogSteps)))];
+
+    public static double Exp(double x) => double.IsNaN(x) ? double.NaN : RoundedExp(x);
+
+    public static double Log(double x) => x > 0 && double.IsFinite(x) ? WideLog(x).High
+        : x == 0 ? double.NegativeInfinity : x > 0 ? x : double.NaN;
+
+    public static double Log10(double x)
+    {
+        const double InverseLn10 = 0.4342944819032518;
+        const double Log2High = 0.30102999566361177, Log2Low = 3.694239077158931e-13;
+        if (!(x > 0 && double.IsFinite(x)))
+            return Log(x);
+
+        int exponent = Math.ILogB(x) + (x < 1 ? 1 : 0);
+        return (exponent * Log2Low) + (InverseLn10 * Log(Math.ScaleB(x, -exponent))) + (exponent * Log2High);
+    }
+
+    /// <summary>With the special cases of C99's pow.</summary>
+    public static double Pow(double x, double y)
+    {
+        if (y == 0 || x == 1)
+            return 1;
+        if (y == 2)
+            return x * x;
+        if (double.IsNaN(x) || double.IsNaN(y) || (x < 0 && double.IsFinite(x) && y != Math.Floor(y)))
+            return double.NaN;
+
+        double magnitude = PowOfMagnitude(Math.Abs(x), y);
+        return double.IsNegative(x) && double.IsOddInteger(y) ? -magnitude : magnitude;
+    }
+
+    public static double Sinh(double x)
+    {
+        double magnitude = Math.Abs(x);
+        if (!(magnitude < Saturation))
+            return double.IsNaN(x) ? double.NaN : Math.CopySign(RoundedExp(magnitude, scale: -1), x);
+
+        double t = ExpMinusOne(magnitude);
+        return Math.CopySign(0.5 * (magnitude < 1 ? (2 * t) - (t * t / (t + 1)) : t + (t / (t + 1))), x);
+    }
+
+    public static double Cosh(double x)
+    {
+        double magnitude = Math.Abs(x);
+        if (!(magnitude < Saturation))
+            return double.IsNaN(x) ? double.NaN : RoundedExp(magnitude, scale: -1);
+
+        if (magnitude < Ln2.High / 2)
+        {
+            double t = ExpMinusOne(magnitude);
+            return 1 + (t * t / (2 * (1 + t)));
+        }
+
+        double exp = RoundedExp(magnitude);
+        return (0.5 * exp) + (0.5 / exp);
+    }
+
+    public static double Tanh(double x)
+    {
+        double magnitude = Math.Abs(x);
+        if (!(magnitude < Saturation))
+            return double.IsNaN(x) ? double.NaN : Math.CopySign(1, x);
+
+        double t = ExpMinusOne(magnitude < 1 ? -2 * magnitude : 2 * magnitude);
+        return Math.CopySign(magnitude < 1 ? -t / (t + 2) : 1 - (2 / (t + 2)), x);
+    }
+
+    private static double PowOfMagnitude(double x, double y)
+    {
+        if (x == 1)
+            return 1;
+        if (x == 0 || double.IsInfinity(x) || Math.Abs(y) > 1e20)
+            return (x > 1) == (y > 0) ? double.PositiveInfinity : 0;
+        if (double.IsPow2(x) && double.IsInteger(y))
+            return Math.ScaleB(1, (int)Math.Clamp(Math.ILogB(x) * y, -2000, 2000));
+
+        return RoundedExp(WideLog(x) * y);
+    }
+
+    /// <summary>e^x * 2^scale.</summary>
+    private static double RoundedExp(DoubleDouble x, int scale = 0)
+    {
+        if (Math.Abs(x.High) > ExponentLimit)
+            return x.High > 0 ? double.PositiveInfinity : 0;
+
+        (DoubleDouble power, DoubleDouble rest, int exponent) = ReduceExp(x);
+        DoubleDouble value = power + (power * rest);
+        exponent += scale;
+        if (exponent > -1022 || Math.ScaleB(value.High, exponent + 1022) >= 1)
+            return Math.ScaleB(value.High, exponent);
+
+        // A subnormal result has fewer bits. Adding 1 rounds at its last place, so that it is rounded only once.
+        double unit = Math.ScaleB(1, exponent + 1022);
+        return Math.ScaleB(((value * unit) + 1).High - 1, -1022);
+    }
+
+    private static double ExpMinusOne(double x)
+    {
+        (DoubleDouble power, DoubleDouble rest, int exponent) = ReduceExp(x);
+        power *= Math.ScaleB(1, exponent);
+        return (power + -1 + (power * rest)).High;
+    }
+
+    /// <summary>e^x = 2^Exponent * Power * (1 + Excess), where Excess is below 2^-7.</summary>
+    private static (DoubleDouble Power, DoubleDouble Excess, int Exponent) ReduceExp(DoubleDouble x)
+    {
+        int steps = (int)Math.Round(x.High / PowerStep.High);
+        DoubleDouble r = x - (PowerStep * steps);
+        double h = r.High;
+        double tail = h * h * h
+            * ((1.0 / 6) + (h * ((1.0 / 24) + (h * ((1.0 / 120) + (h * ((1.0 / 720) + (h / 5040))))))));
+        int index = steps & (PowerSteps - 1);
+        return (Powers[index], r + (r * new DoubleDouble(h / 2, r.Low / 2)) + tail, (steps - index) / PowerSteps);
+    }
+
+    /// <summary>log(2^n * m) = n log 2 + log c + 2 atanh((m - c) / (m + c)), for the table point c next to m.</summary>
+    private static DoubleDouble WideLog(double x)
+    {
+        int exponent = Math.ILogB(x);
+        double m = Math.ScaleB(x, -exponent);
+        if (m >= 1.5)
+            (m, exponent) = (m / 2, exponent + 1);
+
+        int index = (int)Math.Round((m - 0.75) * LogSteps);
+        double c = 0.75 + ((double)index / LogSteps);
+        DoubleDouble s = (m - c) / DoubleDouble.Sum(m, c);
+        double square = s.High * s.High;
+        DoubleDouble atanh = s + (s.High * square * ((1.0 / 3) + (square * ((1.0 / 5) + (square / 7)))));
+        return (Ln2 * exponent) + Logarithms[index] + new DoubleDouble(2 * atanh.High, 2 * atanh.Low);
+    }
+
+    private static DoubleDouble ExpSeries(DoubleDouble x)
+    {
+        DoubleDouble sum = 1;
+        for (int n = 28; n > 0; n--)
+            sum = (sum * x / n) + 1;
+
+        return sum;
+    }
+
+    private static DoubleDouble LogSeries(double x)
+    {
+        DoubleDouble s = (DoubleDouble)(x - 1) / (x + 1);
+        DoubleDouble sum = 0;
+        for (int n = 49; n > 0; n -= 2)
+            sum = (sum * s * s) + ((DoubleDouble)2 / n);
+
+        return sum * s;
+    }
+}

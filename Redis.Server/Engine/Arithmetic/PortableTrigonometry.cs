@@ -1,0 +1,178 @@
+using System.Numerics;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Trigonometric functions with the same bits on every processor and system; see <see cref="PortableExponentials"/>.
+/// They are computed to about 65 bits and rounded once.
+/// </summary>
+internal static class PortableTrigonometry
+{
+    // Table entries for each unit of the argument.
+    private const int Steps = 64;
+
+    // Below this, sin x, tan x and asin x round to x.
+    private const double Tiny = 1e-9;
+
+    // Up to this, 159 bits of pi/2 are enough to reduce an argument.
+    private const double Moderate = 1 << 20;
+
+    // Enough bits of pi/2 for the largest double, and for the digits that cancel.
+    private const int PiBits = 1280;
+    private const double HalfPiTail = -1.4973849048591698e-33;
+
+    private static readonly DoubleDouble HalfPi = new(1.5707963267948966, 6.123233995736766e-17);
+    private static readonly DoubleDouble Pi = HalfPi * 2;
+
+    // Machin's formula, times 2^PiBits.
+    private static readonly Lazy<BigInteger> LongHalfPi = new(() => (8 * LongArcCot(5)) - (2 * LongArcCot(239)));
+
+    private static readonly DoubleDouble[] Sines = Table(x => SineSeries(x, firstPower: 1) * x);
+    private static readonly DoubleDouble[] Cosines = Table(x => SineSeries(x, firstPower: 0));
+    private static readonly DoubleDouble[] ArcTangents = Table(ArcTangentSeries);
+
+    public static double Sin(double x) => Math.Abs(x) < Tiny ? x
+        : double.IsFinite(x) ? Sine(Reduce(x, out int quadrant), quadrant).High : double.NaN;
+
+    public static double Cos(double x) =>
+        double.IsFinite(x) ? Sine(Reduce(x, out int quadrant), quadrant + 1).High : double.NaN;
+
+    public static double Tan(double x)
+    {
+        if (Math.Abs(x) < Tiny || !double.IsFinite(x))
+            return Sin(x);
+
+        DoubleDouble angle = Reduce(x, out int quadrant);
+        return (Sine(angle, quadrant) / Sine(angle, quadrant + 1)).High;
+    }
+
+    public static double Asin(double x) => Math.Abs(x) < Tiny ? x
+        : Math.Abs(x) <= 1 ? Math.CopySign(Angle(Math.Abs(x), OtherLeg(x)).High, x) : double.NaN;
+
+    public static double Acos(double x)
+    {
+        if (!(Math.Abs(x) <= 1))
+            return double.NaN;
+
+        DoubleDouble angle = Angle(OtherLeg(x), Math.Abs(x));
+        return (x < 0 ? Pi - angle : angle).High;
+    }
+
+    public static double Atan(double x) => Atan2(x, 1);
+
+    /// <summary>With the special cases of C99's atan2.</summary>
+    public static double Atan2(double y, double x)
+    {
+        const double Negligible = 1e-30;
+        if (double.IsNaN(x) || double.IsNaN(y))
+            return double.NaN;
+
+        (double rise, double run) = (Math.Abs(y), Math.Abs(x));
+        if (double.IsInfinity(rise) && double.IsInfinity(run))
+            (rise, run) = (1, 1);
+
+        double slope = rise == 0 ? 0 : rise / run;
+        DoubleDouble angle = slope < Negligible ? slope : slope > 1 / Negligible ? HalfPi
+            : Angle(Math.ScaleB(rise, -Math.ILogB(run)), Math.ScaleB(run, -Math.ILogB(run)));
+        return Math.CopySign((double.IsNegative(x) ? Pi - angle : angle).High, y);
+    }
+
+    /// <summary>x = quadrant * pi/2 + result, modulo 2 pi; the result is within about pi/4 of zero.</summary>
+    private static DoubleDouble Reduce(double x, out int quadrant)
+    {
+        if (Math.Abs(x) > Moderate)
+            return ReduceLarge(x, out quadrant);
+
+        double turns = Math.Round(x * (2 / Math.PI));
+        quadrant = (int)turns;
+        return turns == 0 ? x
+            : DoubleDouble.Product(-turns, HalfPi.High) + x + DoubleDouble.Product(-turns, HalfPi.Low)
+                + (-turns * HalfPiTail);
+    }
+
+    private static DoubleDouble ReduceLarge(double x, out int quadrant)
+    {
+        const int Bits = 52;
+        BigInteger halfPi = LongHalfPi.Value;
+        int exponent = Math.ILogB(x) - Bits;
+        BigInteger scaled = (BigInteger)(long)Math.ScaleB(Math.Abs(x), -exponent) << (PiBits + exponent);
+        BigInteger turns = (scaled + (halfPi / 2)) / halfPi;
+        BigInteger rest = (scaled - (turns * halfPi)) * Math.Sign(x);
+        quadrant = (int)(turns & 3) * Math.Sign(x);
+
+        int shift = (int)rest.GetBitLength() - (2 * Bits);
+        rest >>= shift;
+        return DoubleDouble.Sum(Math.ScaleB((long)(rest >> Bits), shift + Bits - PiBits),
+            Math.ScaleB((long)(rest & ((1L << Bits) - 1)), shift - PiBits));
+    }
+
+    /// <summary>sin(quadrant * pi/2 + angle), by the addition formula at the nearest table point.</summary>
+    private static DoubleDouble Sine(DoubleDouble angle, int quadrant)
+    {
+        double point = Math.Round(angle.High * Steps);
+        int index = (int)Math.Abs(point);
+        DoubleDouble sine = point < 0 ? -Sines[index] : Sines[index];
+        (DoubleDouble value, DoubleDouble slope) =
+            (quadrant & 1) == 0 ? (sine, Cosines[index]) : (Cosines[index], -sine);
+
+        DoubleDouble d = DoubleDouble.Sum(angle.High - (point / Steps), angle.Low);
+        double square = d.High * d.High;
+        double sineTail = d.High * square * ((-1.0 / 6) + (square * ((1.0 / 120) - (square * (1.0 / 5040)))));
+        double cosineTail = (square * (-0.5 + (square * ((1.0 / 24) - (square * (1.0 / 720)))))) - (d.High * d.Low);
+        DoubleDouble result = value + (slope * d) + ((value.High * cosineTail) + (slope.High * sineTail));
+        return (quadrant & 2) == 0 ? result : -result;
+    }
+
+    /// <summary>sqrt(1 - x^2).</summary>
+    private static DoubleDouble OtherLeg(double x) => (DoubleDouble.Product(-x, x) + 1).Sqrt();
+
+    /// <summary>atan(rise / run) in the first quadrant: that of the nearest table point, and a small rest.</summary>
+    private static DoubleDouble Angle(DoubleDouble rise, DoubleDouble run)
+    {
+        if (rise.High > run.High)
+            return HalfPi - Angle(run, rise);
+
+        int index = (int)Math.Round(rise.High / run.High * Steps);
+        double point = (double)index / Steps;
+        DoubleDouble t = index == 0 ? rise / run : (rise - (run * point)) / (run + (rise * point));
+        double square = t.High * t.High;
+        double tail = t.High * square
+            * ((-1.0 / 3) + (square * ((1.0 / 5) + (square * ((-1.0 / 7) + (square * (1.0 / 9)))))));
+        return ArcTangents[index] + t + tail;
+    }
+
+    private static DoubleDouble[] Table(Func<double, DoubleDouble> function) =>
+        [.. Enumerable.Range(0, Steps + 1).Select(i => function((double)i / Steps))];
+
+    /// <summary>The Taylor series of cos x (first power 0), or of sin x / x (first power 1).</summary>
+    private static DoubleDouble SineSeries(double x, int firstPower)
+    {
+        DoubleDouble sum = 1;
+        for (int n = 30 + firstPower; n > 1; n -= 2)
+            sum = (sum * (-x * x) / (n * (n - 1))) + 1;
+
+        return sum;
+    }
+
+    /// <summary>Euler's series, which gains at least one bit with each term.</summary>
+    private static DoubleDouble ArcTangentSeries(double x)
+    {
+        DoubleDouble ratio = (DoubleDouble)(x * x) / (1 + (x * x));
+        DoubleDouble sum = 1;
+        for (int n = 220; n > 0; n -= 2)
+            sum = (sum * ratio * n / (n + 1)) + 1;
+
+        return sum * x / (1 + (x * x));
+    }
+
+    /// <summary>atan(1 / n) * 2^PiBits.</summary>
+    private static BigInteger LongArcCot(int n)
+    {
+        BigInteger sum = 0;
+        BigInteger power = (BigInteger.One << PiBits) / n;
+        for (int k = 1; !power.IsZero; k += 2, power /= -n * n)
+            sum += power / k;
+
+        return sum;
+    }
+}

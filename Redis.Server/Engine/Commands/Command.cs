@@ -1,0 +1,224 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Executes a data command. It must be deterministic: it may depend only on the arguments and the context.
+/// </summary>
+internal delegate void CommandHandler(CommandContext context, CommandArgs args);
+
+/// <summary>A predicate on the arguments of a command call.</summary>
+internal delegate bool CallTest(CommandArgs args);
+
+/// <summary>Adds or removes key positions for a command call. Returns false if the arguments are malformed.</summary>
+internal delegate bool KeySearch(CommandArgs args, List<KeyPosition> keys);
+
+/// <summary>Determines from its arguments how a command call accesses its keys.</summary>
+internal delegate KeyFlags KeyUse(CommandArgs args);
+
+/// <summary>Reconstructs the client's arguments from those of a rewritten log entry, for the slow log.</summary>
+internal delegate IEnumerable<byte[]> EntryArguments(CommandArgs args);
+
+/// <summary>Maps an internal log command back to the client's command, for statistics and the slow log.</summary>
+/// <param name="Of">The command that the client called.</param>
+/// <param name="Arguments">Reconstructs the client's arguments.</param>
+internal sealed record EntryForm(Command Of, EntryArguments Arguments);
+
+/// <summary>The definition of a command: one row of the command table.</summary>
+internal class Command
+{
+    private static int _last;
+
+    private readonly AclCategories _named;
+
+    /// <summary>Defines a command.</summary>
+    /// <param name="name">The lower-case name; for a subcommand, only the second word.</param>
+    /// <param name="arity">The argument count including the name; a negative value is a minimum.</param>
+    /// <param name="flags">The command flags.</param>
+    /// <param name="categories">The ACL categories that the flags do not imply.</param>
+    /// <param name="handler">Runs on the apply thread; null for a command handled outside the state machine.</param>
+    /// <param name="keys">The key specifications.</param>
+    public Command(
+        string name, int arity, CommandFlags flags, AclCategories categories, CommandHandler? handler,
+        params IReadOnlyList<KeySpec> keys)
+    {
+        Name = name;
+        FullName = name;
+        Arity = arity;
+        Flags = flags;
+        _named = categories;
+        Handler = handler;
+        Keys = keys;
+        OnlyKeyAt = keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range, LastKey: 0 } one] ? one.Position : 0;
+    }
+
+    /// <summary>A container of subcommands (OBJECT, CONFIG, …).</summary>
+    public Command(string name, int arity, CommandFlags flags, AclCategories categories,
+        IReadOnlyList<Command> subcommands)
+        : this(name, arity, flags, categories, handler: null)
+    {
+        Subcommands = subcommands;
+    }
+
+    /// <summary>The lower-case name; for a subcommand, only the second word.</summary>
+    public string Name { get; }
+
+    /// <summary>The first word of a request, ignoring rename-command: the command's name, or its container's.</summary>
+    public byte[] OwnName => field ??= System.Text.Encoding.ASCII.GetBytes(Container?.Name ?? Name);
+
+    /// <summary>The hash of <see cref="OwnName"/>, used in request fingerprints.</summary>
+    public ulong NameSum => field == 0 ? field = SipHash.Hash(OwnName) : field;
+
+    /// <summary>The name including the container, such as "get" or "object|encoding".</summary>
+    public string FullName { get; private set; }
+
+    /// <summary>
+    /// The full name in lower or upper case, to stand in for the client's spelling when that was not kept.
+    /// </summary>
+    public byte[] FullNameIn(bool isLowerCase) =>
+        System.Text.Encoding.ASCII.GetBytes(isLowerCase ? FullName : FullName.ToUpperInvariant());
+
+    /// <summary>
+    /// A small unique number, assigned in order of creation, that indexes statistics and ACL bit sets.
+    /// </summary>
+    public int Ordinal { get; } = Interlocked.Increment(ref _last);
+
+    /// <summary>The argument count including the name; a negative value is a minimum.</summary>
+    public int Arity { get; }
+
+    public CommandFlags Flags { get; }
+
+    public CommandTraits Traits { get; init; }
+
+    /// <summary>The first <see cref="GroupVersion"/> that supports the command.</summary>
+    public int Since { get; init; } = GroupVersion.Oldest;
+
+    /// <summary>
+    /// The first group version in which scripts may call the command, unless it has
+    /// <see cref="CommandFlags.NoScript"/>.
+    /// </summary>
+    public int InScriptsSince { get; init; } = GroupVersion.Oldest;
+
+    /// <summary>The group version that removed the command's denyoom flag; 0 if not applicable.</summary>
+    public int DeniesOomBefore { get; init; }
+
+    /// <summary>Whether the effect must reach all shard groups before the reply is sent.</summary>
+    public bool IsForAllGroups { get; init; }
+
+    /// <summary>For an internal log command, the client command that it replaces; otherwise null.</summary>
+    public EntryForm? Form { get; init; }
+
+    /// <summary>Null for containers and for commands handled outside the state machine.</summary>
+    public CommandHandler? Handler { get; init; }
+
+    /// <summary>The key specifications.</summary>
+    public IReadOnlyList<KeySpec> Keys { get; }
+
+    /// <summary>Finds the keys that <see cref="Keys"/> cannot describe. Runs after the specifications.</summary>
+    public KeySearch? CompletesKeys { get; init; }
+
+    /// <summary>
+    /// Replaces <see cref="Keys"/> by parsing the options as the handler does. A keyword search can be misled by a
+    /// repeated option, or by a value that looks like an option.
+    /// </summary>
+    public KeySearch? ParsesKeys { get; init; }
+
+    /// <summary>Computes the key flags of a call, if they depend on its options.</summary>
+    public KeyUse? KeyFlagsOf { get; init; }
+
+    /// <summary>Selects the calls that may change keys outside the selected database; null if none can.</summary>
+    public CallTest? ReachesOtherDatabaseIf { get; init; }
+
+    /// <summary>The position of the key if the command has exactly one; otherwise 0.</summary>
+    public int OnlyKeyAt { get; }
+
+    /// <summary>The commands of a container; empty otherwise.</summary>
+    public IReadOnlyList<Command> Subcommands
+    {
+        get;
+        init
+        {
+            field = value;
+            foreach (Command subcommand in value)
+            {
+                subcommand.FullName = $"{Name}|{subcommand.Name}";
+                subcommand.Container = this;
+            }
+        }
+    } = [];
+
+    /// <summary>The container of a subcommand.</summary>
+    public Command? Container { get; private set; }
+
+    /// <summary>All ACL categories, those that follow from the flags included.</summary>
+    public AclCategories Categories
+    {
+        get
+        {
+            AclCategories all = _named;
+            all |= Has(CommandFlags.Write) ? AclCategories.Write : 0;
+            // As in Redis, what a script reads is not counted as a read of the script command.
+            all |= Has(CommandFlags.ReadOnly) && (_named & AclCategories.Scripting) == 0 ? AclCategories.Read : 0;
+            all |= Has(CommandFlags.Admin) ? AclCategories.Admin | AclCategories.Dangerous : 0;
+            all |= Has(CommandFlags.PubSub) ? AclCategories.PubSub : 0;
+            all |= Has(CommandFlags.Blocking) ? AclCategories.Blocking : 0;
+            all |= Has(CommandFlags.Fast) ? AclCategories.Fast : AclCategories.Slow;
+            return all;
+        }
+    }
+
+    /// <summary>
+    /// Whether the running time is constant or proportional to the request size, regardless of the stored data. Such
+    /// commands may run inline on a network thread. They are Redis's fast commands, plus those that lack the flag only
+    /// because they take many keys.
+    /// </summary>
+    public bool IsQuick => Has(CommandFlags.Fast) || Has(CommandTraits.Quick);
+
+    /// <summary>Selects the quick calls of a command that is not always quick.</summary>
+    public CallTest? QuickIf { get; init; }
+
+    /// <summary>Whether this call is quick.</summary>
+    public bool IsQuickCall(CommandArgs args) => IsQuick || QuickIf?.Invoke(args) == true;
+
+    /// <inheritdoc cref="CommandTraits.AsksForRights"/>
+    public virtual bool AsksForRights => Has(CommandTraits.AsksForRights);
+
+    /// <summary>Whether it changes data.</summary>
+    public bool IsWrite => Has(CommandFlags.Write);
+
+    /// <summary>
+    /// Whether a read-only replica must reject the command. Internal log commands, such as ACL changes, are exempt.
+    /// </summary>
+    public bool ChangesKeys => IsWrite && Form is null;
+
+    /// <summary>Whether the command may change data. CLIENT PAUSE WRITE delays such commands.</summary>
+    public bool MayWrite => (Flags & (CommandFlags.Write | CommandFlags.MayReplicate)) != 0;
+
+    /// <summary>Whether it reads or changes data.</summary>
+    public bool IsAboutData => MayWrite || Has(CommandFlags.ReadOnly);
+
+    /// <summary>Whether it goes through the log.</summary>
+    public bool EntersLog => (Flags & (CommandFlags.Write | CommandFlags.Logged)) != 0;
+
+    /// <summary>Selects the calls of a blocking command that may block; null if all may.</summary>
+    public CallTest? WaitsIf { get; init; }
+
+    /// <summary>
+    /// Whether this call may block. If so it goes through the log even if it only reads (XREAD), because blocked
+    /// clients are replicated state.
+    /// </summary>
+    public bool MayWait(CommandArgs args) => Has(CommandFlags.Blocking) && (WaitsIf is null || WaitsIf(args));
+
+    /// <summary>Whether the command takes effect on receipt, before earlier pipelined commands have run.</summary>
+    public virtual bool ActsAhead => false;
+
+    /// <summary>Whether all of <paramref name="flags"/> are set.</summary>
+    public bool Has(CommandFlags flags) => (Flags & flags) == flags;
+
+    /// <summary>Whether members at this group version reject the command when they apply it above maxmemory.</summary>
+    public bool DeniesOom(int groupVersion) => Has(CommandFlags.DenyOom) || groupVersion < DeniesOomBefore;
+
+    /// <summary>Whether all of <paramref name="traits"/> are set.</summary>
+    public bool Has(CommandTraits traits) => (Traits & traits) == traits;
+
+    /// <summary>Whether <paramref name="count"/> arguments, the name included, are allowed.</summary>
+    public bool Accepts(int count) => Arity >= 0 ? count == Arity : count >= -Arity;
+}

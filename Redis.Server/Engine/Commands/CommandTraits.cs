@@ -1,0 +1,62 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Command properties that this server needs in addition to Redis's <see cref="CommandFlags"/>.</summary>
+[Flags]
+internal enum CommandTraits
+{
+    None = 0,
+
+    /// <summary>See <see cref="Command.IsQuick"/>.</summary>
+    Quick = 1 << 0,
+
+    /// <summary>
+    /// The command checks its caller's permissions while it runs, because it runs other commands or reads keys that its
+    /// arguments do not name.
+    /// </summary>
+    AsksForRights = 1 << 1,
+
+    /// <summary>The command watches keys (WATCH).</summary>
+    Watches = 1 << 2,
+
+    /// <summary>The command ends a transaction, and may name keys in its conditions (EXEC).</summary>
+    EndsTransaction = 1 << 3,
+
+    /// <summary>The first argument selects the database for subsequent commands (SELECT).</summary>
+    Selects = 1 << 4,
+
+    /// <summary>The command removes all keys of the selected database.</summary>
+    EmptiesDatabase = 1 << 5,
+
+    /// <summary>The command removes all keys of all databases.</summary>
+    EmptiesAll = 1 << 6,
+
+    /// <summary>The command changes part of a string and preserves its TTL.</summary>
+    ChangesPart = 1 << 7,
+
+    /// <summary>The command is used in the Redis replication stream to change only a key's TTL.</summary>
+    TellsExpiry = 1 << 8,
+
+    /// <summary>The first argument is a channel, which the ACL must allow.</summary>
+    NamesChannel = 1 << 9,
+
+    /// <summary>All arguments are channels, which the ACL must allow.</summary>
+    NamesChannels = 1 << 10,
+
+    /// <summary>The channel arguments are patterns.</summary>
+    NamesPatterns = 1 << 11,
+
+    /// <summary>
+    /// Followers accept the command regardless of raft.follower-proxy, because client libraries publish on the node
+    /// where they subscribe.
+    /// </summary>
+    IsTakenAnywhere = 1 << 12,
+
+    /// <summary>The first argument is the source of a script that may write.</summary>
+    NamesScript = 1 << 13,
+
+    /// <summary>The first argument is the SHA-1 of a script that may write.</summary>
+    NamesScriptDigest = 1 << 14,
+
+    /// <summary>The reply differs from node to node, so it must not enter the replicated state.</summary>
+    NodeLocalReply = 1 << 20,
+}

@@ -1,0 +1,17 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The kinds of items that are propagated to all shard groups. The values are stored in requests, the log and
+/// snapshots.
+/// </summary>
+internal enum CommonKind : byte
+{
+    /// <summary>An ACL user; the value is its rules.</summary>
+    User = 1,
+
+    /// <summary>A function library; the value is its code.</summary>
+    Library = 2,
+
+    /// <summary>A loaded script; the value is its source.</summary>
+    Script = 3,
+}

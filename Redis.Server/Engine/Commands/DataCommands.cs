@@ -1,0 +1,46 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Lists the data commands. Register each new command family here.</summary>
+internal static class DataCommands
+{
+    public static IEnumerable<Command> Rows =>
+    [
+        .. StringCommands.Rows,
+        .. ConditionalCommands.Rows,
+        .. ListCommands.Rows,
+        .. HashCommands.Rows,
+        .. HashExpiryCommands.Rows,
+        .. HashFieldCommands.Rows,
+        .. SetCommands.Rows,
+        .. SortedSetCommands.Rows,
+        .. StreamCommands.Rows,
+        .. StreamReadCommands.Rows,
+        .. StreamGroupCommands.Rows,
+        .. StreamPendingCommands.Rows,
+        .. StreamInfoCommands.Rows,
+        .. StreamDeleteCommands.Rows,
+        .. StreamReleaseCommand.Rows,
+        .. StreamConfigCommands.Rows,
+        .. BitmapCommands.Rows,
+        .. BitFieldCommands.Rows,
+        .. HyperLogLogCommands.Rows,
+        .. CounterCommands.Rows,
+        .. IncrementCommand.Rows,
+        .. SubstringCommands.Rows,
+        .. LongestCommonSubsequence.Rows,
+        .. KeyCommands.Rows,
+        .. DatabaseCommands.Rows,
+        .. BlockingListCommands.Rows,
+        .. BlockingSortedSetCommands.Rows,
+        .. ExpireCommands.Rows,
+        .. ScanCommands.Rows,
+        .. ObjectCommands.Rows,
+        .. GeoCommands.Rows,
+        .. GeoSearchCommands.Rows,
+        .. SortCommands.Rows,
+        .. DumpCommands.Rows,
+        .. WatchCommands.Rows,
+        OnceCommand.Row,
+        AnswersCommand.Row,
+    ];
+}

@@ -1,0 +1,66 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Error replies shared by several commands.</summary>
+internal static class Errors
+{
+    public static ReadOnlySpan<byte> WrongType => "WRONGTYPE Operation against a key holding the wrong kind of value"u8;
+
+    public static ReadOnlySpan<byte> Syntax => "ERR syntax error"u8;
+
+    public static ReadOnlySpan<byte> NoSuchKey => "ERR no such key"u8;
+
+    public static ReadOnlySpan<byte> NotInteger => "ERR value is not an integer or out of range"u8;
+
+    public static ReadOnlySpan<byte> NotInt32 =>
+        "ERR value is out of range, value must between -2147483648 and 2147483647"u8;
+
+    public static ReadOnlySpan<byte> SameObject => "ERR source and destination objects are the same"u8;
+
+    public static ReadOnlySpan<byte> NoSuchDatabase => "ERR DB index is out of range"u8;
+
+    public static ReadOnlySpan<byte> NoSelectInCluster => "ERR SELECT is not allowed in cluster mode"u8;
+
+    public static ReadOnlySpan<byte> OnlyFirstDatabase =>
+        "ERR databases other than 0 can be used once all nodes of the cluster run a release that knows them: INFO raft shows their versions"u8;
+
+    public static ReadOnlySpan<byte> NotFloat => "ERR value is not a valid float"u8;
+
+    public static ReadOnlySpan<byte> ReadOnly => "READONLY You can't write against a read only replica."u8;
+
+    public static ReadOnlySpan<byte> Unblocked => "UNBLOCKED client unblocked via CLIENT UNBLOCK"u8;
+
+    public static ReadOnlySpan<byte> OutOfRange => "ERR value is out of range"u8;
+
+    public static ReadOnlySpan<byte> NotLeast =>
+        "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807"u8;
+
+    public static ReadOnlySpan<byte> TimeoutTooLong => "ERR timeout is out of range"u8;
+
+    public static ReadOnlySpan<byte> NotPositive => "ERR value is out of range, must be positive"u8;
+
+    public static ReadOnlySpan<byte> IndexOutOfRange => "ERR index out of range"u8;
+
+    public static ReadOnlySpan<byte> StringTooLong => "ERR string exceeds maximum allowed size (proto-max-bulk-len)"u8;
+
+    public static ReadOnlySpan<byte> Overflow => "ERR increment or decrement would overflow"u8;
+
+    public static ReadOnlySpan<byte> NotInTransaction => "ERR Command not allowed inside a transaction"u8;
+
+    public static ReadOnlySpan<byte> TokenOfAnother => "ERR the token belongs to another request"u8;
+
+    public static ReadOnlySpan<byte> OutOfMemory => "OOM command not allowed when used memory > 'maxmemory'."u8;
+
+    public static ReadOnlySpan<byte> NotCommitted => "TIMEOUT not committed yet"u8;
+
+    public static ReadOnlySpan<byte> NoQuorum => "TIMEOUT no quorum for read"u8;
+
+    public static ReadOnlySpan<byte> NoReplyFromLeader => "TIMEOUT no reply from leader"u8;
+
+    public static ReadOnlySpan<byte> NanOrInfinity => "ERR increment would produce NaN or Infinity"u8;
+
+    /// <summary>
+    /// The error for a feature that an older member may not support. All members reject it, so none diverges.
+    /// </summary>
+    public static string NotKnownToAll(string command) =>
+        $"ERR '{command}' can be used once all nodes of the cluster run a release that knows it: INFO raft shows their versions";
+}

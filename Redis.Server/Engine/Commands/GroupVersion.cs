@@ -1,0 +1,188 @@
+using System.Globalization;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The feature level that all members of a Raft group support, covering entries, snapshots and peer messages.
+/// </summary>
+/// <remarks>
+/// During a rolling upgrade, old and new nodes apply the same log and must not diverge. New behavior therefore stays
+/// disabled until every member has reported support for it (<see cref="Command.Since"/>). A log entry raises the
+/// version, and it never decreases. Each constant is the first version that has the feature.
+/// </remarks>
+internal static class GroupVersion
+{
+    /// <summary>Release 0.1.0.</summary>
+    public const int Oldest = 1;
+
+    /// <summary>Commands, options and results added in Redis 8.2 to 8.8.</summary>
+    public const int Redis88 = 3;
+
+    /// <summary>
+    /// Results that were corrected against Redis 8.8 and Valkey 9.1: ACL rules about absent commands, options after
+    /// FIELDS, HRANDFIELD, the lag of groups, IDMP and its replication, cjson's arrays, BYPOLYGON, RDB 15.
+    /// </summary>
+    public const int Redis88Details = 4;
+
+    /// <summary>Streams, and hash field TTLs stored beside the hash in snapshots (<see cref="FieldTimes"/>).</summary>
+    public const int Streams = 2;
+
+    /// <summary>Databases other than 0 (<see cref="DatabasePayload"/>).</summary>
+    public const int Databases = 2;
+
+    /// <summary>
+    /// Replication from Redis (<see cref="SourcePayload"/>) and to Redis replicas
+    /// (<c>FeedPayload</c>).
+    /// </summary>
+    public const int Replication = 2;
+
+    /// <summary>RESTORE accepts DUMP payloads of Valkey 9 and Redis 8.6.</summary>
+    public const int NewerPayloads = 2;
+
+    /// <summary>A set's encoding is chosen up front when many members are added at once.</summary>
+    public const int SetForms = 2;
+
+    /// <summary>Sharding across several Raft groups.</summary>
+    public const int Shards = 2;
+
+    /// <summary>Followers forward some commands that do not access data (WAIT).</summary>
+    public const int Questions = 2;
+
+    /// <summary>Entries carry the caller's user name, and ACL errors in scripts include it.</summary>
+    public const int CallerNames = 2;
+
+    /// <summary>Blocking commands reject a timeout whose deadline would overflow.</summary>
+    public const int Timeouts = 2;
+
+    /// <summary>A blocked client is served from its first non-empty key, not from the key that became ready.</summary>
+    public const int FirstKeyOfWaiters = 2;
+
+    /// <summary>LREM rejects a count of long.MinValue, which cannot be negated.</summary>
+    public const int LeastCounts = 2;
+
+    /// <summary>A cluster detects and breaks a replication loop (<see cref="SourceStep.LeadsBack"/>).</summary>
+    public const int Loops = 3;
+
+    /// <summary>Local limits do not reject writes that the upstream Redis has accepted.</summary>
+    public const int SourceDecides = 3;
+
+    /// <summary>
+    /// SORT … BY … LIMIT and GEOSEARCH … COUNT break ties as Redis does, and send the result to Redis replicas.
+    /// </summary>
+    public const int StoredTies = 3;
+
+    /// <summary>Hash field expiry is sent to Redis replicas.</summary>
+    public const int FieldTimesOfReplicas = 3;
+
+    /// <summary>The remaining chunks of a value are rejected if its first part was deleted.</summary>
+    public const int WholeValues = 3;
+
+    /// <summary>Scripts pass numbers to commands in the shortest round-trip format.</summary>
+    public const int ScriptNumbers = 3;
+
+    /// <summary>
+    /// Only the most recent EVAL scripts stay cached. Scripts cached before this version stay until SCRIPT FLUSH.
+    /// </summary>
+    public const int RecentScripts = 3;
+
+    /// <summary>
+    /// A function call runs only the part of its library that it needs, which changes the instruction count.
+    /// </summary>
+    public const int LibraryParts = 3;
+
+    /// <summary>Scripts may call node-local commands (INFO). The leader's reply is replicated as an entry.</summary>
+    public const int NodeAnswers = 3;
+
+    /// <summary>Learners. An older leader would promote them to voters.</summary>
+    public const int Learners = 3;
+
+    /// <summary>Shard groups compare their views of the topology (<see cref="Shards.ShardAgreement"/>).</summary>
+    public const int ShardAgreement = 3;
+
+    /// <summary>Every SCRIPT LOAD goes to the other groups, and SCRIPT FLUSH drops the scripts' versions.</summary>
+    public const int ScriptFlushMarks = 4;
+
+    /// <summary>Joint consensus. An older node cannot read a joint configuration.</summary>
+    public const int JointMembers = 3;
+
+    /// <summary>Idempotent requests with stored replies (RAFT.ONCE).</summary>
+    public const int Once = 3;
+
+    /// <summary>
+    /// A token is bound to the whole request and to a script's caller, a script's reply is stored after any write, and
+    /// a shorter once-retention also applies to replies that are already stored.
+    /// </summary>
+    public const int StrictTokens = 4;
+
+    /// <summary>
+    /// Keys that follow option keywords are found by parsing the options (<see cref="Command.ParsesKeys"/>).
+    /// </summary>
+    public const int ParsedKeys = 4;
+
+    /// <summary>A write to a hash removes a bounded number of its expired fields.</summary>
+    public const int BoundedFieldExpiry = 4;
+
+    /// <summary>Scripts get the leader's reply to commands with <see cref="CommandTraits.NodeLocalReply"/>.</summary>
+    public const int AgreedLocalReplies = 4;
+
+    /// <summary>Nodes exchange status reports for the cluster web page (RAFT.NODE REPORT).</summary>
+    public const int Reports = 3;
+
+    /// <summary>
+    /// GEO and scripts compute and format floats without the C library (<see cref="PortableExponentials"/>), and every
+    /// NaN has the same bits.
+    /// </summary>
+    public const int PortableMath = 4;
+
+    /// <summary>Backups are recorded in the log and can be restored.</summary>
+    public const int Backups = 3;
+
+    /// <summary>Snapshots record which cluster's backup was restored.</summary>
+    public const int BackupOrigins = 4;
+
+    /// <summary>
+    /// Every node replies to its own clients: entries carry a proposal id (<c>NamedPayload</c>), and
+    /// blocked commands survive a leader change.
+    /// </summary>
+    public const int Names = 3;
+
+    /// <summary>After an election a blocked command is served only once its node has confirmed it.</summary>
+    public const int SuspendedWaits = 4;
+
+    /// <summary>The entry of a transaction carries its watched keys (<see cref="ReplicatedWatches"/>).</summary>
+    public const int ReplicatedWatches = 4;
+
+    /// <summary>Requests name their user, whose permissions are checked in log order.</summary>
+    public const int OrderedRights = 4;
+
+    /// <summary>The highest version that this release (0.3.0) supports.</summary>
+    public const int Newest = 4;
+}
+
+/// <summary>
+/// Saves the group version in snapshots. A release that does not support the version refuses to load them.
+/// </summary>
+internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
+{
+    private const string Field = "raft-group-version";
+
+    public void Save(RdbExtras extras)
+    {
+        if (context.Version > GroupVersion.Oldest)
+        {
+            extras.Add(Field,
+                System.Text.Encoding.ASCII.GetBytes(context.Version.ToString(CultureInfo.InvariantCulture)));
+            extras.Add(System.Text.Encoding.ASCII.GetString(RdbFile.OrderField),
+                RdbFile.RefusalOfOldVersions.ToArray());
+        }
+    }
+
+    public void Restore(RdbExtras extras)
+    {
+        int version = extras.Find(Field) is { } text
+            ? int.Parse(text, CultureInfo.InvariantCulture) : GroupVersion.Oldest;
+        context.Version = version <= GroupVersion.Newest
+            ? version
+            : throw new FormatException($"the cluster runs version {version} of its entries, and this release knows them up to {GroupVersion.Newest}: start a newer one");
+    }
+}

@@ -1,0 +1,32 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The user whose permissions apply to a command that runs other commands, or reads keys that its arguments do not
+/// name.
+/// </summary>
+internal interface ICaller
+{
+    /// <summary>A hash of the user name, identical on every node.</summary>
+    ulong NameHash { get; }
+
+    /// <summary>Whether the user may run the command with these arguments.</summary>
+    bool May(Command command, CommandArgs args);
+
+    /// <summary>Whether the user may run the command and read every key.</summary>
+    bool MayReadAnyKey(Command command, CommandArgs args);
+
+    /// <summary>
+    /// Checks a command called by a script. Returns null if it is allowed, or else the error for the script.
+    /// </summary>
+    string? WhyNot(Command command, CommandArgs args, IRefusalWitness? witness);
+}
+
+/// <summary>The client-side view of a request's ACL errors, available only on the client's own node.</summary>
+internal interface IRefusalWitness
+{
+    /// <summary>
+    /// Restores the rule as the client typed it in an error that quotes an ACL rule. The log has only the password's
+    /// hash.
+    /// </summary>
+    string AsTyped(string error) => error;
+}

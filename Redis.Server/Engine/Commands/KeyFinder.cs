@@ -1,0 +1,82 @@
+namespace Redis.Server.Engine;
+
+/// <summary>A key among a command's arguments.</summary>
+/// <param name="Position">The index of the argument.</param>
+/// <param name="Flags">How the command accesses the key.</param>
+internal readonly record struct KeyPosition(int Position, KeyFlags Flags);
+
+/// <summary>Finds the keys of a command by its key specifications (Redis's getKeysUsingKeySpecs).</summary>
+internal static class KeyFinder
+{
+    /// <summary>
+    /// Adds the command's keys to <paramref name="keys"/>. Returns false if the arguments do not fit the
+    /// specifications. Callers that affect replicated state must pass the group's <paramref name="version"/>, so that
+    /// they agree with older members.
+    /// </summary>
+    public static bool TryFind(Command command, CommandArgs args, List<KeyPosition> keys,
+        int version = GroupVersion.Newest)
+    {
+        if (command.ParsesKeys is { } parse && version >= GroupVersion.ParsedKeys)
+            return command.Accepts(args.Count) && parse(args, keys);
+
+        foreach (KeySpec spec in command.Keys)
+        {
+            if (spec.Begin == BeginSearch.Unknown || !TryFindFirst(spec, args, out int first))
+                continue;
+            if (!TryAdd(spec, command, args, first, keys))
+                return false;
+        }
+
+        return command.CompletesKeys?.Invoke(args, keys) ?? true;
+    }
+
+    private static bool TryFindFirst(KeySpec spec, CommandArgs args, out int first)
+    {
+        first = spec.Position;
+        if (spec.Begin == BeginSearch.Index)
+            return true;
+        bool isForward = spec.StartFrom > 0;
+        int end = isForward ? args.Count - 1 : 1;
+        byte[] word = spec.WordBytes;
+        for (int i = isForward ? spec.StartFrom : args.Count + spec.StartFrom; isForward
+            ? i < end : i > end; i += isForward ? 1 : -1)
+        {
+            if (!args.Is(i, word))
+                continue;
+            first = i + 1;
+            return true;
+        }
+
+        return false;
+    }
+
+    private static bool TryAdd(KeySpec spec, Command command, CommandArgs args, int first, List<KeyPosition> keys)
+    {
+        long last;
+        if (spec.Find == FindKeys.Range)
+        {
+            last = spec.LastKey >= 0 ? first + spec.LastKey
+                : spec.Limit == 0 ? args.Count + spec.LastKey
+                : first + (args.Count - first) / spec.Limit + spec.LastKey;
+        }
+        else
+        {
+            int countAt = first + spec.CountAt;
+            if (countAt >= args.Count || !Numbers.TryParseInteger(args[countAt], out long count)
+                || count is < 0 or > int.MaxValue)
+            {
+                return false;
+            }
+
+            first += spec.FirstKey;
+            last = first + (count - 1) * spec.Step;
+        }
+
+        if (last >= args.Count || last < first)
+            return false;
+        KeyFlags flags = command.KeyFlagsOf?.Invoke(args) ?? spec.Flags;
+        for (int i = first; i <= last; i += spec.Step)
+            keys.Add(new KeyPosition(i, flags));
+        return true;
+    }
+}

@@ -1,0 +1,150 @@
+namespace Redis.Server.Engine;
+
+/// <summary>What a command does with keys: flags of Redis 7 key specifications.</summary>
+[Flags]
+internal enum KeyFlags
+{
+    None = 0,
+
+    /// <summary>RO: reads the value.</summary>
+    ReadOnly = 1 << 0,
+
+    /// <summary>RW: reads and changes the value.</summary>
+    ReadWrite = 1 << 1,
+
+    /// <summary>OW: overwrites the value without reading it.</summary>
+    Overwrite = 1 << 2,
+
+    /// <summary>RM: deletes the key.</summary>
+    Remove = 1 << 3,
+
+    /// <summary>access: returns or uses the stored data.</summary>
+    Access = 1 << 4,
+
+    /// <summary>update: modifies existing data.</summary>
+    Update = 1 << 5,
+
+    /// <summary>insert: adds data without changing existing data.</summary>
+    Insert = 1 << 6,
+
+    /// <summary>delete: removes part or all of the data.</summary>
+    Delete = 1 << 7,
+
+    /// <summary>not_key: not a key, but routed like one (channels).</summary>
+    NotKey = 1 << 8,
+
+    /// <summary>incomplete: the specification does not find all keys.</summary>
+    Incomplete = 1 << 9,
+
+    /// <summary>variable_flags: the flags depend on the command's options.</summary>
+    VariableFlags = 1 << 10,
+}
+
+/// <summary>How a <see cref="KeySpec"/> finds its first key.</summary>
+internal enum BeginSearch
+{
+    /// <summary>At a fixed position.</summary>
+    Index,
+
+    /// <summary>After a keyword.</summary>
+    Keyword,
+
+    /// <summary>The position cannot be described by a specification.</summary>
+    Unknown,
+}
+
+/// <summary>How a <see cref="KeySpec"/> finds the remaining keys.</summary>
+internal enum FindKeys
+{
+    /// <summary>Up to a last key, in steps.</summary>
+    Range,
+
+    /// <summary>An argument gives the number of keys.</summary>
+    KeyNum,
+
+    /// <summary>The keys cannot be described by a specification.</summary>
+    Unknown,
+}
+
+/// <summary>A Redis 7 key specification: locates some of a command's keys among its arguments.</summary>
+internal sealed record KeySpec(KeyFlags Flags, BeginSearch Begin, FindKeys Find)
+{
+    /// <summary>Position of the first key (Index), or of the count (KeyNum).</summary>
+    public int Position { get; init; }
+
+    /// <summary>The word before the first key (Keyword).</summary>
+    public string Word { get; init; } = "";
+
+    /// <summary><see cref="Word"/> as ASCII bytes.</summary>
+    public byte[] WordBytes => field ??= System.Text.Encoding.ASCII.GetBytes(Word);
+
+    /// <summary>
+    /// The position at which the keyword search starts. A negative value searches backwards from the end.
+    /// </summary>
+    public int StartFrom { get; init; }
+
+    /// <summary>Range: the last key, relative to the first; negative: from the end of the arguments.</summary>
+    public int LastKey { get; init; }
+
+    /// <summary>Distance from key to key.</summary>
+    public int Step { get; init; } = 1;
+
+    /// <summary>Range with LastKey -1: keys are the first 1/Limit of the rest (0 and 1: all).</summary>
+    public int Limit { get; init; }
+
+    /// <summary>KeyNum: the offset of the key count from <see cref="Position"/>.</summary>
+    public int CountAt { get; init; }
+
+    /// <summary>KeyNum: the offset of the first key from <see cref="Position"/>.</summary>
+    public int FirstKey { get; init; }
+}
+
+/// <summary>Factory methods for key specifications.</summary>
+internal static class Keys
+{
+    /// <summary>One key at <paramref name="position"/>.</summary>
+    public static KeySpec At(int position, KeyFlags flags) =>
+        new(flags, BeginSearch.Index, FindKeys.Range) { Position = position };
+
+    /// <summary>
+    /// Every <paramref name="step"/>-th argument from <paramref name="position"/> to <paramref name="last"/>, which is
+    /// relative to the first key, or to the end if negative.
+    /// </summary>
+    public static KeySpec Range(int position, int last, KeyFlags flags, int step = 1, int limit = 0) =>
+        new(flags, BeginSearch.Index, FindKeys.Range)
+        {
+            Position = position,
+            LastKey = last,
+            Step = step,
+            Limit = limit
+        };
+
+    /// <summary>
+    /// A key count at <paramref name="position"/>, and that many keys starting <paramref name="first"/> arguments
+    /// later.
+    /// </summary>
+    public static KeySpec Counted(int position, KeyFlags flags, int first = 1, int step = 1) =>
+        new(flags, BeginSearch.Index, FindKeys.KeyNum) { Position = position, FirstKey = first, Step = step };
+
+    /// <summary>
+    /// One key after <paramref name="word"/>, which is searched for from <paramref name="startFrom"/>.
+    /// </summary>
+    public static KeySpec Behind(string word, int startFrom, KeyFlags flags) =>
+        new(flags, BeginSearch.Keyword, FindKeys.Range) { Word = word, StartFrom = startFrom };
+
+    /// <summary>
+    /// The keys after <paramref name="word"/> up to <paramref name="last"/>, limited to the first
+    /// 1/<paramref name="limit"/> of the remaining arguments (XREAD, MIGRATE).
+    /// </summary>
+    public static KeySpec BehindRange(string word, int startFrom, int last, KeyFlags flags, int limit = 0) =>
+        new(flags, BeginSearch.Keyword, FindKeys.Range)
+        {
+            Word = word,
+            StartFrom = startFrom,
+            LastKey = last,
+            Limit = limit
+        };
+
+    /// <summary>Keys that no specification describes.</summary>
+    public static KeySpec Unknown(KeyFlags flags) => new(flags, BeginSearch.Unknown, FindKeys.Unknown);
+}

@@ -1,0 +1,23 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// This node failed to apply an entry that other nodes may apply successfully. It must stop, or its state would
+/// diverge.
+/// </summary>
+internal sealed class NodeFaultException(string message, Exception? cause = null) : Exception(message, cause)
+{
+    /// <summary>Whether the fault was caused by running out of memory.</summary>
+    public bool IsOutOfMemory => GetBaseException() is OutOfMemoryException;
+
+    /// <summary>Wraps a node-local exception with a message for the operator.</summary>
+    public static NodeFaultException Of(Exception exception) => exception switch
+    {
+        NodeFaultException fault => fault,
+        _ when exception.GetBaseException() is OutOfMemoryException => new NodeFaultException(
+            "This node has no memory left for what the other nodes do as well, and stops before its data differs from theirs. Give it more memory, or the cluster a lower maxmemory, and start it again",
+            exception),
+        _ => new NodeFaultException(
+            $"This node cannot do what the other nodes do, and stops before its data differs from theirs: {exception.Message}",
+            exception),
+    };
+}

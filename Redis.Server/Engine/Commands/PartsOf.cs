@@ -1,0 +1,43 @@
+using System.Runtime.CompilerServices;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// What the folders above keep for an object, such as a <see cref="CommandContext"/>: one part of each type. Each folder
+/// gives its own a name by an extension property.
+/// </summary>
+internal sealed class PartsOf<TOwner>(TOwner owner)
+{
+    private object?[] _parts = new object?[16];
+
+    /// <summary>The part of a type; made when it is first asked for.</summary>
+    public T Get<T>(Func<TOwner, T> create)
+        where T : class
+    {
+        int place = Place<T>.Index;
+        return place < _parts.Length && _parts[place] is { } part ? Unsafe.As<T>(part) : Add(place, create(owner));
+    }
+
+    private T Add<T>(int place, T part)
+        where T : class
+    {
+        if (place >= _parts.Length)
+            Array.Resize(ref _parts, 2 * place);
+
+        _parts[place] = part;
+        return part;
+    }
+
+    private static class Place<T>
+    {
+        public static readonly int Index = PartTypes.Next();
+    }
+}
+
+/// <summary>Numbers the types of parts.</summary>
+internal static class PartTypes
+{
+    private static int _types;
+
+    public static int Next() => Interlocked.Increment(ref _types) - 1;
+}

@@ -1,0 +1,142 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The WATCH information carried by a transaction's log entry.</summary>
+/// <param name="Attempt">0 in the transaction's first entry; incremented on each retry.</param>
+/// <param name="Index">
+/// The log index up to which the client's node saw no change to the keys. On a retry, it is the index of the previous
+/// attempt.
+/// </param>
+/// <param name="EarliestExpiry">See <see cref="WatchSet.EarliestExpiry"/>.</param>
+/// <param name="Keys">See <see cref="WatchSet.EncodeKeys"/>.</param>
+internal readonly record struct WatchClause(byte Attempt, long Index, long EarliestExpiry, ReadOnlyMemory<byte> Keys);
+
+/// <summary>What every node concludes from a <see cref="WatchClause"/>.</summary>
+internal enum WatchVerdict
+{
+    /// <summary>The transaction runs.</summary>
+    Unchanged,
+
+    /// <summary>EXEC answers null.</summary>
+    Changed,
+
+    /// <summary>The entry is a no-op. The client's node aborts the transaction or proposes it again.</summary>
+    Undecided,
+}
+
+/// <summary>Decides, identically on every node, whether a transaction that depends on WATCH runs.</summary>
+/// <remarks>
+/// <para>
+/// Only the client's node tracks the watched keys, and only up to its applied index. Other entries can be ordered
+/// between that index and the transaction's entry. Their effects cannot be predicted, because a script or a served
+/// BLMOVE writes keys that its entry does not name.
+/// </para>
+/// <para>
+/// The entry therefore carries the keys and that index. If it directly follows the index, nothing can have changed and
+/// the transaction runs. Otherwise the entry only makes all nodes start watching the keys. The client's node has
+/// tracked them up to this entry: if it saw a change, EXEC replies null. If not, it proposes the transaction again,
+/// which runs if and only if the replicated watch is still intact.
+/// </para>
+/// </remarks>
+internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
+{
+    /// <summary>Milliseconds of cluster time after which an unused replicated watch is dropped.</summary>
+    public const long Lifetime = 10_000;
+
+    // Bounds the retries when the cluster is so slow that the watch expires before each attempt.
+    private const int MaxAttempts = 5;
+    private const string Field = "raft-watches";
+
+    // Keyed by the index of the entry that created the watch, which is also deadline order.
+    private readonly SortedDictionary<long, (long Deadline, WatchSet Keys)> _watches = [];
+    private readonly HashSet<long> _changed = [];
+    private long _nextDeadline = long.MaxValue;
+
+    /// <summary>Number of intact watches.</summary>
+    public int Count => _watches.Count;
+
+    /// <summary>Decides whether the transaction in the current entry runs.</summary>
+    public WatchVerdict Decide(in WatchClause clause)
+    {
+        bool isIntact = clause.Attempt > 0 && !_changed.Contains(clause.Index) && Remove(clause.Index);
+        if (clause.EarliestExpiry < context.Now)
+            return WatchVerdict.Changed;
+
+        if (isIntact || (clause.Attempt == 0 && clause.Index + 1 == context.Entry.Index))
+            return WatchVerdict.Unchanged;
+
+        if (clause.Attempt + 1 >= MaxAttempts)
+            return WatchVerdict.Changed;
+
+        Add(context.Entry.Index, context.Now + Lifetime, clause.Keys.Span);
+        return WatchVerdict.Undecided;
+    }
+
+    /// <summary>Drops the watches that the entry has broken, and those that have expired.</summary>
+    public void EndEntry()
+    {
+        if (_watches.Count == 0)
+            return;
+
+        foreach (long index in _changed)
+            Remove(index);
+
+        _changed.Clear();
+        while (_nextDeadline < context.Now)
+        {
+            (long index, (long deadline, _)) = _watches.FirstOrDefault();
+            _nextDeadline = _watches.Count == 0 ? long.MaxValue : deadline;
+            if (_nextDeadline < context.Now)
+                Remove(index);
+        }
+    }
+
+    /// <summary>For each watch: index, deadline (8 bytes each), length of its keys (4 bytes), the keys.</summary>
+    public void Save(RdbExtras extras)
+    {
+        if (_watches.Count == 0)
+            return;
+
+        using MemoryStream bytes = new();
+        using BinaryWriter writer = new(bytes);
+        foreach ((long index, (long deadline, WatchSet watches)) in _watches)
+        {
+            byte[] keys = watches.EncodeKeys();
+            writer.Write(index);
+            writer.Write(deadline);
+            writer.Write(keys.Length);
+            writer.Write(keys);
+        }
+
+        writer.Flush();
+        extras.Add(Field, bytes.ToArray());
+    }
+
+    public void Restore(RdbExtras extras)
+    {
+        foreach (long index in _watches.Keys.ToArray())
+            Remove(index);
+
+        _changed.Clear();
+        PayloadReader reader = new(new ReadOnlySpan<byte>(extras.Find(Field)), 0);
+        while (!reader.IsAtEnd)
+            Add(reader.Long(), reader.Long(), reader.Take(reader.Int()));
+    }
+
+    private void Add(long index, long deadline, ReadOnlySpan<byte> keys)
+    {
+        // A command that bypasses the log changes one node only, and must not change that node's verdict.
+        WatchSet watches = new(onChange: () => _ = context.IsApplying && _changed.Add(index));
+        watches.AddEncodedKeys(keys, context.Databases);
+        _watches[index] = (deadline, watches);
+        _nextDeadline = Math.Min(_nextDeadline, deadline);
+    }
+
+    private bool Remove(long index)
+    {
+        if (!_watches.Remove(index, out (long Deadline, WatchSet Keys) watch))
+            return false;
+
+        context.Databases.Unwatch(watch.Keys);
+        return true;
+    }
+}

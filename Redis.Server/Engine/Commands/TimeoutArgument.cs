@@ -1,0 +1,63 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Parses the timeout of a blocking command: fractional seconds, where 0 blocks forever.</summary>
+internal static class TimeoutArgument
+{
+    /// <summary>
+    /// Computes the deadline in cluster time; long.MaxValue means none. On invalid input, writes an error reply and
+    /// returns false.
+    /// </summary>
+    public static bool TryParse(CommandContext context, ReadOnlySpan<byte> argument, out long deadline)
+    {
+        deadline = long.MaxValue;
+        // A blocked command that is being served already has its deadline.
+        if (context.Waiting.IsServing)
+            return true;
+        if (!LongDouble.TryParse(argument, out LongDouble seconds))
+        {
+            context.Reply.Error("ERR timeout is not a float or out of range"u8);
+            return false;
+        }
+
+        long milliseconds = seconds.CeilingOfThousandths();
+        if (seconds.Sign > 0 && (milliseconds < 0 || milliseconds > long.MaxValue - context.Now)
+            && context.Version >= GroupVersion.Timeouts)
+        {
+            context.Reply.Error(Errors.TimeoutTooLong);
+            return false;
+        }
+
+        if (milliseconds < 0)
+        {
+            context.Reply.Error("ERR timeout is negative"u8);
+            return false;
+        }
+
+        if (milliseconds > 0 && milliseconds <= long.MaxValue - context.Now)
+            deadline = context.Now + milliseconds;
+        return true;
+    }
+
+    /// <summary>Like <see cref="TryParse"/>, for a timeout in whole milliseconds (XREAD).</summary>
+    public static bool TryParseMilliseconds(CommandContext context, ReadOnlySpan<byte> argument, out long deadline)
+    {
+        deadline = long.MaxValue;
+        if (context.Waiting.IsServing)
+            return true;
+        if (!context.TryInteger(argument, long.MinValue, long.MaxValue, out long milliseconds,
+            "ERR timeout is not an integer or out of range"u8))
+        {
+            return false;
+        }
+
+        if (milliseconds < 0 || milliseconds > long.MaxValue - context.Now)
+        {
+            context.Reply.Error(milliseconds < 0 ? "ERR timeout is negative"u8 : Errors.TimeoutTooLong);
+            return false;
+        }
+
+        if (milliseconds > 0)
+            deadline = context.Now + milliseconds;
+        return true;
+    }
+}

@@ -1,0 +1,60 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The arguments of WAIT and WAITAOF.</summary>
+/// <param name="IsAof">Whether the command is WAITAOF, whose reply also covers the local node.</param>
+/// <param name="Local">1 if the local node must have persisted the writes; otherwise 0.</param>
+/// <param name="Others">The number of replicas that must acknowledge the writes.</param>
+/// <param name="Timeout">The timeout in milliseconds; 0 waits forever.</param>
+internal readonly record struct WaitArguments(bool IsAof, long Local, long Others, long Timeout)
+{
+    /// <summary>
+    /// Parses the arguments. On invalid input, writes an error reply and returns false. <paramref name="now"/> is the
+    /// current time in milliseconds, used to reject a deadline that would overflow.
+    /// </summary>
+    public static bool TryParse(CommandArgs args, long now, RespWriter reply, out WaitArguments wanted)
+    {
+        wanted = default;
+        long local = 0;
+        bool isAof = args.Count == 4;
+        if (isAof && (!Numbers.TryParseInteger(args[1], out local) || local is < 0 or > 1))
+        {
+            reply.Error(Numbers.TryParseInteger(args[1], out _)
+                ? "ERR value is out of range, value must between 0 and 1"u8 : Errors.NotInteger);
+        }
+        else if (!Numbers.TryParseInteger(args[^2], out long others) || (isAof && others < 0))
+        {
+            reply.Error(isAof ? Errors.NotPositive : Errors.NotInteger);
+        }
+        else if (!Numbers.TryParseInteger(args[^1], out long timeout))
+        {
+            reply.Error("ERR timeout is not an integer or out of range"u8);
+        }
+        else if (timeout < 0)
+        {
+            reply.Error("ERR timeout is negative"u8);
+        }
+        else if (timeout > long.MaxValue - now)
+        {
+            reply.Error(Errors.TimeoutTooLong);
+        }
+        else
+        {
+            wanted = new WaitArguments(isAof, local, others, timeout);
+            return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>Replies with the number of nodes that have persisted the writes.</summary>
+    public void Reply(RespWriter reply, bool isLocal, int others)
+    {
+        if (IsAof)
+        {
+            reply.ArrayHeader(2);
+            reply.Integer(isLocal);
+        }
+
+        reply.Integer(others);
+    }
+}

@@ -1,0 +1,15 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Marks the request of a client that sent ASKING. Layout: kind, inner payload.</summary>
+internal static class AskingPayload
+{
+    public static byte[] Wrap(ReadOnlySpan<byte> payload) => [EntryPayload.Asking, .. payload];
+
+    /// <summary>Strips the ASKING marker, and returns whether it was present.</summary>
+    public static bool Take(ref ReadOnlySpan<byte> payload)
+    {
+        bool isAsking = payload[0] == EntryPayload.Asking;
+        payload = isAsking ? payload[1..] : payload;
+        return isAsking;
+    }
+}

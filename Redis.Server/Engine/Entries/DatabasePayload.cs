@@ -1,0 +1,61 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Wraps a payload for a database other than 0, as the RESP request <c>SELECT number payload</c>. The number is 4
+/// bytes, little-endian.
+/// </summary>
+/// <remarks>
+/// Release 0.1.0 reads this as a SELECT with too many arguments, which is a no-op. The group version at the entry's log
+/// position therefore decides whether it takes effect (<see cref="GroupVersion.Databases"/>), and the proposer
+/// need not know that version.
+/// </remarks>
+internal static class DatabasePayload
+{
+    private static ReadOnlySpan<byte> Begin => "*3\r\n$6\r\nSELECT\r\n$4\r\n"u8;
+
+    private static ReadOnlySpan<byte> Middle => "\r\n$"u8;
+
+    private static ReadOnlySpan<byte> End => "\r\n"u8;
+
+    private static int LengthAt => Begin.Length + sizeof(int) + Middle.Length;
+
+    /// <summary>Whether a payload names its database.</summary>
+    public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Begin);
+
+    /// <summary>The length of a payload after wrapping.</summary>
+    public static int LengthOf(int payload)
+    {
+        Span<byte> digits = stackalloc byte[Numbers.MaxIntegerLength];
+        return LengthAt + Numbers.FormatInteger(payload, digits) + End.Length + payload + End.Length;
+    }
+
+    /// <summary>Wraps the payload, or returns it unchanged for database 0.</summary>
+    public static ReadOnlyMemory<byte> Wrap(int database, ReadOnlyMemory<byte> payload)
+    {
+        if (database == 0)
+            return payload;
+
+        byte[] wrapped = GC.AllocateUninitializedArray<byte>(LengthOf(payload.Length));
+        Write(wrapped, database, payload.Span);
+        return wrapped;
+    }
+
+    /// <summary>Writes the wrapped payload. The database must not be 0.</summary>
+    public static void Write(Span<byte> to, int database, ReadOnlySpan<byte> payload)
+    {
+        int digits = Numbers.FormatInteger(payload.Length, to[LengthAt..]);
+        new PayloadWriter(to).Put(Begin).Put(database).Put(Middle);
+        new PayloadWriter(to[(LengthAt + digits)..]).Put(End).Put(payload).Put(End);
+    }
+
+    /// <summary>Strips the wrapper and returns the database number; 0 if there is no wrapper.</summary>
+    public static int Take(ref ReadOnlySpan<byte> payload)
+    {
+        if (!Is(payload))
+            return 0;
+
+        int database = new PayloadReader(payload, Begin.Length).Int();
+        payload = payload[(LengthAt + payload[LengthAt..].IndexOf(End) + End.Length)..^End.Length];
+        return database;
+    }
+}

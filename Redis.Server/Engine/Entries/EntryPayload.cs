@@ -1,0 +1,136 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The kinds of log entry payloads, stored in the first byte. A single command is its unmodified RESP frame, which
+/// begins with '*'. The values are part of the disk and wire formats and must never change.
+/// </summary>
+internal static class EntryPayload
+{
+    /// <summary>One command: its RESP array.</summary>
+    public const byte Command = (byte)'*';
+
+    /// <summary>EXEC: the concatenated RESP arrays of the queued commands.</summary>
+    public const byte Transaction = 1;
+
+    /// <summary>An empty entry whose timestamp advances cluster time to the leader's clock.</summary>
+    public const byte Tick = 2;
+
+    /// <summary>Unblocks a client after a timeout, CLIENT UNBLOCK or a disconnect.</summary>
+    public const byte Unblock = 3;
+
+    /// <summary>New values of the replicated options that affect data (<c>SharedOptions</c>).</summary>
+    public const byte Options = 16;
+
+    /// <summary>Wraps a payload with its caller's ACL rules (<see cref="OnBehalfPayload"/>).</summary>
+    public const byte OnBehalf = 17;
+
+    /// <summary>Wraps a payload with the resource limits of its scripts (<see cref="LimitsPayload"/>).</summary>
+    public const byte Limits = 18;
+
+    /// <summary>
+    /// The leader's decision whether a long-running script continues (<see cref="ScriptAnswerPayload"/>).
+    /// </summary>
+    public const byte ScriptAnswer = 19;
+
+    /// <summary>
+    /// Raises the group version (<see cref="GroupVersion"/>, one byte). Release 0.1.0 stops at this entry, so it
+    /// cannot misapply later ones.
+    /// </summary>
+    public const byte Version = 20;
+
+    /// <summary>
+    /// A step of replicating from an upstream Redis (<see cref="SourcePayload"/>). Requires
+    /// <see cref="GroupVersion.Replication"/>.
+    /// </summary>
+    public const byte Source = 21;
+
+    /// <summary>
+    /// Starts or extends the replication stream for Redis replicas (<c>FeedPayload</c>). Requires
+    /// <see cref="GroupVersion.Replication"/>.
+    /// </summary>
+    public const byte Feed = 22;
+
+    /// <summary>
+    /// A change of the shard topology, or a step of slot migration (<c>ShardWriter</c>).
+    /// </summary>
+    public const byte Shards = 24;
+
+    /// <summary>Wraps the payload of a client that sent ASKING (<see cref="AskingPayload"/>).</summary>
+    public const byte Asking = 25;
+
+    /// <summary>Wraps a payload with its proposal id (<c>NamedPayload</c>).</summary>
+    public const byte Named = 26;
+
+    /// <summary>
+    /// Removes the blocked clients of a node that has left or restarted (<see cref="RunOverPayload"/>).
+    /// </summary>
+    public const byte RunOver = 27;
+
+    /// <summary>
+    /// A blocking command that is proposed again after an interruption (<see cref="ResumedPayload"/>).
+    /// </summary>
+    public const byte Resumed = 28;
+
+    /// <summary>A transaction and the keys that its client watches (<see cref="WatchedPayload"/>).</summary>
+    public const byte Watched = 29;
+
+    /// <summary>Wraps a payload sent by the default user (<see cref="UserPayload"/>).</summary>
+    public const byte DefaultUser = 30;
+
+    /// <summary>Wraps a payload with the user who sent it (<see cref="UserPayload"/>).</summary>
+    public const byte User = 31;
+
+    /// <summary>Wraps the payload of a new, unauthenticated connection (<see cref="UserPayload"/>).</summary>
+    public const byte Anonymous = 32;
+
+    /// <summary>Like <see cref="Resumed"/>, for a command with an idempotency token.</summary>
+    public const byte ResumedWithToken = 33;
+
+    public static readonly byte[] TickBytes = [Tick];
+
+    /// <summary>
+    /// Guesses a command's first key without a table lookup: the second word, or the fourth for a script command. Empty
+    /// if there is none.
+    /// </summary>
+    public static ReadOnlySpan<byte> LikelyKey(ReadOnlySpan<byte> payload) => LikelyKey(payload, out _);
+
+    /// <summary>Guesses the first key, and also returns the idempotency token (empty if there is none).</summary>
+    public static ReadOnlySpan<byte> LikelyKey(ReadOnlySpan<byte> payload, out ReadOnlySpan<byte> token)
+    {
+        token = default;
+        if (payload[0] != Command)
+            return default;
+
+        // As in Redis, a line of a request ends with CR and any one byte, so there may be no LF.
+        ReadOnlySpan<byte> name = Bulk(payload[(payload.IndexOf((byte)'\r') + 2)..], out ReadOnlySpan<byte> rest);
+        if (HasToken(name) && !rest.IsEmpty)
+        {
+            token = Bulk(rest, out rest);
+            name = rest.IsEmpty ? default : Bulk(rest, out rest);
+        }
+
+        for (int skipped = RunsScript(name) ? 2 : 0; skipped > 0 && !rest.IsEmpty; skipped--)
+            Bulk(rest, out rest);
+
+        return name.IsEmpty || rest.IsEmpty ? default : Bulk(rest, out _);
+    }
+
+    /// <summary>Recognizes RAFT.ONCE. No other write command has a nine-letter name that begins with "ra".</summary>
+    private static bool HasToken(ReadOnlySpan<byte> name) =>
+        name.Length == 9 && (name[0] | 0x20, name[1] | 0x20) is ('r', 'a');
+
+    /// <summary>Recognizes EVAL, EVALSHA and FCALL. No other command begins with "ev" or "fc".</summary>
+    private static bool RunsScript(ReadOnlySpan<byte> name) =>
+        name.Length >= 4 && ((name[0] | 0x20, name[1] | 0x20) is ('e', 'v') or ('f', 'c'));
+
+    private static ReadOnlySpan<byte> Bulk(ReadOnlySpan<byte> from, out ReadOnlySpan<byte> rest)
+    {
+        int length = 0;
+        int at = 1; // after the '$'
+        for (; from[at] != '\r'; at++)
+            length = (length * 10) + from[at] - '0';
+
+        rest = from[(at + 2 + length + 2)..];
+        return from.Slice(at + 2, length);
+    }
+}

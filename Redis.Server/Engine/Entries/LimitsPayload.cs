@@ -1,0 +1,35 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Wraps a payload with non-default script limits. Layout: kind, out-of-memory flag (1 byte), instruction limit and
+/// memory limit (8 bytes each, little-endian), inner payload. The limits are in the entry so that all nodes enforce the
+/// same ones, even if their options differ.
+/// </summary>
+internal static class LimitsPayload
+{
+    private const int HeaderSize = 18;
+
+    /// <summary>Wraps the payload, or returns it unchanged if the limits are the defaults.</summary>
+    public static ReadOnlyMemory<byte> Wrap(in ScriptLimits limits, ReadOnlyMemory<byte> payload)
+    {
+        if (limits == ScriptLimits.Default)
+            return payload;
+
+        byte[] wrapped = new byte[HeaderSize + payload.Length];
+        new PayloadWriter(wrapped).Put(EntryPayload.Limits).Put(limits.IsOutOfMemory ? (byte)1 : (byte)0)
+            .Put(limits.Instructions).Put(limits.Memory).Put(payload.Span);
+        return wrapped;
+    }
+
+    /// <summary>Removes the limits from the payload and returns them.</summary>
+    public static ScriptLimits Take(ref ReadOnlySpan<byte> payload)
+    {
+        if (payload[0] != EntryPayload.Limits)
+            return ScriptLimits.Default;
+
+        PayloadReader reader = new(payload, 2);
+        ScriptLimits limits = new(reader.Long(), reader.Long(), payload[1] != 0);
+        payload = payload[HeaderSize..];
+        return limits;
+    }
+}

@@ -1,0 +1,133 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Inspects the commands in an entry payload. Not thread-safe.</summary>
+internal sealed class PayloadCommands(CommandTable table)
+{
+    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    private readonly List<KeyPosition> _keys = [];
+
+    /// <summary>The slot of the first key; null when there is none.</summary>
+    public int? FirstSlot(ReadOnlySpan<byte> payload)
+    {
+        payload = FramesIn(payload);
+        while (TryTake(ref payload, out Command? command, out CommandArgs args))
+        {
+            if (command is not null && FirstSlot(command, args) is { } slot)
+                return slot;
+        }
+
+        return null;
+    }
+
+    /// <inheritdoc cref="FirstSlot(ReadOnlySpan{byte})"/>
+    public int? FirstSlot(Command command, CommandArgs args)
+    {
+        if (OnceCommand.Carries(command, args))
+        {
+            args = OnceCommand.Proper(command, args);
+            command = table.Named(args) ?? command;
+        }
+
+        _keys.Clear();
+        return KeyFinder.TryFind(command, args, _keys) && _keys.Count > 0 ? KeySlot.Of(args[_keys[0].Position]) : null;
+    }
+
+    /// <summary>
+    /// The client's selected database after a transaction, given its reply. Only a successful SELECT changes it.
+    /// </summary>
+    public int DatabaseAfter(ReadOnlySpan<byte> payload, ReadOnlySpan<byte> answer, int before)
+    {
+        if (new Envelope(payload).Request[0] != EntryPayload.Transaction
+            || ReplyLength.OfArrayHead(answer) is not (int line, _))
+        {
+            return before;
+        }
+
+        answer = answer[line..];
+        payload = FramesIn(payload);
+        while (!answer.IsEmpty && TryTake(ref payload, out Command? command, out CommandArgs args))
+        {
+            if (args.Is(0, "exec"u8))
+                continue; // its conditions have no reply
+
+            if (command?.Has(CommandTraits.Selects) == true && answer[0] == '+'
+                && Numbers.TryParseInteger(args[1], out long number) && number is >= 0 and <= int.MaxValue)
+            {
+                before = (int)number;
+            }
+
+            answer = answer[ReplyLength.Of(answer)..];
+        }
+
+        return before;
+    }
+
+    /// <summary>Whether any command in the payload matches the predicate.</summary>
+    public bool Any(ReadOnlySpan<byte> payload, Predicate<Command> kind)
+    {
+        payload = FramesIn(payload);
+        while (TryTake(ref payload, out Command? command, out _))
+        {
+            if (command is not null && kind(command))
+                return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>Visits each command, without its token.</summary>
+    public void ForEach(ReadOnlySpan<byte> payload, Action<Command, CommandArgs> visit)
+    {
+        payload = FramesIn(payload);
+        while (TryTake(ref payload, out Command? command, out CommandArgs args))
+        {
+            if (command is not null)
+                visit(command, args);
+        }
+    }
+
+    /// <summary>
+    /// Whether the request has an idempotency token. If so it may be a retry that only needs its stored reply.
+    /// </summary>
+    public bool HasToken(ReadOnlySpan<byte> payload)
+    {
+        payload = FramesIn(payload);
+        while (TryTake(ref payload, out Command? command, out _, isInside: false))
+        {
+            if (command == OnceCommand.Row)
+                return true;
+        }
+
+        return false;
+    }
+
+    private static ReadOnlySpan<byte> FramesIn(ReadOnlySpan<byte> payload)
+    {
+        payload = new Envelope(payload).Request;
+        return payload[0] switch
+        {
+            EntryPayload.Command => payload,
+            EntryPayload.Transaction => payload[TransactionPayload.Read(payload).FramesAt..],
+            _ => default, // the server's own entries are binary, and would parse as inline commands
+        };
+    }
+
+    private bool TryTake(ref ReadOnlySpan<byte> frames, out Command? command, out CommandArgs args, bool isInside = true)
+    {
+        command = null;
+        args = default;
+        if (frames.IsEmpty || _parser.Parse(frames, out int length) != ParseStatus.Complete)
+            return false;
+
+        args = _parser.Args(frames[..length]);
+        command = table.Named(args);
+        if (isInside && OnceCommand.Carries(command, args))
+        {
+            args = OnceCommand.Proper(command, args);
+            command = table.Named(args);
+        }
+
+        frames = frames[length..];
+        return true;
+    }
+}

@@ -1,0 +1,54 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Proposes a blocking command again, with its original deadline, after its node was wrongly presumed dead and its
+/// waiter removed. Layout: kind, deadline (8 bytes), inner payload. The header follows the proposal id and the user.
+/// </summary>
+/// <remarks>
+/// From <see cref="GroupVersion.StrictTokens"/> on, a command with a token has the fingerprint of the original request
+/// (8 bytes) after the deadline, because a waiter's arguments may have been rewritten (the <c>$</c> of XREAD).
+/// </remarks>
+internal static class ResumedPayload
+{
+    private const int HeaderSize = 1 + sizeof(long);
+
+    /// <summary>Rebuilds the waiter's request, including its token, RESP version and database.</summary>
+    public static byte[] Build(BlockedClient waiter, int groupVersion = GroupVersion.Newest)
+    {
+        ReadOnlyMemory<byte> payload = waiter.Frame;
+        if (waiter.Once is { } once)
+        {
+            RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+            parser.Parse(waiter.Frame, out _);
+            payload = FrameRewriting.Build([OnceCommand.Row.OwnName, once.Token], parser.Args(waiter.Frame), 0);
+            payload = once.Version == 2 ? payload : OncePayload.Wrap(once.Version, [], payload.Span);
+        }
+
+        payload = DatabasePayload.Wrap(waiter.Database, payload);
+        if (waiter.Once is { Sum: var sum } && groupVersion >= GroupVersion.StrictTokens)
+        {
+            byte[] withSum = new byte[HeaderSize + sizeof(long) + payload.Length];
+            new PayloadWriter(withSum).Put(EntryPayload.ResumedWithToken).Put(waiter.Deadline).Put((long)sum)
+                .Put(payload.Span);
+            return withSum;
+        }
+
+        byte[] resumed = new byte[HeaderSize + payload.Length];
+        new PayloadWriter(resumed).Put(EntryPayload.Resumed).Put(waiter.Deadline).Put(payload.Span);
+        return resumed;
+    }
+
+    /// <summary>Strips the header and returns the deadline; 0 if there is no header.</summary>
+    public static long Take(ref ReadOnlySpan<byte> payload, out ulong? sum)
+    {
+        sum = null;
+        if (payload[0] is not (EntryPayload.Resumed or EntryPayload.ResumedWithToken))
+            return 0;
+
+        PayloadReader reader = new(payload, 1);
+        long deadline = reader.Long();
+        sum = payload[0] == EntryPayload.ResumedWithToken ? (ulong)reader.Long() : null;
+        payload = payload[(sum is null ? HeaderSize : HeaderSize + sizeof(long))..];
+        return deadline;
+    }
+}

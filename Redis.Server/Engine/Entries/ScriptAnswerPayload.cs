@@ -1,0 +1,32 @@
+using Redis.Server.Engine.Scripting;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The leader's decision about a long-running script, or its reply to a node-local command called by a script. Layout:
+/// kind, the script's log index (8 bytes, little-endian), query number (4), verdict (1), reply (the rest). If the log
+/// has several answers to a query, the first wins.
+/// </summary>
+internal static class ScriptAnswerPayload
+{
+    private const int HeaderSize = 14;
+
+    private static ReadOnlySpan<ScriptVerdict> Verdicts =>
+        [ScriptVerdict.Killed, ScriptVerdict.GoOn, ScriptVerdict.OutOfMemory];
+
+    public static byte[] Build(long entry, int number, ScriptVerdict verdict, ReadOnlySpan<byte> reply)
+    {
+        byte[] payload = new byte[HeaderSize + reply.Length];
+        new PayloadWriter(payload).Put(EntryPayload.ScriptAnswer).Put(entry).Put(number)
+            .Put((byte)Verdicts.IndexOf(verdict)).Put(reply);
+        return payload;
+    }
+
+    public static (long Entry, int Number, ScriptVerdict Verdict) Read(ReadOnlySpan<byte> payload)
+    {
+        PayloadReader reader = new(payload, 1);
+        return (reader.Long(), reader.Int(), Verdicts[reader.Byte()]);
+    }
+
+    public static byte[] Reply(ReadOnlySpan<byte> payload) => payload[HeaderSize..].ToArray();
+}

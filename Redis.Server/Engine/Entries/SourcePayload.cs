@@ -1,0 +1,58 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A step of replicating from an upstream Redis. The values are part of the disk and wire formats and must never
+/// change.
+/// </summary>
+internal enum SourceStep : byte
+{
+    /// <summary>A full sync begins, replacing any unfinished one.</summary>
+    CopyBegins = 1,
+
+    /// <summary>The next chunk of the RDB file.</summary>
+    CopyPiece = 2,
+
+    /// <summary>The RDB file is complete. The data is the replication id of the command stream that follows.</summary>
+    CopyEnds = 3,
+
+    /// <summary>Commands from the replication stream. A transaction is never split across entries.</summary>
+    Commands = 4,
+
+    /// <summary>The source continues under a new replication id.</summary>
+    Renamed = 5,
+
+    /// <summary>Replication has stopped. The data is the reason.</summary>
+    Refused = 6,
+
+    /// <summary>The connection was lost before the full sync completed.</summary>
+    CopyBreaksOff = 7,
+
+    /// <summary>
+    /// The source itself replicates from this cluster. The cluster breaks the loop by becoming a master again.
+    /// </summary>
+    LeadsBack = 8,
+}
+
+/// <summary>
+/// The payload of a <see cref="SourceStep"/>. Layout: kind, step, source number and replication offset before the step
+/// (8 bytes each, little-endian), the step's data.
+/// </summary>
+internal static class SourcePayload
+{
+    public const int HeaderSize = 18;
+
+    public static byte[] Build(SourceStep step, long source, long offset, ReadOnlySpan<byte> bytes)
+    {
+        byte[] payload = GC.AllocateUninitializedArray<byte>(HeaderSize + bytes.Length);
+        new PayloadWriter(payload).Put(EntryPayload.Source).Put((byte)step).Put(source).Put(offset).Put(bytes);
+        return payload;
+    }
+
+    public static SourceStep StepOf(ReadOnlySpan<byte> payload) => (SourceStep)payload[1];
+
+    public static (long Source, long Offset) PlaceOf(ReadOnlySpan<byte> payload)
+    {
+        PayloadReader reader = new(payload, 2);
+        return (reader.Long(), reader.Long());
+    }
+}

@@ -1,0 +1,37 @@
+using System.Text;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Unblocks a client. Layout: kind, the term and index of the waiter's entry (8 bytes each, little-endian), reason (1
+/// byte). For <see cref="UnblockReason.Refused"/> the error text follows.
+/// </summary>
+internal static class UnblockPayload
+{
+    private const int Size = 1 + 8 + 8 + 1;
+
+    public static byte[] Build(EntryPosition waiter, UnblockReason reason) => Build(waiter, reason, "");
+
+    /// <summary>
+    /// Builds an entry that makes the waiter fail with <paramref name="error"/> when it would be served. An empty error
+    /// lifts the refusal.
+    /// </summary>
+    public static byte[] BuildRefusal(EntryPosition waiter, string error) => Build(waiter, UnblockReason.Refused, error);
+
+    /// <summary>The error of a refusal.</summary>
+    public static ReadOnlySpan<byte> Error(ReadOnlySpan<byte> payload) => payload[Size..];
+
+    private static byte[] Build(EntryPosition waiter, UnblockReason reason, string error)
+    {
+        byte[] payload = new byte[Size + error.Length];
+        Encoding.Latin1.GetBytes(error, payload.AsSpan(Size));
+        new PayloadWriter(payload).Put(EntryPayload.Unblock).Put(waiter).Put((byte)reason);
+        return payload;
+    }
+
+    public static (EntryPosition Waiter, UnblockReason Reason) Read(ReadOnlySpan<byte> payload)
+    {
+        PayloadReader reader = new(payload, 1);
+        return (reader.Position(), (UnblockReason)reader.Byte());
+    }
+}

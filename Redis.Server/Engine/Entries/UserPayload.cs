@@ -1,0 +1,95 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The user who sent a request, and the ACL revision against which the receiving node checked it.</summary>
+/// <param name="revision">See <see cref="SharedUsers.Revision"/>.</param>
+/// <param name="isShared">Whether the user was a replicated user at that revision.</param>
+/// <param name="name">The user name.</param>
+internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlySpan<byte> name)
+{
+    public long Revision { get; } = revision;
+
+    public bool IsShared { get; } = isShared;
+
+    public ReadOnlySpan<byte> Name { get; } = name;
+
+    /// <summary>
+    /// When the connection was admitted without a password (<see cref="SharedUsers.LocksOut"/>); 0 if not applicable.
+    /// </summary>
+    public long AdmittedAt { get; init; }
+}
+
+/// <summary>
+/// The header that identifies a request's user (<see cref="RequestUser"/>). Requires
+/// <see cref="GroupVersion.OrderedRights"/>.
+/// </summary>
+/// <remarks>
+/// <para>
+/// General layout: kind, revision (8 bytes), replicated flag (1), name length (4), name, inner payload.
+/// </para>
+/// <para>
+/// For the default user of a cluster whose users have never changed, the header is the kind alone.
+/// </para>
+/// <para>
+/// For a connection admitted without a password after the last entry that its node has applied, the header is: kind,
+/// revision, admission time (8 bytes each).
+/// </para>
+/// </remarks>
+internal static class UserPayload
+{
+    private const int NameAt = 1 + 8 + 1 + 4;
+    private const int AnonymousSize = 1 + 8 + 8;
+
+    private static readonly byte[] OfDefault = [EntryPayload.DefaultUser];
+
+    public static byte[] Header(string user, long revision, bool isShared)
+    {
+        if (user == AclUser.DefaultName && revision == 0)
+            return OfDefault;
+
+        byte[] name = AclText.Bytes(user);
+        byte[] header = new byte[NameAt + name.Length];
+        new PayloadWriter(header).Put(EntryPayload.User).Put(revision).Put((byte)(isShared ? 1 : 0)).Put(name.Length)
+            .Put(name);
+        return header;
+    }
+
+    public static byte[] AnonymousHeader(long revision, long admittedAt)
+    {
+        byte[] header = new byte[AnonymousSize];
+        new PayloadWriter(header).Put(EntryPayload.Anonymous).Put(revision).Put(admittedAt);
+        return header;
+    }
+
+    /// <summary>The header length for the two kinds that imply the default user; otherwise 0.</summary>
+    public static int LengthIfDefault(byte kind) =>
+        kind == EntryPayload.DefaultUser ? 1 : kind == EntryPayload.Anonymous ? AnonymousSize : 0;
+
+    /// <summary>Removes the header from the payload, and returns whether there was one.</summary>
+    public static bool Take(scoped ref ReadOnlySpan<byte> payload, out RequestUser user)
+    {
+        user = default;
+        if (payload[0] == EntryPayload.DefaultUser)
+        {
+            user = new RequestUser(revision: 0, isShared: false, "default"u8);
+            payload = payload[1..];
+            return true;
+        }
+
+        if (payload[0] == EntryPayload.Anonymous)
+        {
+            PayloadReader fields = new(payload, 1);
+            user = new RequestUser(fields.Long(), isShared: false, "default"u8) { AdmittedAt = fields.Long() };
+            payload = payload[AnonymousSize..];
+            return true;
+        }
+
+        if (payload[0] != EntryPayload.User)
+            return false;
+
+        PayloadReader reader = new(payload, 1);
+        (long revision, bool isShared, int length) = (reader.Long(), reader.Byte() != 0, reader.Int());
+        user = new RequestUser(revision, isShared, payload.Slice(NameAt, length));
+        payload = payload[(NameAt + length)..];
+        return true;
+    }
+}

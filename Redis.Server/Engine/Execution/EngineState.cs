@@ -1,0 +1,40 @@
+using Redis.Server.Engine.Scripting;
+
+namespace Redis.Server.Engine;
+
+/// <summary>Creates the replicated state of a new cluster, for a <see cref="CommandRunner"/> to work on.</summary>
+internal static class EngineState
+{
+    /// <param name="table">The commands that entries may contain; null for the engine's own.</param>
+    /// <param name="users">The replicated users; null for an empty set.</param>
+    /// <param name="extend">Adds entry kinds, snapshot parts and hooks.</param>
+    public static CommandContext Create(
+        CommandTable? table = null, SharedUsers? users = null, Action<CommandContext>? extend = null)
+    {
+        CommandContext context = new()
+        {
+            Databases = new Databases(),
+            Table = table ?? new CommandTable(ReplicatedCommands.Rows),
+        };
+        if (users is not null)
+            context.Users = users;
+
+        context.Users.EntryTime = () => context.Now;
+        context.SnapshotParts =
+        [
+            new BlockedClientsPart(context.Databases.Blocked), context.Scripts.Cache, context.Scripts.Libraries,
+            new DataOptionsPart(context), new GroupVersionPart(context), new OnceAnswersPart(context.Databases),
+            context.ReplicatedWatches,
+        ];
+        extend?.Invoke(context);
+
+        // Restoring users notifies the node's connections, which should find everything else restored.
+        context.SnapshotParts.Add(context.Users);
+        return context;
+    }
+}
+
+/// <summary>A kind of log entry that a module adds, identified by the first byte of its payload.</summary>
+/// <param name="Apply">Applies a payload. Must be deterministic.</param>
+/// <param name="IsQuick">Whether a network thread may apply this payload inline; null if it always may.</param>
+internal sealed record EntryKind(Action<ReadOnlySpan<byte>> Apply, Func<ReadOnlySpan<byte>, bool>? IsQuick = null);

@@ -1,0 +1,49 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Loads the table slots of several requests' keys and tokens into the processor's cache. Lookups mostly wait for
+/// memory, and this lets them wait in parallel.
+/// </summary>
+internal sealed class KeyPrefetcher(CommandContext context)
+{
+    private const int Most = Prefetch.MostKeys;
+
+    private readonly uint[] _keys = new uint[Most];
+    private readonly ulong[] _tokens = new ulong[Most];
+    private readonly (EntryPosition Entry, ulong Hash)[] _tokensOfEntries = new (EntryPosition, ulong)[Most];
+    private Keyspace? _keyspace;
+    private int _keyCount;
+    private int _tokenCount;
+
+    /// <summary>The hash of an entry's token, which may be known already.</summary>
+    public ulong HashOf(ReadOnlySpan<byte> token, EntryPosition entry) =>
+        _tokensOfEntries[entry.Index % Most] is var known && known.Entry == entry ? known.Hash : SipHash.Hash(token);
+
+    /// <summary>Adds a payload; at most <see cref="Prefetch.MostKeys"/> before each <see cref="Fetch"/>.</summary>
+    public void Note(ReadOnlySpan<byte> payload, EntryPosition entry)
+    {
+        UserPayload.Take(ref payload, out _);
+        int database = DatabasePayload.Take(ref payload);
+        if (database < 0)
+            return; // see CommandRunner.Unwrap
+
+        _keyspace ??= context.Databases[database]; // usually all requests use the same database
+        if (_keyspace.Number == database
+            && EntryPayload.LikelyKey(payload, out ReadOnlySpan<byte> token) is { IsEmpty: false } key)
+        {
+            _keys[_keyCount++] = KeyTable.HashOf(key);
+            if (!token.IsEmpty)
+                _tokensOfEntries[entry.Index % Most] = (entry, _tokens[_tokenCount++] = SipHash.Hash(token));
+        }
+    }
+
+    /// <summary>Issues all prefetches back to back, so that their page walks overlap.</summary>
+    public void Fetch()
+    {
+        foreach (ulong token in _tokens.AsSpan(0, _tokenCount))
+            context.Databases.Answers.Prefetch(token);
+
+        _keyspace?.PrefetchKeys(_keys.AsSpan(0, _keyCount));
+        (_keyspace, _keyCount, _tokenCount) = (null, 0, 0);
+    }
+}

@@ -1,0 +1,183 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Several databases: COPY, MOVE, SWAPDB, and SELECT inside of transactions and scripts.</summary>
+internal static class DatabaseCommands
+{
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("copy", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Keyspace, Copy,
+            Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access),
+            Keys.At(2, KeyFlags.Overwrite | KeyFlags.Update))
+        { ReachesOtherDatabaseIf = static args => args.Count > 3 },
+        new("move", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace, Move,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update))
+        { ReachesOtherDatabaseIf = static _ => true },
+        new("swapdb", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace | AclCategories.Dangerous,
+            Swap)
+        { ReachesOtherDatabaseIf = static _ => true },
+    ];
+
+    /// <summary>Selects the database for the remaining commands of a transaction or script.</summary>
+    public static void Select(CommandContext context, CommandArgs args)
+    {
+        if (!TryFind(context, args[1], out int database, before: Errors.NoSuchDatabase))
+            return;
+        context.Select(database);
+        context.Reply.Ok();
+    }
+
+    public static void Copy(CommandContext context, CommandArgs args)
+    {
+        Keyspace from = context.Keyspace;
+        ReadOnlySpan<byte> source = args[1], target = args[2];
+        if (!TryParseCopy(context, args, out int database, out bool replace))
+            return;
+        Keyspace to = context.Databases[database];
+        if (from == to && source.SequenceEqual(target))
+        {
+            context.Reply.Error(Errors.SameObject);
+            return;
+        }
+
+        RedisValue value = from.Find(source);
+        if (value.IsNone || (!to.FindForWrite(target).IsNone && !replace))
+        {
+            context.Reply.Integer(0);
+            return;
+        }
+
+        long expiry = from.ExpiryOf(source);
+        RedisType replaced = to.Peek(target).Type;
+        to.Remove(target); // as in Redis, an existing key counts as new then
+        to.Set(target, value.Clone());
+        if (expiry >= 0)
+            to.SetExpiry(target, expiry);
+        to.Modified(target, EventClass.Generic, "copy_to"u8);
+        to.NotifyReplaced(target, replaced, value.Type);
+        context.Reply.Integer(1);
+    }
+
+    public static void Move(CommandContext context, CommandArgs args)
+    {
+        Keyspace from = context.Keyspace;
+        ReadOnlySpan<byte> key = args[1];
+        if (!HasSeveral(context, "ERR MOVE is not allowed in cluster mode"u8)
+            || !TryFind(context, args[2], out int database))
+        {
+            return;
+        }
+
+        Keyspace to = context.Databases[database];
+        if (from == to)
+        {
+            context.Reply.Error(Errors.SameObject);
+            return;
+        }
+
+        RedisValue value = from.FindForWrite(key);
+        if (value.IsNone || !to.FindForWrite(key).IsNone)
+        {
+            context.Reply.Integer(0);
+            return;
+        }
+
+        long expiry = from.ExpiryOf(key);
+        from.Remove(key);
+        to.Set(key, value);
+        if (expiry >= 0)
+            to.SetExpiry(key, expiry);
+        from.Modified(key);
+        to.Modified(key);
+        from.Notify(EventClass.Generic, "move_from"u8, key);
+        to.Notify(EventClass.Generic, "move_to"u8, key);
+        context.Reply.Integer(1);
+    }
+
+    public static void Swap(CommandContext context, CommandArgs args)
+    {
+        const long least = int.MinValue, most = int.MaxValue;
+        if (!HasSeveral(context, "ERR SWAPDB is not allowed in cluster mode"u8)
+            || !context.TryInteger(args[1], least, most, out long first, "ERR invalid first DB index"u8)
+            || !context.TryInteger(args[2], least, most, out long second, "ERR invalid second DB index"u8)
+            || !IsThere(context, first) || !IsThere(context, second))
+        {
+            return;
+        }
+
+        if (first != second)
+            context.Databases[(int)first].Swap(context.Databases[(int)second]);
+        context.Reply.Ok();
+    }
+
+    /// <summary>Parses a database number. Returns false after replying with an error.</summary>
+    /// <param name="context">The command's context.</param>
+    /// <param name="argument">The argument to parse.</param>
+    /// <param name="database">The database number.</param>
+    /// <param name="before">The error that earlier releases give for a number that exceeds 32 bits.</param>
+    private static bool TryFind(
+        CommandContext context, ReadOnlySpan<byte> argument, out int database, ReadOnlySpan<byte> before = default)
+    {
+        database = 0;
+        if (!context.TryInteger(argument, out long number))
+            return false;
+        if (number is < int.MinValue or > int.MaxValue)
+        {
+            context.Reply.Error(context.Version >= GroupVersion.Databases ? Errors.NotInt32
+                : before.IsEmpty ? Errors.NotInteger : before);
+            return false;
+        }
+
+        database = (int)number;
+        return IsThere(context, number);
+    }
+
+    private static bool IsThere(CommandContext context, long number)
+    {
+        if (number == 0)
+            return true;
+        if (!HasSeveral(context, Errors.NoSuchDatabase))
+            return false;
+        if (number > 0 && number < context.Options.Databases)
+            return true;
+        context.Reply.Error(Errors.NoSuchDatabase);
+        return false;
+    }
+
+    /// <summary>
+    /// Whether databases other than 0 are available, which needs an upgraded group that does not share its slots.
+    /// Otherwise replies with an error. A script gets the text of earlier releases, because it may store the text and
+    /// replicas must not diverge.
+    /// </summary>
+    private static bool HasSeveral(CommandContext context, ReadOnlySpan<byte> before)
+    {
+        if (context.Version >= GroupVersion.Databases && context.Slots is null)
+            return true;
+        context.Reply.Error(context.RepliesToScript || context.Slots is not null ? before : Errors.OnlyFirstDatabase);
+        return false;
+    }
+
+    private static bool TryParseCopy(CommandContext context, CommandArgs args, out int database, out bool replace)
+    {
+        database = context.Keyspace.Number;
+        replace = false;
+        for (int i = 3; i < args.Count; i++)
+        {
+            if (args.Is(i, "replace"u8))
+            {
+                replace = true;
+            }
+            else if (args.Is(i, "db"u8) && i + 1 < args.Count)
+            {
+                if (!TryFind(context, args[++i], out database))
+                    return false;
+            }
+            else
+            {
+                context.Reply.Error(Errors.Syntax);
+                return false;
+            }
+        }
+
+        return true;
+    }
+}

@@ -1,0 +1,122 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A quicksort that orders only a range of positions, as Redis does for SORT … BY … LIMIT and GEOSEARCH … COUNT. Which
+/// of several equal elements land in the range depends on the exact steps, and a server that replicates from Redis must
+/// store the same ones.
+/// </summary>
+/// <remarks>
+/// J. Bentley, M. McIlroy: Engineering a Sort Function. Software: Practice and Experience 23 (1993): insertion sort
+/// below 7 elements, pivots by the median of 3 or of 9, what equals the pivot gathered at both ends.
+/// </remarks>
+/// <param name="items">The elements to sort in place.</param>
+/// <param name="compare">The ordering.</param>
+/// <param name="settle">The same ordering with all ties broken.</param>
+internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare, Comparison<T> settle)
+{
+    // Only adversarial input, on which quicksort is quadratic, needs this many rounds.
+    private const int MostRounds = 200;
+
+    private readonly Span<T> _items = items;
+
+    /// <summary>Sorts the positions from <paramref name="first"/> to <paramref name="last"/>, inclusive.</summary>
+    public void Run(int first, int last) => Sort(0, _items.Length, first, last, rounds: 0);
+
+    private void Sort(int start, int length, int first, int last, int rounds)
+    {
+        while (length >= 7)
+        {
+            if (++rounds > MostRounds)
+            {
+                _items.Slice(start, length).Sort(settle);
+                return;
+            }
+
+            (int smaller, int larger) = Partition(start, length);
+            if (smaller > 1 && first < start + smaller && last >= start)
+                Sort(start, smaller, first, last, rounds);
+
+            start += length - larger;
+            length = larger;
+            if (length <= 1 || first >= start + length || last < start)
+                return;
+        }
+
+        for (int next = start + 1; next < start + length; next++)
+        {
+            for (int at = next; at > start && Compare(at - 1, at) > 0; at--)
+                Swap(at - 1, at);
+        }
+    }
+
+    /// <summary>
+    /// Moves the elements smaller than a pivot to the start and the larger ones to the end, and returns both counts.
+    /// </summary>
+    private (int Smaller, int Larger) Partition(int start, int length)
+    {
+        Swap(start, Pivot(start, length));
+        int end = start + length;
+        int equalsBefore = start + 1, low = start + 1; // equal ones lie before the first, smaller ones up to the second
+        int equalsBehind = end - 1, high = end - 1;
+        while (true)
+        {
+            for (; low <= high && Compare(low, start) is <= 0 and int order; low++)
+            {
+                if (order == 0)
+                    Swap(equalsBefore++, low);
+            }
+
+            for (; low <= high && Compare(high, start) is >= 0 and int order; high--)
+            {
+                if (order == 0)
+                    Swap(high, equalsBehind--);
+            }
+
+            if (low > high)
+                break;
+
+            Swap(low++, high--);
+        }
+
+        int smaller = low - equalsBefore, larger = equalsBehind - high;
+        SwapRanges(start, low, Math.Min(equalsBefore - start, smaller));
+        SwapRanges(low, end, Math.Min(larger, end - 1 - equalsBehind));
+        return (smaller, larger);
+    }
+
+    private int Pivot(int start, int length)
+    {
+        int middle = start + length / 2;
+        if (length == 7)
+            return middle;
+
+        int low = start, high = start + length - 1;
+        if (length > 40)
+        {
+            int step = length / 8;
+            low = Median(low, low + step, low + 2 * step);
+            middle = Median(middle - step, middle, middle + step);
+            high = Median(high - 2 * step, high - step, high);
+        }
+
+        return Median(low, middle, high);
+    }
+
+    private int Median(int a, int b, int c) => Compare(a, b) < 0
+        ? Compare(b, c) < 0 ? b : Compare(a, c) < 0 ? c : a
+        : Compare(b, c) > 0 ? b : Compare(a, c) < 0 ? a : c;
+
+    /// <summary>
+    /// Swaps <paramref name="count"/> elements from <paramref name="start"/> on with those that end at
+    /// <paramref name="end"/>.
+    /// </summary>
+    private void SwapRanges(int start, int end, int count)
+    {
+        for (int i = 0; i < count; i++)
+            Swap(start + i, end - count + i);
+    }
+
+    private int Compare(int a, int b) => compare(_items[a], _items[b]);
+
+    private void Swap(int a, int b) => (_items[a], _items[b]) = (_items[b], _items[a]);
+}

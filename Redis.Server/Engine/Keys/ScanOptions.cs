@@ -1,0 +1,120 @@
+using System.Text;
+
+namespace Redis.Server.Engine;
+
+/// <summary>The cursor and options of SCAN, HSCAN, SSCAN and ZSCAN.</summary>
+internal readonly ref struct ScanOptions
+{
+    /// <summary>The cursor to continue from; 0 starts a scan.</summary>
+    public ulong Cursor { get; private init; }
+
+    /// <summary>COUNT: about how many elements to look at.</summary>
+    public long Count { get; private init; }
+
+    private ReadOnlySpan<byte> Pattern { get; init; }
+
+    private bool HasPattern { get; init; }
+
+    private ReadOnlySpan<byte> TypeName { get; init; }
+
+    private bool HasType { get; init; }
+
+    /// <summary>NOVALUES: the fields of a hash alone.</summary>
+    public bool OmitsValues { get; private init; }
+
+    /// <summary>Whether a key or element matches the MATCH pattern.</summary>
+    public bool Matches(ReadOnlySpan<byte> element) => !HasPattern || Glob.Matches(Pattern, element);
+
+    /// <summary>Whether a value matches the TYPE filter.</summary>
+    public bool MatchesType(in RedisValue value) => !HasType || Ascii.EqualsIgnoreCase(TypeName, value.TypeName);
+
+    /// <summary>
+    /// Parses the cursor at <paramref name="position"/> and the options after it. Returns false after replying with an
+    /// error. A command that must reply for an absent key between the two steps calls <see cref="TryParseCursor"/> and
+    /// <see cref="TryParseOptions"/> instead.
+    /// </summary>
+    public static bool TryParse(CommandContext context, CommandArgs args, int position, RedisType within,
+        out ScanOptions options)
+    {
+        options = default;
+        return TryParseCursor(context, args[position], out ulong cursor)
+            && TryParseOptions(context, args, position + 1, within, cursor, out options);
+    }
+
+    /// <summary>
+    /// Parses a cursor like Redis's string2ull, which falls back to strtoull and so accepts leading spaces and a sign.
+    /// </summary>
+    public static bool TryParseCursor(CommandContext context, ReadOnlySpan<byte> text, out ulong cursor)
+    {
+        cursor = 0;
+        bool isNumber = Numbers.TryParseInteger(text, out long number);
+        bool is70 = context.Reply.Speaks70; // strtoul, which takes a sign, or nothing at all
+        ReadOnlySpan<byte> digits = is70 ? text : text.TrimStart(" \t\n\v\f\r"u8);
+        bool isNegative = digits.Length > 0 && digits[0] == '-';
+        digits = digits.Length > 0 && digits[0] is (byte)'-' or (byte)'+' ? digits[1..] : digits;
+        bool isValid = is70 ? text.IsEmpty || digits.Length > 0 : digits.Length > 0 && !(isNumber && number < 0);
+        foreach (byte b in digits)
+        {
+            ulong digit = (ulong)(b - '0');
+            isValid = isValid && digit <= 9 && cursor <= (ulong.MaxValue - digit) / 10;
+            cursor = unchecked(cursor * 10 + digit);
+        }
+
+        if (!isValid)
+            context.Reply.Error("ERR invalid cursor"u8);
+        else if (isNegative)
+            cursor = 0 - cursor;
+        return isValid;
+    }
+
+    /// <summary>
+    /// Parses the options from argument <paramref name="first"/> on. TYPE is allowed only for a scan of keys
+    /// (<see cref="RedisType.None"/>), and NOVALUES only for a hash. Returns false after replying with an error.
+    /// </summary>
+    public static bool TryParseOptions(
+        CommandContext context, CommandArgs args, int first, RedisType within, ulong cursor, out ScanOptions options)
+    {
+        options = new ScanOptions { Cursor = cursor, Count = 10 };
+        for (int i = first; i < args.Count; i += args.Is(i, "novalues"u8) ? 1 : 2)
+        {
+            if (i + 1 < args.Count && args.Is(i, "count"u8))
+            {
+                if (!context.TryInteger(args[i + 1], out long count))
+                    return false;
+                if (count < 1)
+                {
+                    context.Reply.Error(Errors.Syntax);
+                    return false;
+                }
+
+                options = options with { Count = count };
+            }
+            else if (i + 1 < args.Count && args.Is(i, "match"u8))
+            {
+                ReadOnlySpan<byte> pattern = args[i + 1];
+                options = options with { Pattern = pattern, HasPattern = !pattern.SequenceEqual("*"u8) };
+            }
+            else if (i + 1 < args.Count && within == RedisType.None && args.Is(i, "type"u8))
+            {
+                options = options with { TypeName = args[i + 1], HasType = true };
+            }
+            else if (args.Is(i, "novalues"u8) && !context.Reply.Speaks70)
+            {
+                if (within != RedisType.Hash)
+                {
+                    context.Reply.Error("ERR NOVALUES option can only be used in HSCAN"u8);
+                    return false;
+                }
+
+                options = options with { OmitsValues = true };
+            }
+            else
+            {
+                context.Reply.Error(Errors.Syntax);
+                return false;
+            }
+        }
+
+        return true;
+    }
+}

@@ -1,0 +1,278 @@
+namespace Redis.Server.Engine;
+
+/// <summary>SORT and SORT_RO: https://redis.io/docs/latest/commands/sort/</summary>
+internal static class SortCommands
+{
+    private const AclCategories Categories =
+        AclCategories.Set | AclCategories.SortedSet | AclCategories.List | AclCategories.Dangerous;
+
+    private const KeyFlags Reads = KeyFlags.ReadOnly | KeyFlags.Access;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("sort", -2, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.MovableKeys, Categories, Sort,
+            Keys.At(1, Reads), Keys.Unknown(Reads), Keys.Unknown(KeyFlags.Overwrite | KeyFlags.Update))
+        { Traits = CommandTraits.AsksForRights, CompletesKeys = TryFindStore, ParsesKeys = ParseKeys },
+        new("sort_ro", -2, CommandFlags.ReadOnly | CommandFlags.MovableKeys, Categories, SortReadOnly,
+            Keys.At(1, Reads), Keys.Unknown(Reads))
+        { Traits = CommandTraits.AsksForRights, CompletesKeys = TryFindStore },
+    ];
+
+    public static void Sort(CommandContext context, CommandArgs args) => Run(context, args, mayStore: true);
+
+    public static void SortReadOnly(CommandContext context, CommandArgs args) => Run(context, args, mayStore: false);
+
+    /// <summary>SORT … STORE key; the last STORE counts. The keys of BY and GET depend on the data.</summary>
+    private static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
+    {
+        int store = 0;
+        for (int i = 2; i + 1 < args.Count; i++)
+        {
+            if (args.Is(i, "limit"u8))
+                i += 2;
+            else if (args.Is(i, "get"u8) || args.Is(i, "by"u8))
+                i++;
+            else if (args.Is(i, "store"u8))
+                store = ++i;
+        }
+
+        keys.Add(new KeyPosition(1, Reads));
+        if (store > 0)
+            keys.Add(new KeyPosition(store, KeyFlags.Overwrite | KeyFlags.Update));
+        return true;
+    }
+
+    /// <summary>
+    /// Finds the STORE key as before <see cref="GroupVersion.ParsedKeys"/>, where that key could be misread as an
+    /// option.
+    /// </summary>
+    private static bool TryFindStore(CommandArgs args, List<KeyPosition> keys)
+    {
+        if (keys.Count > 0)
+            keys.RemoveAll(key => key.Position > 1);
+        int store = -1;
+        for (int i = 2; i < args.Count; i++)
+        {
+            if (args.Is(i, "limit"u8))
+                i += 2;
+            else if (args.Is(i, "get"u8) || args.Is(i, "by"u8))
+                i++;
+            else if (args.Is(i, "store"u8) && i + 1 < args.Count)
+                store = i + 1;
+        }
+
+        if (store >= 0)
+            keys.Add(new KeyPosition(store, KeyFlags.Overwrite | KeyFlags.Update));
+        return true;
+    }
+
+    private static void Run(CommandContext context, CommandArgs args, bool mayStore)
+    {
+        if (SortOptions.TryRead(context, args, mayStore) is not { } options)
+            return;
+        RedisValue source = context.Keyspace.Find(args[1]);
+        if (!source.IsNone && source.Type is not (RedisType.List or RedisType.Set or RedisType.SortedSet))
+        {
+            context.Reply.Error(Errors.WrongType);
+            return;
+        }
+
+        // In Redis, SORT permanently converts a listpack sorted set to a skiplist. SORT_RO must not write, so it does
+        // not.
+        if (mayStore && source.Object is SortedSetValue { Packed: not null })
+            ((SortedSetValue)context.Keyspace.FindForWrite(args[1]).Object!).ConvertToTable();
+
+        bool isSorted = options.By is not { IsConstant: true };
+        if (!isSorted && source.Type == RedisType.Set && options.StoreAt != 0)
+        {
+            // A set has no order, so what is stored is sorted.
+            isSorted = options.IsAlphabetic = true;
+            options.By = null;
+        }
+
+        // Without sorting, lists and sorted sets keep their own order, reversed for DESC. A set has no order to
+        // reverse.
+        Range limit = Limit(options, source.Object?.Count ?? 0);
+        SortItem[] items = Elements(source, isSorted ? Range.All : limit,
+            isReversed: !isSorted && options.IsDescending && source.Type != RedisType.Set);
+        if (isSorted && !TrySort(context, options, items, limit))
+        {
+            context.Reply.Error("ERR One or more scores can't be converted into double"u8);
+            return;
+        }
+
+        ReadOnlySpan<SortItem> wanted = isSorted ? items.AsSpan()[limit] : items;
+        if (options.StoreAt == 0)
+            Reply(context, options, wanted);
+        else
+            Store(context, args[options.StoreAt], options, wanted);
+    }
+
+    /// <summary>
+    /// Returns the elements in a range. If reversed, the range counts from the end and the order is descending.
+    /// </summary>
+    private static SortItem[] Elements(in RedisValue source, Range range, bool isReversed)
+    {
+        int length = source.Object?.Count ?? 0;
+        (int first, int count) = range.GetOffsetAndLength(length);
+        first = isReversed ? length - first - count : first;
+        SortItem[] items = new SortItem[count];
+        int next = 0;
+        switch (source.Object)
+        {
+            case QuickList list:
+                for (QuickListCursor at = list.Seek(first); next < count; at = at.Next())
+                    items[next++].Element = at.Element.ToArray();
+                break;
+            case SetValue set:
+                for (; next < count; next++)
+                    items[next].Element = set[first + next].ToArray();
+                break;
+            case SortedSetValue set when count > 0:
+                SortedSetCursor cursor = set.Seek(first);
+                for (; next < count; next++)
+                {
+                    items[next].Element = cursor.Member.ToArray();
+                    if (next + 1 < count)
+                        cursor.MoveNext();
+                }
+
+                break;
+        }
+
+        if (isReversed)
+            Array.Reverse(items);
+        return items;
+    }
+
+    /// <summary>
+    /// Sorts the items. Ties keep their order, or get Redis's order with BY and LIMIT. Returns false if a numeric sort
+    /// meets a value that is not a number.
+    /// </summary>
+    private static bool TrySort(CommandContext context, SortOptions options, SortItem[] items, Range wanted)
+    {
+        bool isNumeric = true;
+        for (int i = 0; i < items.Length; i++)
+        {
+            ref SortItem item = ref items[i];
+            item.Position = i;
+            item.By = options.By == null ? item.Element : options.By.Find(context, item.Element);
+            // Without STORE, Redis compares with strcoll, which stops at a NUL.
+            if (options.IsAlphabetic && options.StoreAt == 0 && item.By != null
+                && Array.IndexOf(item.By, (byte)0) is >= 0 and int end)
+            {
+                item.By = item.By[..end];
+            }
+
+            if (!options.IsAlphabetic && item.By != null)
+                isNumeric &= TryScore(context, item.By, out item.Score);
+        }
+
+        if (!isNumeric)
+            return false;
+        int direction = options.IsDescending ? -1 : 1;
+        Comparison<SortItem> compare = options.IsAlphabetic ? CompareBytes : CompareScores;
+        (int start, int count) = wanted.GetOffsetAndLength(items.Length);
+        if (options is { IsAlphabetic: true, By: not null } && count < items.Length && count > 0
+            && context.Version >= GroupVersion.StoredTies)
+        {
+            new PartialSort<SortItem>(items, (a, b) => direction * compare(a, b), Settle).Run(start, start + count - 1);
+        }
+        else
+        {
+            Array.Sort(items, Settle);
+        }
+
+        return true;
+
+        int Settle(SortItem a, SortItem b)
+        {
+            int order = direction * compare(a, b);
+            return order != 0 ? order : a.Position - b.Position;
+        }
+    }
+
+    private static int CompareScores(SortItem a, SortItem b)
+        => a.Score != b.Score ? a.Score.CompareTo(b.Score) : a.Element.AsSpan().SequenceCompareTo(b.Element);
+
+    private static int CompareBytes(SortItem a, SortItem b)
+    {
+        if (a.By == null || b.By == null)
+            return (a.By == null ? 0 : 1) - (b.By == null ? 0 : 1);
+        return a.By.AsSpan().SequenceCompareTo(b.By);
+    }
+
+    /// <summary>
+    /// Parses a sort weight strictly, as ZADD does. Before <see cref="GroupVersion.Redis88"/>, and for commands
+    /// replicated from a possibly older Redis, it follows strtod instead: the text ends at a NUL, leading space is
+    /// skipped, and empty text is 0.
+    /// </summary>
+    private static bool TryScore(CommandContext context, ReadOnlySpan<byte> text, out double score)
+    {
+        if (context.Speaks88 && !context.IsFromSource)
+            return Numbers.TryParseDouble(text, out score);
+        int end = text.IndexOf((byte)0);
+        text = end < 0 ? text : text[..end];
+        score = 0;
+        return text.IsEmpty || Numbers.TryParseDouble(text.TrimStart(" \t\n\v\f\r"u8), out score);
+    }
+
+    /// <summary>Returns the range of elements that LIMIT selects.</summary>
+    private static Range Limit(SortOptions options, int length)
+    {
+        int start = (int)Math.Clamp(options.LimitStart, 0, length);
+        long count = options.LimitCount < 0 ? length : options.LimitCount;
+        return start..(int)Math.Min(length, start + Math.Min(count, length));
+    }
+
+    private static void Reply(CommandContext context, SortOptions options, ReadOnlySpan<SortItem> items)
+    {
+        context.Reply.ArrayHeader(items.Length * Math.Max(1, options.Get.Count));
+        foreach (ref readonly SortItem item in items)
+        {
+            if (options.Get.Count == 0)
+                context.Reply.BulkString(item.Element);
+            foreach (SortPattern pattern in options.Get)
+            {
+                if (pattern.Find(context, item.Element) is { } found)
+                    context.Reply.BulkString(found);
+                else
+                    context.Reply.Null();
+            }
+        }
+    }
+
+    private static void Store(CommandContext context, ReadOnlySpan<byte> key, SortOptions options,
+        ReadOnlySpan<SortItem> items)
+    {
+        QuickList list = new(context.Options.ListMaxListpackSize);
+        foreach (ref readonly SortItem item in items)
+        {
+            if (options.Get.Count == 0)
+                list.PushTail(item.Element, context.Options);
+            foreach (SortPattern pattern in options.Get)
+                list.PushTail(pattern.Find(context, item.Element) ?? [], context.Options);
+        }
+
+        int count = list.Count;
+        if (count > 0)
+        {
+            context.Keyspace.Set(key, new RedisValue(list));
+            context.Keyspace.Modified(key, EventClass.List, "sortstore"u8);
+        }
+        else if (context.Keyspace.Remove(key))
+        {
+            context.Keyspace.Modified(key, EventClass.Generic, "del"u8);
+        }
+
+        context.Reply.Integer(count);
+    }
+
+    private struct SortItem
+    {
+        public byte[] Element;
+        public byte[]? By;
+        public double Score;
+        public int Position;
+    }
+}

@@ -1,0 +1,112 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Security.Cryptography;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// RAFT.ONCE token command …: makes a request idempotent (see <see cref="OnceRuns"/>). The request is logged
+/// unmodified, and unwrapped when it is applied. Inside a transaction, RAFT.ONCE with only a token applies to the whole
+/// transaction.
+/// </summary>
+internal static class OnceCommand
+{
+    /// <summary>The number of arguments before the inner command.</summary>
+    public const int HeadWords = 2;
+
+    // For longer arguments, OnceSum.Legacy covers only the beginning and the end.
+    private const int MostSummed = 32 * 1024;
+
+    /// <summary>RAFT.ONCE needs no ACL permission of its own; the inner command is checked instead.</summary>
+    public static Command Row { get; } = new("raft.once", -HeadWords,
+        CommandFlags.Write | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.MovableKeys
+            | CommandFlags.NoMandatoryKeys | CommandFlags.Fast,
+        AclCategories.None, static (context, _) => context.Reply.Ok(),
+        Keys.Unknown(KeyFlags.ReadWrite | KeyFlags.Incomplete))
+    {
+        Since = GroupVersion.Once,
+    };
+
+    /// <summary>Whether the request is a RAFT.ONCE that wraps another command.</summary>
+    public static bool Carries(Command? command, CommandArgs args) => command == Row && args.Count > HeadWords;
+
+    /// <summary>The arguments of the inner command, or <paramref name="args"/> if nothing is wrapped.</summary>
+    public static CommandArgs Proper(Command? command, CommandArgs args) =>
+        Carries(command, args) ? args.From(HeadWords) : args;
+
+    /// <summary>
+    /// Builds the request for the log, using the original command names regardless of rename-command.
+    /// </summary>
+    public static byte[] Build(ReadOnlySpan<byte> token, Command command, CommandArgs inside) =>
+        FrameRewriting.Build([Row.OwnName, token.ToArray(), command.OwnName], inside, 1);
+
+    /// <summary>
+    /// Computes a command's fingerprint. EVALSHA and EVAL of the same script get the same fingerprint, because clients
+    /// fall back from one to the other.
+    /// </summary>
+    [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
+    public static OnceSum SumOf(CommandContext context, Command command, CommandArgs inside)
+    {
+        int rest = 1;
+        ulong sum = (ulong)context.Keyspace.Number;
+        if (command.Has(CommandTraits.NamesScript) || command.Has(CommandTraits.NamesScriptDigest))
+        {
+            Span<byte> digest = stackalloc byte[SHA1.HashSizeInBytes];
+            if (command.Has(CommandTraits.NamesScript))
+                SHA1.HashData(inside[1], digest);
+            else
+                _ = Convert.FromHexString(System.Text.Encoding.Latin1.GetString(inside[1]), digest, out _, out _);
+
+            sum = Mix(sum, SipHash.Hash(digest));
+            rest = 2;
+        }
+        else
+        {
+            sum = Mix(sum, command.NameSum);
+        }
+
+        ReadOnlySpan<byte> tail = rest < inside.Count ? inside.Tail(rest) : default;
+        return Complete(context, tail.IsEmpty ? sum : MixEnds(sum, tail), tail, command.AsksForRights);
+    }
+
+    /// <summary>Computes a transaction's fingerprint.</summary>
+    /// <param name="context">Supplies the database, the caller and the group version.</param>
+    /// <param name="frames">The transaction's commands.</param>
+    /// <param name="asksForRights">Whether any of them has <see cref="Command.AsksForRights"/>.</param>
+    public static OnceSum SumOf(CommandContext context, ReadOnlySpan<byte> frames, bool asksForRights) =>
+        Complete(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, asksForRights);
+
+    /// <summary>
+    /// Extends the fingerprint of release 0.2.0 with the middle of a long request, and with the caller if the request
+    /// can read keys that it does not name. Other requests need no caller, because any user who may send them may also
+    /// read their reply. All unrestricted users count as one caller.
+    /// </summary>
+    private static OnceSum Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes, bool asksForRights)
+    {
+        ulong sum = legacy;
+        if (context.Version >= GroupVersion.StrictTokens)
+        {
+            if (bytes.Length > MostSummed)
+                sum = Mix(sum, SipHash.Hash(bytes));
+
+            if (asksForRights)
+                sum = Mix(sum, context.Caller?.NameHash ?? 0);
+        }
+
+        return new OnceSum(sum, legacy);
+    }
+
+    private static ulong MixEnds(ulong sum, ReadOnlySpan<byte> frames)
+    {
+        sum = Mix(sum, (ulong)frames.Length);
+        if (frames.Length > MostSummed)
+        {
+            sum = Mix(sum, SipHash.Hash(frames[^(MostSummed / 2)..]));
+            frames = frames[..(MostSummed / 2)];
+        }
+
+        return Mix(sum, SipHash.Hash(frames));
+    }
+
+    private static ulong Mix(ulong sum, ulong next) =>
+        (System.Numerics.BitOperations.RotateLeft(sum, 31) ^ next) * 0x9E3779B97F4A7C15;
+}

@@ -1,0 +1,45 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The fingerprint of a request, which detects a token that is reused for a different request.</summary>
+/// <param name="Value">The fingerprint stored with the reply.</param>
+/// <param name="Legacy">
+/// The fingerprint used before <see cref="GroupVersion.StrictTokens"/>, so that a retry still finds its reply after an
+/// upgrade.
+/// </param>
+internal readonly record struct OnceSum(ulong Value, ulong Legacy)
+{
+    public bool Matches(ulong stored) => stored == Value || stored == Legacy;
+}
+
+/// <summary>A request with an idempotency token (RAFT.ONCE).</summary>
+/// <param name="token">The token chosen by the client.</param>
+/// <param name="hash">The hash of the token.</param>
+/// <param name="sum">The fingerprint of the request.</param>
+/// <param name="slot">The hash slot of the first key; -1 if there is none.</param>
+/// <param name="version">The RESP version of the reply.</param>
+internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, OnceSum sum, int slot, int version)
+{
+    public OnceRequest(ReadOnlySpan<byte> token, ulong sum, int slot, int version)
+        : this(token, SipHash.Hash(token), new OnceSum(sum, sum), slot, version)
+    {
+    }
+
+    public readonly ReadOnlySpan<byte> Token = token;
+    public readonly ulong Hash = hash;
+    public readonly OnceSum Sum = sum;
+    public readonly int Slot = slot;
+    public readonly int Version = version;
+}
+
+/// <summary>
+/// A heap copy of a <see cref="OnceRequest"/>, kept while its command is blocked (<see cref="BlockedClient"/>).
+/// </summary>
+internal sealed record OnceWaiter(byte[] Token, ulong Sum, int Slot, int Version)
+{
+    public OnceWaiter(in OnceRequest request)
+        : this(request.Token.ToArray(), request.Sum.Value, request.Slot, request.Version)
+    {
+    }
+
+    public OnceRequest Request => new(Token, Sum, Slot, Version);
+}

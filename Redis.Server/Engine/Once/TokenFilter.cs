@@ -1,0 +1,56 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A Bloom filter of idempotency tokens. All bits of a token are in one 64-bit word, so ruling out a new token, the
+/// common case, costs one memory access.
+/// </summary>
+internal sealed class TokenFilter
+{
+    private const ulong Spread = 0x9E3779B97F4A7C15;
+    private const int TokensAWord = 2;
+
+    // The low hash bits are ignored: AnswerBlock does not store them, so a rebuild could not use them.
+    private const int UnusedBits = 16;
+
+    private readonly ulong[] _words;
+    private int _left;
+
+    /// <param name="tokens">The capacity; at least 2.</param>
+    public TokenFilter(int tokens)
+    {
+        _words = new ulong[tokens / TokensAWord];
+        _left = tokens;
+    }
+
+    /// <summary>
+    /// Whether the capacity is used up, so that the filter should be rebuilt from the remaining tokens.
+    /// </summary>
+    public bool IsFull => _left <= 0;
+
+    public long MemoryBytes => HeapSize.ObjectOverhead + (long)_words.Length * sizeof(ulong);
+
+    /// <summary>Whether a token with this hash may have been added.</summary>
+    public bool MayHave(ulong hash)
+    {
+        ulong bits = BitsOf(hash);
+        return (_words[PlaceOf(hash)] & bits) == bits;
+    }
+
+    public void Add(ulong hash)
+    {
+        _words[PlaceOf(hash)] |= BitsOf(hash);
+        _left--;
+    }
+
+    /// <summary>Prefetches the token's word into the CPU cache.</summary>
+    public void Prefetch(ulong hash) => Engine.Prefetch.Struct(ref _words[PlaceOf(hash)]);
+
+    private int PlaceOf(ulong hash) => (int)(((hash >> 32) * (ulong)_words.Length) >> 32);
+
+    private static ulong BitsOf(ulong hash)
+    {
+        hash = (hash >> UnusedBits) * Spread; // each shift below uses six of the upper bits
+        return 1UL << (int)(hash >> 58) | 1UL << (int)(hash >> 52) | 1UL << (int)(hash >> 46)
+            | 1UL << (int)(hash >> 40) | 1UL << (int)(hash >> 34) | 1UL << (int)(hash >> 28);
+    }
+}

@@ -1,0 +1,219 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Receives a published message.</summary>
+internal delegate void ChannelMessage(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message);
+
+/// <summary>
+/// Tracks the subscriptions of this node's clients and delivers messages to them. Subscriptions are node-local, not
+/// replicated. Apply thread only.
+/// </summary>
+internal sealed class Channels
+{
+    private readonly Dict<HashSet<ISubscriber>>[] _tables = [new(), new(), new()];
+    private readonly RespWriter[] _writers = [new() { Version = 2 }, new() { Version = 3 }];
+
+    /// <summary>The publisher of keyspace notifications; null while they are disabled.</summary>
+    public KeyspaceNotifications? Notifications { get; set; }
+
+    /// <summary>Forwards each PUBLISH to the other shard groups.</summary>
+    public ChannelMessage? Beyond { get; set; }
+
+    /// <summary>Whether there are no subscriptions of any kind.</summary>
+    public bool IsEmpty => _tables[0].Count + _tables[1].Count + _tables[2].Count == 0;
+
+    /// <summary>The number of channels, patterns or shard channels that have subscribers.</summary>
+    public int Count(SubscriptionKind kind) => _tables[(int)kind].Count;
+
+    /// <summary>The name at <paramref name="index"/> among the subscribed names of one kind.</summary>
+    public byte[] NameAt(SubscriptionKind kind, int index) => _tables[(int)kind].KeyArrayAt(index);
+
+    /// <summary>The number of subscribers of one channel or pattern.</summary>
+    public int SubscribersOf(SubscriptionKind kind, ReadOnlySpan<byte> name)
+    {
+        int index = _tables[(int)kind].IndexOf(name);
+        return index < 0 ? 0 : _tables[(int)kind].ValueAt(index).Count;
+    }
+
+    /// <summary>Adds a subscription, unless the client already has it.</summary>
+    public void Subscribe(ISubscriber subscriber, SubscriptionKind kind, ReadOnlySpan<byte> name)
+    {
+        if (!subscriber.Subscriptions.Add(kind, name))
+            return;
+        ref HashSet<ISubscriber> subscribers = ref _tables[(int)kind].GetOrAdd(name, out bool existed);
+        if (!existed)
+            subscribers = [];
+        subscribers.Add(subscriber);
+    }
+
+    /// <summary>Removes a subscription, if the client has it.</summary>
+    public void Unsubscribe(ISubscriber subscriber, SubscriptionKind kind, ReadOnlySpan<byte> name)
+    {
+        if (!subscriber.Subscriptions.Remove(kind, name))
+            return;
+        Dict<HashSet<ISubscriber>> table = _tables[(int)kind];
+        int index = table.IndexOf(name);
+        HashSet<ISubscriber> subscribers = table.ValueAt(index);
+        subscribers.Remove(subscriber);
+        if (subscribers.Count == 0)
+            table.RemoveAt(index);
+    }
+
+    /// <summary>Removes all subscriptions of a client, on RESET or disconnect.</summary>
+    public void UnsubscribeAll(ISubscriber subscriber)
+    {
+        foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
+        {
+            foreach (byte[] name in subscriber.Subscriptions.NamesOf(kind))
+                Unsubscribe(subscriber, kind, name);
+        }
+    }
+
+    /// <summary>
+    /// PUBLISH: sends a message to the subscribers of the channel and of every matching pattern. Returns the number of
+    /// receivers.
+    /// </summary>
+    public int Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
+        Publish(channel, message, isNews: false, of: null);
+
+    /// <summary>
+    /// Publishes a server event such as +switch-master. Patterns that begin with a wildcard do not match it, because
+    /// their subscribers expect only application messages.
+    /// </summary>
+    /// <param name="channel">The event name.</param>
+    /// <param name="message">The event details.</param>
+    /// <param name="of">Selects the receivers; null selects all.</param>
+    public void PublishNews(
+        ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, Predicate<ISubscriber>? of = null) =>
+        Publish(channel, message, isNews: true, of);
+
+    private int Publish(
+        ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, bool isNews, Predicate<ISubscriber>? of)
+    {
+        int receivers = Deliver(SubscriptionKind.Channel, "message"u8, channel, message, of);
+        Dict<HashSet<ISubscriber>> patterns = _tables[(int)SubscriptionKind.Pattern];
+        for (int i = 0; i < patterns.Count; i++)
+        {
+            byte[] pattern = patterns.KeyArrayAt(i);
+            if (!Glob.Matches(pattern, channel) || (isNews && pattern is [(byte)'*' or (byte)'?', ..]))
+                continue;
+            foreach (ISubscriber subscriber in patterns.ValueAt(i))
+            {
+                if (of is null || of(subscriber))
+                    subscriber.Push(EncodeMatch(subscriber.ProtocolVersion, pattern, channel, message));
+            }
+
+            receivers += patterns.ValueAt(i).Count;
+            Forget();
+        }
+
+        return receivers;
+    }
+
+    /// <summary>
+    /// SPUBLISH: sends a message to the subscribers of the shard channel. Returns the number of receivers.
+    /// </summary>
+    public int PublishToShard(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
+        Deliver(SubscriptionKind.ShardChannel, "smessage"u8, channel, message, of: null);
+
+    /// <summary>
+    /// Unsubscribes clients from shard channels whose slot has moved to another group, and notifies them as Redis does.
+    /// </summary>
+    public void EndShardChannels(Predicate<byte[]> isGone)
+    {
+        Dict<HashSet<ISubscriber>> table = _tables[(int)SubscriptionKind.ShardChannel];
+        for (int i = table.Count - 1; i >= 0; i--)
+        {
+            byte[] name = table.KeyArrayAt(i);
+            if (!isGone(name))
+                continue;
+
+            foreach (ISubscriber subscriber in table.ValueAt(i).ToArray())
+            {
+                Unsubscribe(subscriber, SubscriptionKind.ShardChannel, name);
+                RespWriter writer = _writers[subscriber.ProtocolVersion - 2];
+                writer.PushHeader(3);
+                writer.BulkString("sunsubscribe"u8);
+                writer.BulkString(name);
+                writer.Integer(subscriber.Subscriptions.CountShownWith(SubscriptionKind.ShardChannel));
+                subscriber.Push(writer.Written);
+                writer.Clear();
+            }
+        }
+    }
+
+    /// <summary>
+    /// Disconnects all subscribers. Used when this node may have skipped published messages, so that clients notice the
+    /// gap.
+    /// </summary>
+    public void DismissAll()
+    {
+        HashSet<ISubscriber> all = [];
+        foreach (Dict<HashSet<ISubscriber>> table in _tables)
+        {
+            for (int i = 0; i < table.Count; i++)
+                all.UnionWith(table.ValueAt(i));
+        }
+
+        foreach (ISubscriber subscriber in all)
+        {
+            UnsubscribeAll(subscriber);
+            subscriber.Dismiss();
+        }
+    }
+
+    private int Deliver(SubscriptionKind kind, ReadOnlySpan<byte> word, ReadOnlySpan<byte> channel,
+        ReadOnlySpan<byte> message, Predicate<ISubscriber>? of)
+    {
+        Dict<HashSet<ISubscriber>> table = _tables[(int)kind];
+        int index = table.Count == 0 ? -1 : table.IndexOf(channel);
+        if (index < 0)
+            return 0;
+        HashSet<ISubscriber> subscribers = table.ValueAt(index);
+        foreach (ISubscriber subscriber in subscribers)
+        {
+            if (of is null || of(subscriber))
+                subscriber.Push(Encode(subscriber.ProtocolVersion, word, channel, message));
+        }
+
+        Forget();
+        return subscribers.Count;
+    }
+
+    /// <summary>Encodes a message once for all subscribers with the same protocol version.</summary>
+    private ReadOnlySpan<byte> Encode(int version, ReadOnlySpan<byte> word, ReadOnlySpan<byte> channel,
+        ReadOnlySpan<byte> message)
+    {
+        RespWriter writer = _writers[version - 2];
+        if (writer.Length == 0)
+        {
+            writer.PushHeader(3);
+            writer.BulkString(word);
+            writer.BulkString(channel);
+            writer.BulkString(message);
+        }
+
+        return writer.Written;
+    }
+
+    private ReadOnlySpan<byte> EncodeMatch(int version, ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> channel,
+        ReadOnlySpan<byte> message)
+    {
+        RespWriter writer = _writers[version - 2];
+        if (writer.Length == 0)
+        {
+            writer.PushHeader(4);
+            writer.BulkString("pmessage"u8);
+            writer.BulkString(pattern);
+            writer.BulkString(channel);
+            writer.BulkString(message);
+        }
+
+        return writer.Written;
+    }
+
+    private void Forget()
+    {
+        foreach (RespWriter writer in _writers)
+            writer.Clear();
+    }
+}

@@ -1,0 +1,22 @@
+namespace Redis.Server.Engine;
+
+/// <summary>A connection that receives push messages. Apply thread only.</summary>
+internal interface ISubscriber
+{
+    /// <summary>The RESP version of the connection.</summary>
+    int ProtocolVersion { get; }
+
+    /// <summary>Whether the connection uses TLS.</summary>
+    bool UsesTls { get; }
+
+    Subscriptions Subscriptions { get; }
+
+    /// <summary>
+    /// Sends a message between replies, never inside one. A message caused by the client's own request follows that
+    /// request's reply, unless <paramref name="isAhead"/> is set.
+    /// </summary>
+    void Push(ReadOnlySpan<byte> message, bool isAhead = false);
+
+    /// <summary>Closes the connection after sending its queued messages, because it may have missed others.</summary>
+    void Dismiss();
+}

@@ -1,0 +1,38 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Classes of keyspace notifications; the letters are those of Redis's notify-keyspace-events.</summary>
+[Flags]
+internal enum KeyspaceEventClasses
+{
+    None = 0,
+    Keyspace = 1 << 0,   // K
+    Keyevent = 1 << 1,   // E
+    Generic = 1 << 2,    // g
+    String = 1 << 3,     // $
+    List = 1 << 4,       // l
+    Set = 1 << 5,        // s
+    Hash = 1 << 6,       // h
+    SortedSet = 1 << 7,  // z
+    Expired = 1 << 8,    // x
+    Evicted = 1 << 9,    // e
+    Stream = 1 << 10,    // t
+    KeyMiss = 1 << 11,   // m
+    Module = 1 << 12,    // d
+    New = 1 << 13,       // n
+    Overwritten = 1 << 14,      // o
+    TypeChanged = 1 << 15,      // c
+    Array = 1 << 16,            // a: accepted, but there are no arrays
+    Subkeyspace = 1 << 17,      // S
+    Subkeyevent = 1 << 18,      // T
+    SubkeyspaceItem = 1 << 19,  // I
+    SubkeyspaceEvent = 1 << 20, // V
+
+    /// <summary>"A": everything but key misses, and new, overwritten and retyped keys.</summary>
+    All = Generic | String | List | Set | Hash | SortedSet | Expired | Evicted | Stream | Module | Array,
+
+    /// <summary>The channels that name the fields of a hash.</summary>
+    SubkeyChannels = Subkeyspace | Subkeyevent | SubkeyspaceItem | SubkeyspaceEvent,
+
+    /// <summary>Without one of these nothing is published.</summary>
+    Channels = Keyspace | Keyevent | SubkeyChannels,
+}

@@ -1,0 +1,131 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Implements notify-keyspace-events. Each node publishes key events to its own subscribers as it applies the change.
+/// See https://redis.io/docs/latest/develop/use/keyspace-notifications/
+/// </summary>
+internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEventClasses> classes) : IKeyspaceObserver
+{
+    private static ReadOnlySpan<byte> End => "__:"u8;
+
+    private readonly List<(int Database, byte[] Key)> _misses = [];
+    private readonly List<byte[]> _fields = [];
+    private byte[] _channel = new byte[128];
+    private bool _isReading;
+
+    public void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    {
+        KeyspaceEventClasses wanted = classes();
+        if (kind == EventClass.Hash && _fields.Count > 0)
+        {
+            Publish(wanted, database, name, key);
+            PublishFields(wanted, database, name, key);
+            _fields.Clear();
+            return;
+        }
+
+        if ((wanted & (KeyspaceEventClasses)kind) == 0 || channels.IsEmpty)
+            return;
+        if (_isReading && kind == EventClass.KeyMiss)
+        {
+            _misses.Add((database, key.ToArray()));
+            return;
+        }
+
+        Publish(wanted, database, name, key);
+    }
+
+    public void FieldChanged(ReadOnlySpan<byte> field)
+    {
+        KeyspaceEventClasses wanted = classes();
+        if ((wanted & KeyspaceEventClasses.SubkeyChannels) != 0 && (wanted & KeyspaceEventClasses.Hash) != 0
+            && !channels.IsEmpty)
+        {
+            _fields.Add(field.ToArray());
+        }
+    }
+
+    public void FieldExpires(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field) => FieldChanged(field);
+
+    /// <summary>Starts buffering key-miss events, so that a read that is retried does not publish them twice.</summary>
+    public void BeginRead() => _isReading = true;
+
+    /// <summary>Publishes the buffered key-miss events, or discards them if the read will be retried.</summary>
+    public void EndRead(bool isRepeated)
+    {
+        _isReading = false;
+        if (_misses.Count == 0)
+            return;
+        if (!isRepeated)
+        {
+            foreach ((int database, byte[] key) in _misses)
+                Publish(classes(), database, "keymiss"u8, key);
+        }
+
+        _misses.Clear();
+    }
+
+    public void Modified(ReadOnlySpan<byte> key)
+    {
+    }
+
+    public void Flushed()
+    {
+    }
+
+    private void Publish(KeyspaceEventClasses wanted, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    {
+        if ((wanted & KeyspaceEventClasses.Keyspace) != 0)
+            channels.Publish(Channel("__keyspace@"u8, database, key), name);
+        if ((wanted & KeyspaceEventClasses.Keyevent) != 0)
+            channels.Publish(Channel("__keyevent@"u8, database, name), key);
+    }
+
+    /// <summary>
+    /// Publishes hash field events. Keys and fields may contain any byte, so they are length-prefixed: "3:red,4:blue".
+    /// </summary>
+    private void PublishFields(
+        KeyspaceEventClasses wanted, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    {
+        const byte Bar = (byte)'|', NewLine = (byte)'\n';
+        List<byte> fields = [];
+        foreach (byte[] field in _fields)
+        {
+            if (fields.Count > 0)
+                fields.Add((byte)',');
+            fields.AddRange(WithLength(field));
+        }
+
+        if ((wanted & KeyspaceEventClasses.Subkeyspace) != 0)
+            channels.Publish(Channel("__subkeyspace@"u8, database, key), [.. name, Bar, .. fields]);
+        if ((wanted & KeyspaceEventClasses.Subkeyevent) != 0)
+            channels.Publish(Channel("__subkeyevent@"u8, database, name), [.. WithLength(key), Bar, .. fields]);
+        if ((wanted & KeyspaceEventClasses.SubkeyspaceItem) != 0 && !key.Contains(NewLine))
+        {
+            foreach (byte[] field in _fields)
+                channels.Publish(Channel("__subkeyspaceitem@"u8, database, [.. key, NewLine, .. field]), name);
+        }
+
+        if ((wanted & KeyspaceEventClasses.SubkeyspaceEvent) != 0)
+            channels.Publish(Channel("__subkeyspaceevent@"u8, database, [.. name, Bar, .. key]), [.. fields]);
+
+        static byte[] WithLength(ReadOnlySpan<byte> text)
+        {
+            Span<byte> digits = stackalloc byte[Numbers.MaxIntegerLength];
+            return [.. digits[..Numbers.FormatInteger(text.Length, digits)], (byte)':', .. text];
+        }
+    }
+
+    private ReadOnlySpan<byte> Channel(ReadOnlySpan<byte> prefix, int database, ReadOnlySpan<byte> rest)
+    {
+        int most = prefix.Length + Numbers.MaxIntegerLength + End.Length + rest.Length;
+        if (_channel.Length < most)
+            _channel = new byte[most];
+        prefix.CopyTo(_channel);
+        int length = prefix.Length + Numbers.FormatInteger(database, _channel.AsSpan(prefix.Length));
+        End.CopyTo(_channel.AsSpan(length));
+        length += End.Length;
+        rest.CopyTo(_channel.AsSpan(length));
+        return _channel.AsSpan(0, length + rest.Length);
+    }
+}

@@ -1,0 +1,26 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// PUBLISH and SPUBLISH. They change no data, but go through the log so that messages are ordered with writes. Each
+/// node delivers a message to its own subscribers when it applies the entry.
+/// </summary>
+internal static class PublishCommands
+{
+    private const CommandFlags Flags =
+        CommandFlags.PubSub | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.Fast | CommandFlags.Logged |
+            CommandFlags.MayReplicate;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("publish", 3, Flags, AclCategories.None, (context, args) =>
+        {
+            context.Reply.Integer(context.Channels.Publish(args[1], args[2]));
+            context.Channels.Beyond?.Invoke(args[1], args[2]);
+        })
+        { Traits = CommandTraits.NamesChannel | CommandTraits.IsTakenAnywhere },
+        new("spublish", 3, Flags, AclCategories.None, (context, args) =>
+            context.Reply.Integer(context.Channels.PublishToShard(args[1], args[2])),
+            Keys.At(1, KeyFlags.NotKey))
+        { Traits = CommandTraits.NamesChannel },
+    ];
+}

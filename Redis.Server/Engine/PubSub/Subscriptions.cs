@@ -1,0 +1,58 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The subscriptions of one client. Modified only by <see cref="Channels"/>, on the apply thread.</summary>
+internal sealed class Subscriptions
+{
+    // Estimated overhead of one subscription in the client's table and the channel table.
+    private const int EntryBytes = 64;
+
+    private readonly Dict<bool>?[] _names = new Dict<bool>?[3];
+    private volatile int _total;
+
+    /// <summary>The approximate memory used by the subscriptions. Readable from any thread.</summary>
+    public long Bytes { get; private set; }
+
+    /// <summary>The number of subscriptions of all kinds. Readable from any thread.</summary>
+    public int Total => _total;
+
+    /// <summary>
+    /// The count in the reply to SUBSCRIBE and its variants. Channels and patterns are counted together, shard channels
+    /// separately.
+    /// </summary>
+    public int CountShownWith(SubscriptionKind kind) => kind == SubscriptionKind.ShardChannel
+        ? Count(kind)
+        : Count(SubscriptionKind.Channel) + Count(SubscriptionKind.Pattern);
+
+    /// <summary>The number of subscriptions of one kind.</summary>
+    public int Count(SubscriptionKind kind) => _names[(int)kind]?.Count ?? 0;
+
+    /// <summary>Returns a copy of the subscribed names of one kind.</summary>
+    public byte[][] NamesOf(SubscriptionKind kind)
+    {
+        byte[][] names = new byte[Count(kind)][];
+        for (int i = 0; i < names.Length; i++)
+            names[i] = _names[(int)kind]!.KeyArrayAt(i);
+        return names;
+    }
+
+    /// <summary>Adds a subscription. Returns false if it already exists.</summary>
+    public bool Add(SubscriptionKind kind, ReadOnlySpan<byte> name)
+    {
+        (_names[(int)kind] ??= new Dict<bool>()).GetOrAdd(name, out bool existed);
+        _total += existed ? 0 : 1;
+        Bytes += existed ? 0 : BytesOf(name);
+        return !existed;
+    }
+
+    /// <summary>Removes a subscription. Returns false if it does not exist.</summary>
+    public bool Remove(SubscriptionKind kind, ReadOnlySpan<byte> name)
+    {
+        if (_names[(int)kind]?.Remove(name) != true)
+            return false;
+        _total--;
+        Bytes -= BytesOf(name);
+        return true;
+    }
+
+    private static long BytesOf(ReadOnlySpan<byte> name) => HeapSize.Array(name.Length) + EntryBytes;
+}

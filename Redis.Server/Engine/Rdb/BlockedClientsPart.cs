@@ -1,0 +1,188 @@
+using System.Buffers.Binary;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Saves and restores the blocked commands, in order of arrival. Attributes that later releases added are in separate
+/// fields, one item per waiter in the same order, which older releases ignore.
+/// </summary>
+internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
+{
+    private const string Field = "raft-blocked";
+
+    // Each waiter's database number. Omitted if all are 0.
+    private const string DatabasesField = "raft-blocked-databases";
+
+    // Each waiter's pending error, length-prefixed. Omitted if there are none.
+    private const string RefusalsField = "raft-blocked-refusals";
+
+    // Each waiter's RESP version, slot, checksum and length-prefixed idempotency token; zeros for a waiter without a
+    // token. Omitted if there are none.
+    private const string TokensField = "raft-blocked-tokens";
+
+    // The run id of each waiter's node, 8 bytes each. Omitted if none is known.
+    private const string RunsField = "raft-blocked-runs";
+
+    // One byte per waiter, 1 if it is suspended. Omitted if none is.
+    private const string SuspendedField = "raft-blocked-suspended";
+
+    public void Save(RdbExtras extras)
+    {
+        using MemoryStream bytes = new();
+        using BinaryWriter writer = new(bytes);
+        writer.Write(clients.Count);
+        foreach (BlockedClient client in clients.InOrderOfArrival)
+        {
+            writer.Write(client.Id.Term);
+            writer.Write(client.Id.Index);
+            writer.Write(client.Deadline);
+            writer.Write((byte)client.Type);
+            writer.Write(client.Keys.Length);
+            foreach (byte[] key in client.Keys)
+            {
+                writer.Write(key.Length);
+                writer.Write(key);
+            }
+
+            writer.Write(client.Frame.Length);
+            writer.Write(client.Frame);
+        }
+
+        writer.Flush();
+        extras.Add(Field, bytes.ToArray());
+        SaveRefusals(extras);
+        SaveTokens(extras);
+        SaveRuns(extras);
+        if (clients.InOrderOfArrival.Any(static client => client.IsSuspended))
+            extras.Add(SuspendedField, [.. clients.InOrderOfArrival.Select(static c => (byte)(c.IsSuspended ? 1 : 0))]);
+        if (!clients.InOrderOfArrival.Any(static client => client.Database > 0))
+            return;
+        byte[] databases = new byte[clients.Count * sizeof(int)];
+        int place = 0;
+        foreach (BlockedClient client in clients.InOrderOfArrival)
+            BinaryPrimitives.WriteInt32LittleEndian(databases.AsSpan(place++ * sizeof(int)), client.Database);
+        extras.Add(DatabasesField, databases);
+    }
+
+    public void Restore(RdbExtras extras)
+    {
+        clients.Clear();
+        if (extras.Find(Field) is not { } bytes)
+            return;
+        using BinaryReader reader = new(new MemoryStream(bytes));
+        byte[]? databases = extras.Find(DatabasesField);
+        byte[]? runs = extras.Find(RunsField);
+        byte[]? suspended = extras.Find(SuspendedField);
+        using BinaryReader? refusals = extras.Find(RefusalsField) is { } errors
+            ? new BinaryReader(new MemoryStream(errors)) : null;
+        try
+        {
+            int count = reader.ReadInt32();
+            for (int i = 0; i < count; i++)
+            {
+                clients.Add(Read(reader) with
+                {
+                    Database = databases is null
+                        ? 0 : BinaryPrimitives.ReadInt32LittleEndian(databases.AsSpan(i * sizeof(int))),
+                    Refusal = refusals?.ReadBytes(ReadLength(refusals)) ?? [],
+                    Run = runs is null ? 0 : BinaryPrimitives.ReadInt64LittleEndian(runs.AsSpan(i * sizeof(long))),
+                    IsSuspended = suspended is not null && suspended.AsSpan(i, 1)[0] != 0,
+                });
+            }
+
+            RestoreTokens(extras);
+        }
+        catch (Exception exception) when (exception is EndOfStreamException or ArgumentException)
+        {
+            throw new FormatException("the waiting commands cannot be read", exception);
+        }
+    }
+
+    private void SaveRefusals(RdbExtras extras)
+    {
+        if (!clients.InOrderOfArrival.Any(static client => client.Refusal.Length > 0))
+            return;
+        using MemoryStream bytes = new();
+        using BinaryWriter writer = new(bytes);
+        foreach (BlockedClient client in clients.InOrderOfArrival)
+        {
+            writer.Write(client.Refusal.Length);
+            writer.Write(client.Refusal);
+        }
+
+        writer.Flush();
+        extras.Add(RefusalsField, bytes.ToArray());
+    }
+
+    private void SaveTokens(RdbExtras extras)
+    {
+        if (!clients.InOrderOfArrival.Any(static client => client.Once is not null))
+            return;
+        using MemoryStream bytes = new();
+        using BinaryWriter writer = new(bytes);
+        foreach (BlockedClient client in clients.InOrderOfArrival)
+        {
+            OnceWaiter once = client.Once ?? new OnceWaiter([], 0, 0, 0);
+            writer.Write((byte)once.Version);
+            writer.Write((short)once.Slot);
+            writer.Write(once.Sum);
+            writer.Write(once.Token.Length);
+            writer.Write(once.Token);
+        }
+
+        writer.Flush();
+        extras.Add(TokensField, bytes.ToArray());
+    }
+
+    private void RestoreTokens(RdbExtras extras)
+    {
+        if (extras.Find(TokensField) is not { } bytes)
+            return;
+        using BinaryReader reader = new(new MemoryStream(bytes));
+        foreach (BlockedClient client in clients.InOrderOfArrival)
+        {
+            (byte version, short slot, ulong sum) = (reader.ReadByte(), reader.ReadInt16(), reader.ReadUInt64());
+            byte[] token = reader.ReadBytes(ReadLength(reader));
+            if (version > 0)
+                clients.Name(client.Id, new OnceWaiter(token, sum, slot, version));
+        }
+    }
+
+    private void SaveRuns(RdbExtras extras)
+    {
+        if (!clients.InOrderOfArrival.Any(static client => client.Run != 0))
+            return;
+        byte[] runs = new byte[clients.Count * sizeof(long)];
+        int place = 0;
+        foreach (BlockedClient client in clients.InOrderOfArrival)
+            BinaryPrimitives.WriteInt64LittleEndian(runs.AsSpan(place++ * sizeof(long)), client.Run);
+        extras.Add(RunsField, runs);
+    }
+
+    private static BlockedClient Read(BinaryReader reader)
+    {
+        EntryPosition id = new(reader.ReadInt64(), reader.ReadInt64());
+        long deadline = reader.ReadInt64();
+        RedisType type = (RedisType)reader.ReadByte();
+        byte[][] keys = new byte[ReadLength(reader)][];
+        for (int i = 0; i < keys.Length; i++)
+            keys[i] = reader.ReadBytes(ReadLength(reader));
+        byte[] frame = reader.ReadBytes(ReadLength(reader));
+        return new BlockedClient(id, deadline, type, keys, frame) { MovesOn = IsMove(frame) };
+    }
+
+    private static bool IsMove(byte[] frame)
+    {
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        return parser.Parse(frame, out _) == ParseStatus.Complete && parser.Count > 0
+            && (parser.Args(frame).Is(0, "blmove"u8) || parser.Args(frame).Is(0, "brpoplpush"u8));
+    }
+
+    /// <summary>Reads a length and checks that it does not exceed the remaining bytes.</summary>
+    private static int ReadLength(BinaryReader reader)
+    {
+        int length = reader.ReadInt32();
+        return length >= 0 && length <= reader.BaseStream.Length - reader.BaseStream.Position
+            ? length : throw new EndOfStreamException();
+    }
+}

@@ -1,0 +1,65 @@
+using System.Buffers.Binary;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Encodes <see cref="DataOptions"/> as 8-byte little-endian values in a fixed order. New options are appended, and
+/// options missing from an older entry or file get their defaults.
+/// </summary>
+internal static class DataOptionsCodec
+{
+    public static byte[] Encode(DataOptions options)
+    {
+        long[] values =
+        [
+            options.ProtoMaxBulkLen, options.ListMaxListpackSize, options.HashMaxListpackEntries,
+            options.HashMaxListpackValue,
+            options.SetMaxIntsetEntries, options.ZsetMaxListpackEntries, options.ZsetMaxListpackValue,
+            options.HllSparseMaxBytes,
+            options.ExpiresActively ? 1 : 0, options.QuickListPackedThreshold, options.ScriptsMayBlock ? 1 : 0,
+            options.IgnoresChecksums ? 1 : 0, options.StreamNodeMaxBytes, options.StreamNodeMaxEntries,
+            options.Databases, options.SetMaxListpackEntries, options.SetMaxListpackValue,
+            options.OnceRetention,
+            // Left out while they have their defaults, so that a group with older members writes the same bytes.
+            .. options.StreamIdmp == new DataOptions().StreamIdmp
+                ? (long[])[] : [options.StreamIdmp.Duration, options.StreamIdmp.MaxSize],
+        ];
+        byte[] bytes = new byte[values.Length * sizeof(long)];
+        for (int i = 0; i < values.Length; i++)
+            BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(i * sizeof(long)), values[i]);
+
+        return bytes;
+    }
+
+    public static DataOptions Decode(ReadOnlySpan<byte> bytes)
+    {
+        DataOptions defaults = new();
+        return new DataOptions
+        {
+            ProtoMaxBulkLen = Value(bytes, 0, defaults.ProtoMaxBulkLen),
+            ListMaxListpackSize = (int)Value(bytes, 1, defaults.ListMaxListpackSize),
+            HashMaxListpackEntries = (int)Value(bytes, 2, defaults.HashMaxListpackEntries),
+            HashMaxListpackValue = (int)Value(bytes, 3, defaults.HashMaxListpackValue),
+            SetMaxIntsetEntries = (int)Value(bytes, 4, defaults.SetMaxIntsetEntries),
+            ZsetMaxListpackEntries = (int)Value(bytes, 5, defaults.ZsetMaxListpackEntries),
+            ZsetMaxListpackValue = (int)Value(bytes, 6, defaults.ZsetMaxListpackValue),
+            HllSparseMaxBytes = (int)Value(bytes, 7, defaults.HllSparseMaxBytes),
+            ExpiresActively = Value(bytes, 8, 1) != 0,
+            QuickListPackedThreshold = Value(bytes, 9, defaults.QuickListPackedThreshold),
+            ScriptsMayBlock = Value(bytes, 10, 0) != 0,
+            IgnoresChecksums = Value(bytes, 11, 0) != 0,
+            StreamNodeMaxBytes = Value(bytes, 12, defaults.StreamNodeMaxBytes),
+            StreamNodeMaxEntries = Value(bytes, 13, defaults.StreamNodeMaxEntries),
+            Databases = (int)Value(bytes, 14, defaults.Databases),
+            SetMaxListpackEntries = (int)Value(bytes, 15, defaults.SetMaxListpackEntries),
+            SetMaxListpackValue = (int)Value(bytes, 16, defaults.SetMaxListpackValue),
+            OnceRetention = Value(bytes, 17, defaults.OnceRetention),
+            StreamIdmp =
+                (Value(bytes, 18, defaults.StreamIdmp.Duration), Value(bytes, 19, defaults.StreamIdmp.MaxSize)),
+        };
+    }
+
+    private static long Value(ReadOnlySpan<byte> bytes, int index, long otherwise) =>
+        bytes.Length >= (index + 1) * sizeof(long)
+            ? BinaryPrimitives.ReadInt64LittleEndian(bytes[(index * sizeof(long))..]) : otherwise;
+}

@@ -1,0 +1,86 @@
+using System.Buffers.Binary;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The payload of DUMP and RESTORE, byte for byte as in Redis: type, value, RDB version (2 bytes), CRC-64 (8 bytes).
+/// </summary>
+internal sealed class DumpPayload : IDisposable
+{
+    private readonly RdbOutput _output = new(compress: true);
+    private readonly RdbValueWriter _writer = new(new RdbDialect(IsDump: true, HasFieldTimes: true));
+
+    /// <summary>The payload of a value, valid until the next call.</summary>
+    public ReadOnlySpan<byte> Write(in RedisValue value)
+    {
+        _output.Clear();
+        _output.Byte((byte)_writer.TypeOf(value));
+        _writer.Write(value, _output);
+        _output.EndPayload();
+        return _output.Written;
+    }
+
+    /// <summary>
+    /// Whether a payload has a valid checksum and an RDB version that all members can read at the given
+    /// <see cref="GroupVersion"/>.
+    /// </summary>
+    public static bool IsIntact(ReadOnlySpan<byte> payload, DataOptions options, int groupVersion)
+    {
+        if (payload.Length < RdbFormat.DumpFooterLength)
+            return false;
+        ulong checksum = BinaryPrimitives.ReadUInt64LittleEndian(payload[^8..]);
+        int version = VersionOf(payload);
+        return (version <= RdbFormat.NewestPayloadOfAll
+                || (groupVersion >= GroupVersion.NewerPayloads && RdbFormat.IsKnown(version, groupVersion)))
+            && (options.IgnoresChecksums || checksum == Crc64.Update(0, payload[..^8]));
+    }
+
+    /// <summary>
+    /// Reads the value of a payload that passed <see cref="IsIntact"/>. Returns false if it is corrupt or an empty
+    /// collection.
+    /// </summary>
+    public static bool TryRead(
+        ReadOnlySpan<byte> payload, DataOptions options, out RedisValue value,
+        int groupVersion = GroupVersion.Newest) =>
+        TryRead(payload, options, groupVersion, out value, out _);
+
+    /// <summary>
+    /// Reads the value of an intact payload. On failure, <paramref name="unsupported"/> describes the value if it has a
+    /// type of Redis 8.8 or later that this server lacks.
+    /// </summary>
+    public static bool TryRead(
+        ReadOnlySpan<byte> payload, DataOptions options, int groupVersion, out RedisValue value,
+        out string? unsupported)
+    {
+        unsupported = null;
+        byte[] bytes = payload[..^RdbFormat.DumpFooterLength].ToArray();
+        RdbInput input = new(bytes, bytes.Length);
+        value = default;
+        try
+        {
+            RdbValueReader reader = new(options)
+            {
+                Origin = RdbOrigin.Client,
+                Version = VersionOf(payload),
+                GroupVersion = groupVersion
+            };
+            value = reader.Read(input, (RdbType)input.ReadByte());
+            return !value.IsNone && input.IsAtEnd;
+        }
+        catch (RdbFormatException exception)
+        {
+            if (exception is RdbUnsupportedException && (RdbType)bytes[0] >= RdbType.Array
+                && groupVersion >= GroupVersion.Redis88Details)
+            {
+                unsupported = exception.Message;
+            }
+
+            return false;
+        }
+    }
+
+    public void Dispose() => _output.Dispose();
+
+    private static int VersionOf(ReadOnlySpan<byte> payload) =>
+        BinaryPrimitives.ReadUInt16LittleEndian(payload[^RdbFormat.DumpFooterLength..]);
+}

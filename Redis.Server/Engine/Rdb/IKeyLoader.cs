@@ -1,0 +1,31 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Inserts the keys of an RDB file into their keyspaces, preserving their order.</summary>
+internal interface IKeyLoader : IDisposable
+{
+    /// <summary>Adds the next key. An expiry of -1 means none.</summary>
+    /// <exception cref="RdbFormatException">This key or an earlier one is a duplicate.</exception>
+    void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry);
+
+    /// <summary>Waits until all keys have been inserted.</summary>
+    /// <exception cref="RdbFormatException">A key is a duplicate.</exception>
+    void Finish();
+}
+
+/// <summary>Inserts each key immediately, on the calling thread.</summary>
+internal sealed class DirectKeyLoader : IKeyLoader
+{
+    public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
+    {
+        if (!keyspace.TryLoad(key, value, expiry))
+            throw RdbReader.Twice(key);
+    }
+
+    public void Finish()
+    {
+    }
+
+    public void Dispose()
+    {
+    }
+}

@@ -1,0 +1,19 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Receives a snapshot's bytes as they are produced and writes them out.</summary>
+internal interface ISnapshotSink : IRdbChunks
+{
+    /// <summary>
+    /// Whether the sink applies backpressure. Only keys that are about to change should be added then.
+    /// </summary>
+    bool IsFull { get; }
+
+    /// <summary>Whether the producer or the sink has aborted the snapshot.</summary>
+    bool IsAborted { get; }
+
+    /// <summary>Signals that everything except the checksum has been added.</summary>
+    void Complete();
+
+    /// <summary>Abandons the snapshot.</summary>
+    void Abort();
+}

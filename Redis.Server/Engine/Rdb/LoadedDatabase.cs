@@ -1,0 +1,69 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A database that is being loaded from a file, with the original indexes of the keys that were saved out of order.
+/// </summary>
+internal sealed class LoadedDatabase(Keyspace keyspace)
+{
+    private readonly List<(int Place, int Number)> _outOfOrder = [];
+    private bool _hasKeys;
+
+    public ulong Number => (ulong)keyspace.Number;
+
+    /// <summary>
+    /// Presizes the keyspace. Ignored after the first key, because the loader owns the keyspace from then on.
+    /// </summary>
+    public void Reserve(int keys)
+    {
+        if (!_hasKeys)
+            keyspace.Reserve(keys);
+    }
+
+    /// <summary>Records that a key of this database was read, and returns the keyspace to insert it into.</summary>
+    public Keyspace Add()
+    {
+        _hasKeys = true;
+        return keyspace;
+    }
+
+    /// <summary>
+    /// Records that the key at position <paramref name="place"/> in the file had the index <paramref name="number"/>.
+    /// </summary>
+    public void NoteOutOfOrder(int place, int number) => _outOfOrder.Add((place, number));
+
+    /// <summary>
+    /// Moves the keys that were saved out of order to their original indexes. The others fill the remaining indexes in
+    /// file order.
+    /// </summary>
+    public void PutInOrder()
+    {
+        if (_outOfOrder.Count == 0)
+            return;
+        int[] numbers = new int[keyspace.Count];
+        bool[] isTaken = new bool[keyspace.Count];
+        Array.Fill(numbers, -1);
+        foreach ((int place, int number) in _outOfOrder)
+        {
+            if ((uint)place >= (uint)numbers.Length || (uint)number >= (uint)numbers.Length
+                || numbers[place] >= 0 || isTaken[number])
+            {
+                throw new RdbFormatException("The order of keys is damaged");
+            }
+
+            numbers[place] = number;
+            isTaken[number] = true;
+        }
+
+        int next = 0;
+        foreach (ref int number in numbers.AsSpan())
+        {
+            if (number >= 0)
+                continue;
+            while (isTaken[next])
+                next++;
+            number = next++;
+        }
+
+        keyspace.Renumber(numbers);
+    }
+}

@@ -1,0 +1,11 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Selects the RDB encodings with which values are written.</summary>
+/// <param name="IsDump">
+/// Whether the bytes must equal those of Redis's DUMP, using the oldest encoding that can represent the value.
+/// </param>
+/// <param name="HasFieldTimes">
+/// Whether a hash with expiring fields uses Redis 7.4's encoding, which 7.0 rejects. Otherwise the times are written
+/// separately (<see cref="FieldTimes"/>).
+/// </param>
+internal readonly record struct RdbDialect(bool IsDump, bool HasFieldTimes);

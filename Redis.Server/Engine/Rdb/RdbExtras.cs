@@ -1,0 +1,42 @@
+using System.Collections;
+using System.Text;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// What an RDB file holds besides keys: auxiliary fields, which Redis ignores where it does not know them, and function
+/// libraries, which Redis loads as its own.
+/// </summary>
+internal sealed class RdbExtras : IEnumerable<KeyValuePair<byte[], byte[]>>
+{
+    private readonly List<KeyValuePair<byte[], byte[]>> _fields = [];
+
+    /// <summary>The source of each function library.</summary>
+    public List<byte[]> Functions { get; } = [];
+
+    public void Add(KeyValuePair<byte[], byte[]> field) => _fields.Add(field);
+
+    /// <summary>Adds an auxiliary field.</summary>
+    /// <param name="name">
+    /// The field's name. It starts with <see cref="RdbFile.OwnPrefix"/>, so that it cannot clash with Redis's.
+    /// </param>
+    /// <param name="value">The field's content.</param>
+    public void Add(string name, byte[] value) => Add(new(Encoding.ASCII.GetBytes(name), value));
+
+    /// <summary>The value of a field, or null when there is none.</summary>
+    public byte[]? Find(string name)
+    {
+        byte[] wanted = Encoding.ASCII.GetBytes(name);
+        foreach ((byte[] key, byte[] value) in _fields)
+        {
+            if (key.AsSpan().SequenceEqual(wanted))
+                return value;
+        }
+
+        return null;
+    }
+
+    public IEnumerator<KeyValuePair<byte[], byte[]>> GetEnumerator() => _fields.GetEnumerator();
+
+    IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
+}

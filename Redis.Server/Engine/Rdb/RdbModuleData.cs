@@ -1,0 +1,55 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Module data in an RDB file: type-tagged numbers and strings followed by an end marker, so that it can be skipped
+/// without the module.
+/// </summary>
+internal static class RdbModuleData
+{
+    private const string Letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    private const int NameLength = 9;
+    private const int VersionBits = 10;
+
+    // Kinds of a part.
+    private const ulong End = 0;
+    private const ulong SignedInteger = 1;
+    private const ulong UnsignedInteger = 2;
+    private const ulong Float = 3;
+    private const ulong Double = 4;
+    private const ulong Text = 5;
+
+    /// <summary>The name of a module's type: its id holds nine letters of six bits, and a version.</summary>
+    public static string NameOf(ulong id) => string.Create(NameLength, id >> VersionBits, static (name, letters) =>
+    {
+        for (int i = name.Length - 1; i >= 0; i--, letters >>= 6)
+            name[i] = Letters[(int)(letters & 63)];
+    });
+
+    /// <summary>Skips module data, including its end marker.</summary>
+    public static void Skip(RdbInput input)
+    {
+        while (true)
+        {
+            ulong kind = input.ReadLength();
+            switch (kind)
+            {
+                case End:
+                    return;
+                case SignedInteger or UnsignedInteger:
+                    _ = input.ReadLength();
+                    break;
+                case Float:
+                    _ = input.ReadUInt32LittleEndian();
+                    break;
+                case Double:
+                    _ = input.ReadInt64LittleEndian();
+                    break;
+                case Text:
+                    input.SkipString();
+                    break;
+                default:
+                    throw input.Damaged($"Unknown kind {kind} of a module's data");
+            }
+        }
+    }
+}

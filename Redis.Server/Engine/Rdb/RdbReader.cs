@@ -1,0 +1,329 @@
+using System.Buffers.Binary;
+using System.Globalization;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Loads an RDB file of Redis, Valkey or this server into empty databases. Corruption, truncation and unsupported
+/// features throw an <see cref="RdbFormatException"/> with the cause and location; the databases must then be
+/// discarded.
+/// </summary>
+internal sealed class RdbReader
+{
+    // The minimum bytes per key: a type, an empty name and an empty value.
+    private const int ShortestKey = 3;
+
+    // The module whose data RedisRaft adds to its snapshots. Its members and log position do not apply here.
+    private const string RedisRaft = "redisraft";
+
+    private readonly RdbInput _input;
+    private readonly RdbValueReader _values;
+    private readonly List<LoadedDatabase> _databases = [];
+    private readonly FieldTimes _fieldTimes = new();
+    private readonly ActiveTimes _activeTimes = new();
+    private readonly SetForm _setForm = new();
+    private readonly StreamSupplement _streamSupplement = new();
+    private long _keysRead;
+    private long _usedMemory;
+    private ulong _database;
+    private long _mostKeys;
+    private Databases? _target;
+    private int _version;
+
+    public RdbReader(Stream source, DataOptions options)
+    {
+        _input = new RdbInput(source);
+        _mostKeys = source.CanSeek ? source.Length / ShortestKey : 0;
+        _values = new RdbValueReader(options);
+    }
+
+    /// <summary>The auxiliary fields and function libraries met so far, in order.</summary>
+    public RdbExtras Extras { get; } = [];
+
+    /// <summary>Called after each key is read.</summary>
+    public Action? KeyRead { get; init; }
+
+    /// <summary>The group version, which limits the accepted formats so that all members read a file alike.</summary>
+    public int GroupVersion
+    {
+        get => _values.GroupVersion;
+        init => _values.GroupVersion = value;
+    }
+
+    /// <summary>The number of databases. A file with keys in a higher one is rejected.</summary>
+    public int DatabaseLimit { get; init; } = int.MaxValue;
+
+    /// <summary>Creates the loader that inserts the keys.</summary>
+    public Func<IKeyLoader> Loader { get; init; } = static () => new DirectKeyLoader();
+
+    /// <summary>Whether the loader inserts the keys into their keyspaces or only inspects them.</summary>
+    public bool KeepsKeys { get; init; } = true;
+
+    /// <summary>Bytes read so far. Readable from any thread.</summary>
+    public long Offset => _input.Offset;
+
+    /// <summary>The file's used-mem field, or 0 if it has none. Readable from any thread.</summary>
+    public long UsedMemory => Volatile.Read(ref _usedMemory);
+
+    /// <summary>Keys loaded so far. Readable from any thread.</summary>
+    public long KeysRead => Volatile.Read(ref _keysRead);
+
+    /// <summary>Reads only the auxiliary fields at the start of the file.</summary>
+    public void ReadFields()
+    {
+        ReadMagic();
+        while ((RdbOpcode)_input.ReadByte() == RdbOpcode.Aux)
+            ReadField();
+    }
+
+    /// <summary>Reads the auxiliary fields and function libraries at the start of the file.</summary>
+    /// <returns>Whether more follows, which in a file of this server means that it has keys.</returns>
+    public bool ReadStart()
+    {
+        ReadMagic();
+        byte opcode = _input.ReadByte();
+        for (; (RdbOpcode)opcode is RdbOpcode.Aux or RdbOpcode.Function2; opcode = _input.ReadByte())
+            ReadOpcode((RdbOpcode)opcode);
+
+        return (RdbOpcode)opcode != RdbOpcode.Eof;
+    }
+
+    /// <summary>Loads the file to its end and checks its checksum.</summary>
+    public void Load(Databases databases, CancellationToken cancellation = default)
+    {
+        _target = databases;
+        ReadMagic();
+        using IKeyLoader keys = Loader();
+        long expiry = -1;
+        while (true)
+        {
+            cancellation.ThrowIfCancellationRequested();
+            byte kind = _input.ReadByte();
+            switch ((RdbOpcode)kind)
+            {
+                case RdbOpcode.Eof:
+                    ReadChecksum();
+                    keys.Finish();
+                    foreach (LoadedDatabase database in KeepsKeys ? _databases : [])
+                        database.PutInOrder();
+                    return;
+                case RdbOpcode.ResizeDb:
+                    Reserve(_input.ReadLength());
+                    _ = _input.ReadLength();
+                    break;
+                case RdbOpcode.ExpireTimeMs:
+                    expiry = _input.ReadInt64LittleEndian();
+                    break;
+                case RdbOpcode.ExpireTime:
+                    expiry = (int)_input.ReadUInt32LittleEndian() * 1000L;
+                    break;
+                case >= RdbOpcode.Lowest:
+                    ReadOpcode((RdbOpcode)kind);
+                    break;
+                default:
+                    ReadKey(keys, (RdbType)kind, expiry);
+                    expiry = -1;
+                    break;
+            }
+        }
+    }
+
+    /// <summary>Formats a key for an error message, truncated to 128 bytes.</summary>
+    public static string Printable(byte[] key) =>
+        System.Text.Encoding.Latin1.GetString(key.AsSpan(0, Math.Min(key.Length, 128)));
+
+    private void ReadMagic()
+    {
+        Span<byte> magic = stackalloc byte[9];
+        _input.ReadExactly(magic);
+        ReadOnlySpan<byte> name = magic.StartsWith("VALKEY"u8) ? "VALKEY"u8 : "REDIS"u8;
+        if (!magic.StartsWith(name)
+            || !int.TryParse(magic[name.Length..], NumberStyles.None, CultureInfo.InvariantCulture, out _version)
+            || _version == 0)
+        {
+            throw new RdbFormatException("Not an RDB file: it does not begin with REDIS or VALKEY and a version");
+        }
+
+        _values.Version = _version;
+    }
+
+    private void ReadOpcode(RdbOpcode opcode)
+    {
+        switch (opcode)
+        {
+            case RdbOpcode.Aux:
+                ReadField();
+                break;
+            case RdbOpcode.SelectDb:
+                _database = _input.ReadLength();
+                break;
+            case RdbOpcode.SlotInfo:
+                _ = _input.ReadLength();
+                _ = _input.ReadLength();
+                _ = _input.ReadLength();
+                break;
+            case RdbOpcode.Idle:
+                _ = _input.ReadLength();
+                break;
+            case RdbOpcode.Freq:
+                _ = _input.ReadByte();
+                break;
+            case RdbOpcode.Function2:
+                Extras.Functions.Add(_input.ReadString());
+                break;
+            case RdbOpcode.ModuleAux:
+                ReadModuleData();
+                break;
+            case RdbOpcode.FunctionPreRelease:
+                throw new RdbUnsupportedException("It has functions in the form of a release candidate of Redis 7.0");
+            case RdbOpcode.SlotImport when _version >= RdbFormat.Valkey:
+                throw new RdbUnsupportedException("It has slots that are on their way from another node: save it again when they have arrived");
+            case RdbOpcode.SlotImport when _values.NamesUnsupported(sinceVersion: 12):
+                throw new RdbUnsupportedException(
+                    "It has keys with metadata of a module, and this server has no modules");
+            case RdbOpcode.HashTemplate when _values.NamesUnsupported(sinceVersion: 15):
+                throw new RdbUnsupportedException(
+                    "It has hash templates of Redis 8.10, which this server does not have");
+            default:
+                throw RdbFormat.IsKnown(_version, GroupVersion) ? _input.Damaged($"Unknown record {(byte)opcode}")
+                    : new RdbUnsupportedException($"It has a record {(byte)opcode} of RDB version {_version}, which this server does not know");
+        }
+    }
+
+    /// <summary>
+    /// Skips RedisRaft's module data. Any other module's is rejected, so that no data is silently lost.
+    /// </summary>
+    private void ReadModuleData()
+    {
+        string module = RdbModuleData.NameOf(_input.ReadLength());
+        if (module != RedisRaft)
+            throw new RdbUnsupportedException($"It has data of the module '{module}' besides its keys, and this server has no modules");
+        RdbModuleData.Skip(_input);
+    }
+
+    /// <summary>Creates the error for a duplicate key.</summary>
+    internal static RdbFormatException Twice(byte[] key) => new($"Key '{Printable(key)}' is there twice");
+
+    private void ReadField()
+    {
+        byte[] name = _input.ReadString();
+        byte[] value = _input.ReadString();
+        if (name.AsSpan().SequenceEqual(RdbFile.FieldTimesField))
+        {
+            _fieldTimes.Read(value);
+            return;
+        }
+
+        if (name.AsSpan().SequenceEqual(RdbFile.ActiveTimesField))
+        {
+            _activeTimes.Read(value);
+            return;
+        }
+
+        if (name.AsSpan().SequenceEqual(RdbFile.StreamSupplementField))
+        {
+            _streamSupplement.Read(value);
+            return;
+        }
+
+        if (name.AsSpan().SequenceEqual(RdbFile.SetFormField))
+        {
+            _setForm.Read();
+            return;
+        }
+
+        if (name.AsSpan().SequenceEqual(RdbFile.OrderField))
+        {
+            if (value.AsSpan().SequenceEqual(RdbFile.RefusalOfOldVersions))
+                return;
+            for (ReadOnlySpan<byte> pairs = _target is null ? default : value; pairs.Length >= 8; pairs = pairs[8..])
+            {
+                Current().NoteOutOfOrder(BinaryPrimitives.ReadInt32LittleEndian(pairs),
+                    BinaryPrimitives.ReadInt32LittleEndian(pairs[4..]));
+            }
+
+            return;
+        }
+
+        if (name.AsSpan().SequenceEqual(RdbFile.FormatField))
+        {
+            // Reject a later release's snapshot, which may hold state that this release would ignore.
+            if (!RdbFormat.IsKnown(_version, GroupVersion))
+                throw new RdbUnsupportedException($"RDB version {_version} is not one of 1 to {RdbFormat.NewestOf(GroupVersion)}");
+
+            _values.Origin = RdbOrigin.Snapshot;
+        }
+
+        if (name.AsSpan().SequenceEqual(RdbFile.UsedMemoryField)
+            && long.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture, out long memory))
+        {
+            Volatile.Write(ref _usedMemory, memory);
+        }
+
+        Extras.Add(new(name, value));
+    }
+
+    private void ReadKey(IKeyLoader keys, RdbType type, long expiry)
+    {
+        byte[] key = _input.ReadString();
+        RedisValue value;
+        try
+        {
+            value = _values.Read(_input, type);
+            _fieldTimes.GiveTo(value);
+            _streamSupplement.GiveTo(value);
+            _activeTimes.GiveTo(value);
+            _setForm.GiveTo(value);
+        }
+        catch (RdbUnsupportedException e)
+        {
+            throw new RdbUnsupportedException($"Key '{Printable(key)}' is {e.Message}");
+        }
+        catch (RdbFormatException e)
+        {
+            throw new RdbFormatException($"{e.Message}, in key '{Printable(key)}'");
+        }
+
+        // Skip empty collections, which old versions of Redis could save.
+        if (value.IsNone)
+            return;
+        keys.Add(Current().Add(), key, value, expiry);
+        Volatile.Write(ref _keysRead, _keysRead + 1);
+        KeyRead?.Invoke();
+    }
+
+    private void ReadChecksum()
+    {
+        if (_version < 5)
+            return;
+        ulong computed = _input.TakeChecksum();
+        ulong stored = (ulong)_input.ReadInt64LittleEndian();
+        // A checksum of 0 means that the file was written with rdbchecksum no.
+        if (stored != 0 && stored != computed)
+            throw _input.Damaged($"Wrong checksum: the file says {stored:x16}, its bytes give {computed:x16}");
+    }
+
+    /// <summary>Presizes the current database. The declared key count is capped at what the file could hold.</summary>
+    private void Reserve(ulong claimed)
+    {
+        if (claimed == 0 || !KeepsKeys)
+            return;
+        int keys = (int)Math.Min(claimed, (ulong)Math.Min(_mostKeys, int.MaxValue));
+        _mostKeys -= keys;
+        Current().Reserve(keys);
+    }
+
+    /// <summary>The database that the file has selected.</summary>
+    private LoadedDatabase Current()
+    {
+        if (_database >= (ulong)DatabaseLimit)
+            throw new RdbUnsupportedException($"It has keys in database {_database}, and this server has {DatabaseLimit} databases: see the option databases");
+        if (_databases.Count > 0 && _databases[^1].Number == _database)
+            return _databases[^1];
+        LoadedDatabase? database = _databases.Find(one => one.Number == _database);
+        _databases.Remove(database!);
+        database ??= new LoadedDatabase(_target![(int)_database]);
+        _databases.Add(database);
+        return database;
+    }
+}

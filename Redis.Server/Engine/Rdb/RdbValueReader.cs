@@ -1,0 +1,83 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Where values come from, which decides what is checked and which encodings are kept.</summary>
+internal enum RdbOrigin
+{
+    /// <summary>A checksummed file from Redis. Collections get compact encodings where they fit, as in Redis.</summary>
+    Redis,
+
+    /// <summary>A snapshot of this server: every value keeps its encoding, and a table its order.</summary>
+    Snapshot,
+
+    /// <summary>A client's RESTORE: everything is checked.</summary>
+    Client,
+}
+
+/// <summary>
+/// Reads values in all formats of Redis up to 8.10 and Valkey 9, except arrays and hash templates. Allocation is
+/// bounded by the bytes read. An empty collection yields no value, since Redis skips it too.
+/// </summary>
+internal sealed class RdbValueReader(DataOptions options)
+{
+    private readonly ListRdbReader _lists = new(options);
+    private readonly SetRdbReader _sets = new(options);
+    private readonly HashRdbReader _hashes = new(options);
+    private readonly SortedSetRdbReader _sortedSets = new(options);
+
+    /// <summary>Where the values come from.</summary>
+    public RdbOrigin Origin { get; set; }
+
+    /// <summary>The RDB version that they are written in.</summary>
+    public int Version { get; set; } = RdbFormat.Version;
+
+    /// <summary>The group version, which limits the accepted formats so that all members read a value alike.</summary>
+    public int GroupVersion { get; set; } = Engine.GroupVersion.Newest;
+
+    /// <summary>Reads a value of this type.</summary>
+    public RedisValue Read(RdbInput input, RdbType type) => type switch
+    {
+        // From type 22 on, Valkey's type numbers differ in meaning from Redis's.
+        RdbType.HashMetadataPreRelease when Version >= RdbFormat.Valkey => ValueOf(_hashes.Read(input, type, Origin)),
+        > RdbType.HashMetadataPreRelease when Version >= RdbFormat.Valkey => throw Unknown(input, type),
+        RdbType.String => RedisValue.FromArray(input.ReadString()),
+        RdbType.List or RdbType.ListZipList or RdbType.ListQuickList or RdbType.ListQuickList2 =>
+            ValueOf(_lists.Read(input, type)),
+        RdbType.Set or RdbType.SetIntSet or RdbType.SetListPack => ValueOf(_sets.Read(input, type, Origin)),
+        RdbType.Hash or RdbType.HashListPack or RdbType.HashZipList or RdbType.HashZipMap or RdbType.HashListPackExpiry
+            or RdbType.HashMetadata => ValueOf(_hashes.Read(input, type, Origin)),
+        RdbType.SortedSet or RdbType.SortedSet2 or RdbType.SortedSetZipList or RdbType.SortedSetListPack =>
+            ValueOf(_sortedSets.Read(input, type, Origin)),
+        RdbType.StreamListPacks or RdbType.StreamListPacks2 or RdbType.StreamListPacks3 or RdbType.StreamListPacks4 =>
+            new RedisValue(StreamRdb.Read(input, type, GroupVersion)),
+        RdbType.StreamListPacks5 when GroupVersion >= Engine.GroupVersion.Redis88 =>
+            new RedisValue(StreamRdb.Read(input, type, GroupVersion)),
+        RdbType.Module2 or RdbType.ModulePreRelease =>
+            throw new RdbUnsupportedException($"of the module type '{RdbModuleData.NameOf(input.ReadLength())}', and this server has no modules"),
+        RdbType.HashMetadataPreRelease or RdbType.HashListPackExpiryPreRelease =>
+            throw new RdbUnsupportedException(
+                "a hash in the form of a release candidate of Redis 7.4, which this server cannot read"),
+        RdbType.Array when NamesUnsupported(sinceVersion: 14) =>
+            throw new RdbUnsupportedException("an array of Redis 8.8, which this server does not have"),
+        >= RdbType.FirstHashTemplate and <= RdbType.LastHashTemplate when NamesUnsupported(sinceVersion: 15) =>
+            throw new RdbUnsupportedException("a hash with a template of Redis 8.10, which this server does not have"),
+        _ => throw Unknown(input, type),
+    };
+
+    /// <summary>
+    /// Whether the error for an unsupported feature of an RDB version may name that feature. The text can become
+    /// replicated state, so it depends on the group version.
+    /// </summary>
+    public bool NamesUnsupported(int sinceVersion) =>
+        Version >= sinceVersion && Version < RdbFormat.Valkey && GroupVersion >= Engine.GroupVersion.Redis88Details;
+
+    private static RedisValue ValueOf(RedisObject? value) => value is { Count: > 0 } ? new RedisValue(value) : default;
+
+    /// <summary>
+    /// Creates the error for an unknown type. Files of newer versions are read until one occurs, because existing types
+    /// never change.
+    /// </summary>
+    private RdbFormatException Unknown(RdbInput input, RdbType type) =>
+        RdbFormat.IsKnown(Version, GroupVersion)
+        ? input.Damaged($"Unknown value type {(byte)type}")
+        : new RdbUnsupportedException($"of type {(byte)type} of RDB version {Version}, which this server does not know");
+}

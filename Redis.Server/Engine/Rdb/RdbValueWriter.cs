@@ -1,0 +1,47 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Writes values in RDB format. A large value can be written in parts, provided that it does not change meanwhile.
+/// </summary>
+internal sealed class RdbValueWriter(RdbDialect dialect)
+{
+    private IEnumerator<bool>? _parts;
+
+    /// <summary>Whether a value has been begun and not finished.</summary>
+    public bool IsUnfinished => _parts is not null;
+
+    /// <summary>The type byte of a value.</summary>
+    public RdbType TypeOf(in RedisValue value) =>
+        value.Object is { } collection ? collection.Forms.RdbTypeOf(collection, dialect) : RdbType.String;
+
+    /// <summary>Writes a whole value.</summary>
+    public void Write(in RedisValue value, RdbOutput output)
+    {
+        Begin(value, output);
+        Continue(output, long.MaxValue);
+    }
+
+    /// <summary>Writes a value that is small. A large one is left to <see cref="Continue"/>.</summary>
+    public void Begin(in RedisValue value, RdbOutput output)
+    {
+        _parts = null;
+        if (value.Object is { } collection)
+            _parts = collection.Forms.WriteRdb(collection, dialect, output)?.GetEnumerator();
+        else if (value.IsInteger && value.TryGetInteger(out long integer))
+            output.IntegerString(integer);
+        else
+            output.String(value.AsSpan(default));
+    }
+
+    /// <summary>
+    /// Continues the current value until it is finished or the output's total reaches <paramref name="limit"/> bytes.
+    /// </summary>
+    public void Continue(RdbOutput output, long limit)
+    {
+        while (_parts is not null && output.Count < limit)
+        {
+            if (!_parts.MoveNext())
+                _parts = null;
+        }
+    }
+}

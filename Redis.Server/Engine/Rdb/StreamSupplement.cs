@@ -1,0 +1,73 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Stores the stream state that Redis 7.0's format lacks, in an auxiliary field before the key. First come the groups
+/// with released entries (XNACK), each with its name, whether it has a placeholder consumer, and the ids in order. Then
+/// a flag byte says whether the state of idempotent producers follows.
+/// </summary>
+internal sealed class StreamSupplement
+{
+    private byte[]? _read;
+
+    /// <summary>
+    /// Whether a placeholder consumer with an empty name must be written, because Redis 7.0's format requires an owner
+    /// for every pending entry.
+    /// </summary>
+    public static bool NeedsOwner(StreamGroup group) => group.GivenBackCount > 0 && group.FindConsumer(default) is null;
+
+    /// <summary>Writes the field if the stream needs one. Call it before writing the key.</summary>
+    public static void Write(StreamValue stream, RdbOutput output)
+    {
+        StreamGroup[] groups = [.. stream.Groups.Where(static group => group.GivenBackCount > 0)];
+        if (groups.Length == 0 && stream.Producers is null)
+            return;
+        using RdbOutput field = new(compress: false);
+        field.Length((ulong)groups.Length);
+        foreach (StreamGroup group in groups)
+        {
+            field.String(group.Name);
+            field.Byte((byte)(NeedsOwner(group) ? 1 : 0));
+            field.Length((ulong)group.GivenBackCount);
+            foreach (StreamId id in group.GivenBack())
+                StreamRdb.WriteRaw(field, id);
+        }
+
+        field.Byte((byte)(stream.Producers is null ? 0 : 1));
+        if (stream.Producers is not null)
+            StreamRdb.WriteProducers(stream.Producers, field);
+        RdbFile.WriteField(output, RdbFile.StreamSupplementField, field.Written);
+    }
+
+    /// <summary>Holds the field's content until the next value has been read.</summary>
+    public void Read(byte[] field) => _read = field;
+
+    /// <summary>Applies the pending field, if any, to the stream that was just read.</summary>
+    public void GiveTo(in RedisValue value)
+    {
+        if (_read is null)
+            return;
+        StreamValue stream = value.Object as StreamValue
+            ?? throw new RdbFormatException("What belongs to a stream stands before another value");
+        RdbInput input = new(_read, _read.Length);
+        _read = null;
+        for (ulong groups = input.ReadLength(); groups > 0; groups--)
+        {
+            StreamGroup group = stream.FindGroup(input.ReadString())
+                ?? throw input.Damaged("Entries were given back to a group that the stream does not have");
+            bool isMadeUp = input.ReadByte() == 1;
+            for (ulong ids = input.ReadLength(); ids > 0; ids--)
+            {
+                StreamId id = StreamRdb.ReadRaw(input);
+                if (!group.TryFindPending(id, out PendingEntry pending))
+                    throw input.Damaged("An entry that was given back is not pending");
+                group.GiveBack(id, pending.DeliveryCount);
+            }
+
+            if (isMadeUp && group.FindConsumer(default) is { } owner)
+                group.RemoveConsumer(owner);
+        }
+
+        if (input.ReadByte() == 1)
+            StreamRdb.ReadProducers(input, stream.MakeProducers());
+    }
+}

@@ -1,0 +1,230 @@
+using System.Collections.Concurrent;
+using System.Text;
+using Redis.Server.Engine.Scripting.Language;
+
+namespace Redis.Server.Engine.Scripting;
+
+/// <summary>A loaded function library.</summary>
+/// <param name="Name">The library name from the shebang line.</param>
+/// <param name="Code">The source, including the shebang line.</param>
+/// <param name="CodeStart">The offset at which the shebang line ends.</param>
+/// <param name="Compiled">The Lua registry reference of the whole compiled library.</param>
+/// <param name="Functions">The functions that the library registers.</param>
+internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart, int Compiled,
+    IReadOnlyList<RegisteredFunction> Functions)
+{
+    /// <summary>The compiled code that each function needs, by function name. Filled on the first call.</summary>
+    public Dictionary<string, int> Parts { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The total source size of <see cref="Parts"/>, excluding whitespace.</summary>
+    public long PartBytes { get; set; }
+}
+
+/// <summary>
+/// The function libraries, which are part of the replicated state. Every FCALL re-executes the top-level code that its
+/// function needs, so that library variables carry no state between calls and cannot make replicas diverge.
+/// </summary>
+internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPart
+{
+    // Estimated overhead per library or function: the name string, the object and the dictionary entry.
+    private const int EntryBytes = 200;
+
+    // Shared code is compiled into every part that uses it, so a library's cached parts are limited to this multiple of
+    // its source size.
+    private const int PartsByCode = 4;
+    private const int LeastPartBytes = 1 << 20;
+
+    private readonly SortedDictionary<string, FunctionLibrary> _libraries = new(StringComparer.Ordinal);
+    // Function names are case-insensitive, as in Redis.
+    private readonly ConcurrentDictionary<string, (FunctionLibrary Library, RegisteredFunction Function)> _functions =
+        new(StringComparer.OrdinalIgnoreCase);
+    private long _bytes;
+    private int _count;
+
+    public IReadOnlyCollection<FunctionLibrary> All => _libraries.Values;
+
+    /// <summary>The number of registered functions. Thread-safe.</summary>
+    public int FunctionCount => _functions.Count;
+
+    /// <summary>The number of libraries. Thread-safe.</summary>
+    public int Count => Volatile.Read(ref _count);
+
+    /// <summary>The estimated memory use of all libraries: source plus overhead. Thread-safe.</summary>
+    public long Bytes => Volatile.Read(ref _bytes);
+
+    /// <summary>Finds a function and its library by function name. Thread-safe.</summary>
+    public (FunctionLibrary Library, RegisteredFunction Function)? Find(ReadOnlySpan<byte> function) =>
+        _functions.TryGetValue(Encoding.Latin1.GetString(function), out (FunctionLibrary, RegisteredFunction) found)
+            ? found : null;
+
+    /// <summary>Finds the library whose source equals <paramref name="code"/>.</summary>
+    public FunctionLibrary? Find(byte[] code) =>
+        _libraries.Values.FirstOrDefault(library => library.Code.AsSpan().SequenceEqual(code));
+
+    /// <summary>Returns the compiled part of the library that a function needs, compiling it on first use.</summary>
+    public int PartFor(FunctionLibrary library, string function)
+    {
+        if (library.Parts.TryGetValue(function, out int part))
+            return part;
+
+        part = library.Compiled;
+        if (LibraryPart.Of(Encoding.Latin1.GetString(library.Code.AsSpan(library.CodeStart)), function) is { } code)
+        {
+            if (library.PartBytes > Math.Max(LeastPartBytes, PartsByCode * (long)library.Code.Length))
+                ReleaseParts(library);
+            part = engine().CompileLibrary(Encoding.Latin1.GetBytes(code), out _) ?? part;
+            library.PartBytes += code.Count(static letter => letter > ' ');
+        }
+
+        library.Parts[function] = part;
+        return part;
+    }
+
+    /// <summary>Loads a library from source that includes the shebang line. Returns null on error.</summary>
+    public FunctionLibrary? Load(byte[] code, bool replaces, out string error) => Load(code, replaces, out error, out _);
+
+    /// <summary>Loads a library, and reports a conflict with another library. Returns null on error.</summary>
+    /// <param name="code">The source, including the shebang line.</param>
+    /// <param name="replaces">Whether to replace an existing library of the same name.</param>
+    /// <param name="error">The error reply, if loading failed.</param>
+    /// <param name="rival">The library that already defines one of the functions, if that caused the failure.</param>
+    public FunctionLibrary? Load(byte[] code, bool replaces, out string error, out string? rival) =>
+        Load(code, replaces, isRequested: true, out error, out rival);
+
+    private FunctionLibrary? Load(byte[] code, bool replaces, bool isRequested, out string error, out string? rival)
+    {
+        rival = null;
+        if (!LibraryHeader.TryRead(code, out string name, out int codeStart, out error))
+            return null;
+        _libraries.TryGetValue(name, out FunctionLibrary? old);
+        if (old is not null && !replaces)
+        {
+            error = $"ERR Library '{name}' already exists";
+            return null;
+        }
+
+        if (Build(name, code, codeStart, isRequested, out error) is not { } library)
+            return null;
+        if (library.Functions.FirstOrDefault(
+            function => _functions.TryGetValue(function.Name, out (FunctionLibrary Library, RegisteredFunction) other)
+                && other.Library != old) is { } taken)
+        {
+            error = $"ERR Function {taken.Name} already exists";
+            rival = _functions[taken.Name].Library.Name;
+            engine().Release(library.Compiled);
+            return null;
+        }
+
+        if (old is not null)
+            Delete(name);
+        Add(library);
+        return library;
+    }
+
+    public bool Delete(string name)
+    {
+        if (!_libraries.Remove(name, out FunctionLibrary? library))
+            return false;
+        foreach (RegisteredFunction function in library.Functions)
+            _functions.TryRemove(function.Name, out _);
+        Release(library);
+        Note(library, -1);
+        return true;
+    }
+
+    public void Clear()
+    {
+        foreach (FunctionLibrary library in _libraries.Values)
+            Release(library);
+        _libraries.Clear();
+        _functions.Clear();
+        Volatile.Write(ref _count, 0);
+        Volatile.Write(ref _bytes, 0);
+    }
+
+    /// <summary>Loads the libraries atomically: on error, the previous libraries are restored.</summary>
+    public bool TryRestore(List<byte[]> codes, bool flushes, bool replaces, out string error)
+    {
+        FunctionLibrary[] before = [.. All];
+        if (flushes)
+            Clear();
+        foreach (byte[] code in codes)
+        {
+            if (Load(code, replaces, out error) is not null)
+                continue;
+            error = error.Replace("'", "", StringComparison.Ordinal); // Redis omits the quotes in FUNCTION RESTORE
+            Clear();
+            foreach (FunctionLibrary library in before)
+                Load(library.Code, replaces: false, isRequested: false, out _, out _);
+            return false;
+        }
+
+        error = "";
+        return true;
+    }
+
+    public void Save(RdbExtras extras)
+    {
+        foreach (FunctionLibrary library in _libraries.Values)
+            extras.Functions.Add(library.Code);
+    }
+
+    public void Restore(RdbExtras extras)
+    {
+        Clear();
+        foreach (byte[] code in extras.Functions)
+        {
+            if (Load(code, replaces: false, isRequested: false, out string error, out _) is null)
+                throw new FormatException(error);
+        }
+    }
+
+    private void Release(FunctionLibrary library)
+    {
+        ReleaseParts(library);
+        engine().Release(library.Compiled);
+    }
+
+    private void ReleaseParts(FunctionLibrary library)
+    {
+        foreach (int part in library.Parts.Values)
+        {
+            if (part != library.Compiled)
+                engine().Release(part);
+        }
+
+        library.Parts.Clear();
+        library.PartBytes = 0;
+    }
+
+    private void Note(FunctionLibrary library, int sign)
+    {
+        Volatile.Write(ref _count, _count + sign);
+        Volatile.Write(ref _bytes,
+            _bytes + sign * (library.Code.Length + (1L + library.Functions.Count) * EntryBytes));
+    }
+
+    private void Add(FunctionLibrary library)
+    {
+        Note(library, 1);
+        _libraries.Add(library.Name, library);
+        foreach (RegisteredFunction function in library.Functions)
+            _functions[function.Name] = (library, function);
+    }
+
+    private FunctionLibrary? Build(string name, byte[] code, int codeStart, bool isRequested, out string error)
+    {
+        if (engine().CompileLibrary(code.AsSpan(codeStart), out error) is not { } compiled)
+        {
+            error = $"ERR Error compiling function: {error}";
+            return null;
+        }
+
+        IReadOnlyList<RegisteredFunction>? functions = engine().LoadLibrary(compiled, isRequested, out error);
+        if (functions is { Count: > 0 })
+            return new FunctionLibrary(name, code, codeStart, compiled, functions);
+        error = functions is null ? $"ERR Error registering functions: {error}" : "ERR No functions registered";
+        engine().Release(compiled);
+        return null;
+    }
+}

@@ -1,0 +1,37 @@
+namespace Redis.Server.Engine.Scripting;
+
+/// <summary>The services that a long-running script needs from its node. Called on the apply thread.</summary>
+internal interface IScriptHost
+{
+    /// <summary>busy-reply-threshold in milliseconds.</summary>
+    long BusyThreshold { get; }
+
+    /// <summary>A monotonic clock. It only decides when other clients get BUSY, never what a script does.</summary>
+    long Milliseconds { get; }
+
+    /// <summary>Whether this node is the leader. Only the leader can kill a replicated script.</summary>
+    bool Leads { get; }
+
+    /// <summary>Blocks until the log decides whether the paused script may continue.</summary>
+    /// <param name="entry">The index of the log entry that runs the script.</param>
+    /// <param name="number">The sequence number of this decision within the entry.</param>
+    ScriptVerdict AskVerdict(long entry, int number);
+
+    /// <summary>
+    /// Blocks until the log supplies the leader's reply to a node-local command, so that the script sees the same reply
+    /// on every replica.
+    /// </summary>
+    /// <param name="entry">The index of the log entry that runs the script.</param>
+    /// <param name="number">The sequence number of this decision within the entry.</param>
+    /// <param name="own">This node's reply, which is proposed if the node is the leader.</param>
+    /// <returns>The leader's reply, or null if the script has been abandoned.</returns>
+    byte[]? AskReply(long entry, int number, byte[] own);
+
+    /// <summary>
+    /// Serves other clients while the script runs. <paramref name="isFirst"/> is true on the first call for a script.
+    /// </summary>
+    void ServeOthers(bool isFirst);
+
+    /// <summary>Returns the name and arguments of the command that started the script.</summary>
+    IReadOnlyList<byte[]> CommandWords();
+}

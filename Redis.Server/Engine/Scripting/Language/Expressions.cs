@@ -1,0 +1,379 @@
+namespace Redis.Server.Engine.Scripting.Language;
+
+/// <summary>
+/// Translates Lua 5.1 expressions to Lua 5.4. Number literals and the result of '#' become floats, because Lua 5.1 has
+/// no integers. Operands of '..' are wrapped in a function that formats numbers as Lua 5.1 does. The operators '%' and
+/// '^' become function calls, and names that Lua 5.4 reserves are renamed.
+/// </summary>
+internal sealed class Expressions(TokenReader tokens, Translator statements, bool isPortable)
+{
+    private const int UnaryPriority = 8;
+
+    private static readonly Dictionary<string, (int Left, int Right)> Priorities = new()
+    {
+        ["+"] = (6, 6),
+        ["-"] = (6, 6),
+        ["*"] = (7, 7),
+        ["/"] = (7, 7),
+        ["%"] = (7, 7),
+        ["^"] = (10, 9),
+        [".."] = (5, 4),
+        ["~="] = (3, 3),
+        ["=="] = (3, 3),
+        ["<"] = (3, 3),
+        ["<="] = (3, 3),
+        [">"] = (3, 3),
+        [">="] = (3, 3),
+        ["and"] = (2, 2),
+        ["or"] = (1, 1),
+    };
+
+    public TokenReader Tokens => tokens;
+
+    public Emitter Output { get; } = new();
+
+    /// <summary>The scope of the function being translated.</summary>
+    public FunctionScope Scope { get; set; } = new(null, isVariadic: true);
+
+    /// <summary>Translates one expression.</summary>
+    public LuaOperand Parse() => Parse(0);
+
+    /// <summary>Translates a comma-separated list of expressions.</summary>
+    public void ParseList()
+    {
+        Parse();
+        while (tokens.Current.Is(","))
+        {
+            Copy();
+            Parse();
+        }
+    }
+
+    /// <summary>Translates a bound or step of a numeric 'for', where Lua 5.1 also accepts strings.</summary>
+    public void ParseBound(bool isStep = false)
+    {
+        int start = Output.PositionOn(tokens.Current.Line);
+        LuaOperand bound = Parse();
+        if (bound.Kind == OperandKind.Number && !isStep)
+            return;
+        Output.InsertAt(start, Translator.BoundFunction + "(");
+        Output.Append(isStep ? ",true)" : ")");
+    }
+
+    /// <summary>Translates a name or parenthesized expression, with any field accesses and calls that follow.</summary>
+    public LuaOperand ParsePrimary()
+    {
+        int start = Output.PositionOn(tokens.Current.Line);
+        int line = tokens.Current.Line;
+        LuaOperand operand;
+        if (tokens.Current.Kind == TokenKind.Name)
+        {
+            bool isFunction = Scope.IsFunction(tokens.Current.Text);
+            operand = new LuaOperand(OperandKind.Name, start, NameOperand(), isFunction);
+        }
+        else if (tokens.Current.Is("("))
+        {
+            Copy();
+            Parse();
+            TakeClosing(")", "(", line);
+            operand = new LuaOperand(OperandKind.Other, start);
+        }
+        else
+        {
+            throw tokens.Error("unexpected symbol");
+        }
+
+        while (TryParseSuffix(start, ref operand))
+        {
+        }
+
+        return operand;
+    }
+
+    public void Copy()
+    {
+        Output.Write(tokens.Current.Text, tokens.Current.Line);
+        tokens.Advance();
+    }
+
+    /// <summary>Copies a name to the output, renaming it if it is reserved. Returns the original name.</summary>
+    public string CopyName()
+    {
+        if (tokens.Current.Kind != TokenKind.Name)
+            throw tokens.Error("'<name>' expected");
+        string name = tokens.Current.Text;
+        Output.Write(Rename(name), tokens.Current.Line);
+        tokens.Advance();
+        return name;
+    }
+
+    public void Take(string symbol)
+    {
+        if (!tokens.Current.Is(symbol))
+            throw tokens.Expected(symbol);
+        Copy();
+    }
+
+    public void TakeClosing(string closing, string opening, int line)
+    {
+        if (!tokens.Current.Is(closing) && line != tokens.Current.Line)
+            throw tokens.Error($"'{closing}' expected (to close '{opening}' at line {line})");
+        Take(closing);
+    }
+
+    private static string Rename(string name) =>
+        name == "goto" ? Translator.OwnPrefix + "goto" : name.StartsWith(Translator.OwnPrefix, StringComparison.Ordinal)
+            ? name + "_" : name;
+
+    private string NameOperand()
+    {
+        string name = tokens.Current.Text;
+        string kind = Scope.Describe(name);
+        if (name == "arg" && kind == "global" && Scope is { IsVariadic: true, Outer: not null })
+        {
+            Scope.UsesArg = true;
+            kind = "local";
+        }
+
+        CopyName();
+        return $"{kind} '{name}'";
+    }
+
+    private LuaOperand Parse(int limit)
+    {
+        tokens.Enter();
+        int start = Output.PositionOn(tokens.Current.Line);
+        LuaOperand left = ParseUnary(start);
+        while (tokens.Current.Kind == TokenKind.Symbol
+            && Priorities.TryGetValue(tokens.Current.Text, out (int Left, int Right) priority) && priority.Left > limit)
+        {
+            bool isConcat = tokens.Current.Is("..");
+            if (tokens.Current.Is("%") || (isPortable && tokens.Current.Is("^")))
+            {
+                ParseOperatorAsCall(left, priority.Right);
+                left = new LuaOperand(OperandKind.Other, start);
+                continue;
+            }
+
+            if (isConcat)
+                ConvertForConcat(left);
+            Copy();
+            LuaOperand right = Parse(priority.Right);
+            if (isConcat)
+                ConvertForConcat(right);
+            left = new LuaOperand(isConcat ? OperandKind.Concat : OperandKind.Other, start);
+        }
+
+        tokens.Leave();
+        return left;
+    }
+
+    private LuaOperand ParseUnary(int start)
+    {
+        if (tokens.Current.Is("#"))
+        {
+            Output.Append(" (");
+            Copy();
+            Parse(UnaryPriority);
+            Output.Append("+0.0)");
+            return new LuaOperand(OperandKind.Number, start);
+        }
+
+        if (!tokens.Current.Is("-") && !tokens.Current.Is("not"))
+            return ParseSimple(start);
+        Copy();
+        LuaOperand operand = Parse(UnaryPriority);
+        return new LuaOperand(operand.Kind == OperandKind.Number ? OperandKind.Number : OperandKind.Other, start);
+    }
+
+    private LuaOperand ParseSimple(int start)
+    {
+        LuaToken token = tokens.Current;
+        switch (token.Kind)
+        {
+            case TokenKind.Number:
+                Output.Write(Emitter.Float(token.Number), token.Line);
+                tokens.Advance();
+                return new LuaOperand(OperandKind.Number, start);
+            case TokenKind.String:
+                CopyString();
+                return new LuaOperand(OperandKind.String, start);
+            case TokenKind.Symbol when token.Text is "nil" or "true" or "false":
+                Copy();
+                return new LuaOperand(OperandKind.Other, start);
+            case TokenKind.Symbol when token.Text == "...":
+                if (!Scope.IsVariadic)
+                    throw tokens.Error("cannot use '...' outside a vararg function");
+                Scope.UsesDots = true;
+                Copy();
+                return new LuaOperand(OperandKind.Other, start);
+            case TokenKind.Symbol when token.Text == "{":
+                ParseTable();
+                return new LuaOperand(OperandKind.Other, start);
+            case TokenKind.Symbol when token.Text == "function":
+                Copy();
+                statements.FunctionBody(hasSelf: false, token.Line);
+                return new LuaOperand(OperandKind.Other, start);
+            default:
+                return ParsePrimary();
+        }
+    }
+
+    private void CopyString()
+    {
+        Output.Write(Emitter.Quote(tokens.Current.Value), tokens.Current.Line);
+        tokens.Advance();
+    }
+
+    private void ParseTable()
+    {
+        int line = tokens.Current.Line;
+        Copy();
+        while (!tokens.Current.Is("}"))
+        {
+            if (tokens.Current.Is("["))
+            {
+                ParseIndex();
+                Take("=");
+            }
+            else if (tokens.Current.Kind == TokenKind.Name && tokens.PeekNext().Is("="))
+            {
+                CopyFieldKey();
+                Copy();
+            }
+
+            Parse();
+            if (!tokens.Current.Is(",") && !tokens.Current.Is(";"))
+                break;
+            Copy();
+        }
+
+        TakeClosing("}", "{", line);
+    }
+
+    private void CopyFieldKey()
+    {
+        LuaToken name = tokens.Current;
+        Output.Write(name.Text == "goto" ? "[\"goto\"]" : name.Text, name.Line);
+        tokens.Advance();
+    }
+
+    /// <summary>Translates an index in square brackets.</summary>
+    private LuaOperand ParseIndex()
+    {
+        Copy();
+        LuaToken token = tokens.Current;
+        LuaOperand key;
+        bool isPlainInteger = token.Kind == TokenKind.Number && tokens.PeekNext().Is("]")
+            && Math.Floor(token.Number) == token.Number && Math.Abs(token.Number) < 1L << 53;
+        if (isPlainInteger)
+        {
+            // The keys 1 and 1.0 are equivalent, and the integer lookup is faster.
+            Output.Write(((long)token.Number).ToString(System.Globalization.CultureInfo.InvariantCulture), token.Line);
+            tokens.Advance();
+            key = new LuaOperand(OperandKind.Number, Output.Position);
+        }
+        else
+        {
+            key = Parse() with { Name = token.Kind == TokenKind.String ? token.Value : "" };
+        }
+
+        Take("]");
+        return key;
+    }
+
+    private bool TryParseSuffix(int start, ref LuaOperand operand)
+    {
+        LuaToken token = tokens.Current;
+        if (token.Kind == TokenKind.String || token.Is("{") || token.Is("("))
+        {
+            ParseArguments();
+            operand = new LuaOperand(OperandKind.Call, start,
+                IsSourceFunction: operand.Kind == OperandKind.Name && operand.IsSourceFunction);
+            return true;
+        }
+
+        if (token.Is("["))
+        {
+            LuaOperand key = ParseIndex();
+            string name = key.Kind == OperandKind.String ? key.Name : "?";
+            operand = new LuaOperand(OperandKind.Field, start, $"field '{name}'");
+            return true;
+        }
+
+        if (token.Is("."))
+        {
+            string name = ParseField();
+            operand = new LuaOperand(OperandKind.Field, start, $"field '{name}'");
+            return true;
+        }
+
+        if (!token.Is(":"))
+            return false;
+        Copy();
+        CopyName();
+        ParseArguments();
+        operand = new LuaOperand(OperandKind.Call, start);
+        return true;
+    }
+
+    private string ParseField()
+    {
+        int line = tokens.Current.Line;
+        tokens.Advance();
+        LuaToken name = tokens.Current;
+        if (name.Kind != TokenKind.Name)
+            throw tokens.Error("'<name>' expected");
+        Output.Write(name.Text == "goto" ? "[\"goto\"]" : "." + name.Text, Math.Max(line, name.Line));
+        tokens.Advance();
+        return name.Text;
+    }
+
+    private void ParseArguments()
+    {
+        LuaToken token = tokens.Current;
+        if (token.Kind == TokenKind.String)
+        {
+            CopyString();
+            return;
+        }
+
+        if (token.Is("{"))
+        {
+            ParseTable();
+            return;
+        }
+
+        if (!token.Is("("))
+            throw tokens.Error("function arguments expected");
+        if (token.Line != tokens.LastLine)
+            throw tokens.Error("ambiguous syntax (function call x new statement)");
+        Copy();
+        if (!tokens.Current.Is(")"))
+            ParseList();
+        TakeClosing(")", "(", token.Line);
+    }
+
+    /// <summary>
+    /// Translates '%' (whose rounding differs in Lua 5.4) or '^', and its right operand, to a function call. The
+    /// operand names are passed for error messages; as trailing arguments they also truncate the right operand to one
+    /// value. The call is parenthesized to prevent a tail call, which would lose the source location.
+    /// </summary>
+    private void ParseOperatorAsCall(in LuaOperand left, int limit)
+    {
+        string function = tokens.Current.Is("%") ? Translator.ModuloFunction : Translator.PowerFunction;
+        Output.InsertAt(left.Start, $"({function}(");
+        Output.Write(",", tokens.Current.Line);
+        tokens.Advance();
+        LuaOperand right = Parse(limit);
+        Output.Append($",{Emitter.Quote(left.Name)},{Emitter.Quote(right.Name)}))");
+    }
+
+    private void ConvertForConcat(in LuaOperand operand)
+    {
+        if (operand.Kind is OperandKind.String or OperandKind.Concat)
+            return;
+        Output.InsertAt(operand.Start, Translator.ConcatFunction + "(");
+        Output.Append(operand.Name.Length > 0 ? $",{Emitter.Quote(operand.Name)})" : ")");
+    }
+}

@@ -1,0 +1,57 @@
+namespace Redis.Server.Engine.Scripting.Language;
+
+/// <summary>Tracks the locals visible in a function, so that errors can name a local, upvalue or global.</summary>
+internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
+{
+    private readonly List<string> _locals = [];
+    private readonly HashSet<string> _functions = [];
+
+    public FunctionScope? Outer => outer;
+
+    /// <summary>Whether the function has a '...' parameter.</summary>
+    public bool IsVariadic => isVariadic;
+
+    /// <summary>Whether the body uses '...', in which case Lua 5.1 does not create the implicit 'arg' table.</summary>
+    public bool UsesDots { get; set; }
+
+    /// <summary>Whether the body refers to the implicit 'arg' table of Lua 5.1.</summary>
+    public bool UsesArg { get; set; }
+
+    /// <summary>The loop nesting depth at the current position.</summary>
+    public int Loops { get; set; }
+
+    /// <summary>Opens a block and returns the mark to pass to <see cref="CloseBlock"/>.</summary>
+    public int OpenBlock() => _locals.Count;
+
+    public void CloseBlock(int mark) => _locals.RemoveRange(mark, _locals.Count - mark);
+
+    public void Declare(string name)
+    {
+        _locals.Add(name);
+        _functions.Remove(name);
+    }
+
+    /// <summary>Declares a local defined by 'local function'.</summary>
+    public void DeclareFunction(string name)
+    {
+        Declare(name);
+        _functions.Add(name);
+    }
+
+    /// <summary>Whether <paramref name="name"/> is known to be a function that the script defines.</summary>
+    public bool IsFunction(string name) => _functions.Contains(name) || (outer?.IsFunction(name) ?? false);
+
+    /// <summary>Classifies <paramref name="name"/> as "local", "upvalue" or "global" for error messages.</summary>
+    public string Describe(string name)
+    {
+        if (_locals.Contains(name))
+            return "local";
+        for (FunctionScope? scope = outer; scope != null; scope = scope.Outer)
+        {
+            if (scope._locals.Contains(name))
+                return "upvalue";
+        }
+
+        return "global";
+    }
+}

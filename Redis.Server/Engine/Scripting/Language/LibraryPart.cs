@@ -1,0 +1,270 @@
+namespace Redis.Server.Engine.Scripting.Language;
+
+/// <summary>
+/// Reduces a library to the top-level code that one function needs. Every FCALL re-executes the library's top-level
+/// code, so that library variables cannot make replicas diverge; this class makes that cheaper. It removes only
+/// statements that define something the function does not use or that register another function. All other statements
+/// remain, so the function sees the same state as if the whole library had run.
+/// </summary>
+internal sealed class LibraryPart
+{
+    private static readonly HashSet<string> Beginnings =
+        ["local", "if", "while", "do", "for", "repeat", "function", "return", "break"];
+
+    private readonly string _source;
+    private readonly List<LuaToken> _tokens = [];
+    private readonly List<int> _ends = []; // the offset just past each token
+    private readonly Dictionary<int, int> _closings = []; // opening token index to closing token index
+    private readonly List<Statement> _statements = [];
+
+    private LibraryPart(string source)
+    {
+        _source = source;
+        Lexer lexer = new(source, "");
+        for (LuaToken token = lexer.Next(); token.Kind != TokenKind.End; token = lexer.Next())
+        {
+            _tokens.Add(token);
+            _ends.Add(lexer.Position);
+        }
+    }
+
+    /// <summary>
+    /// Returns the source with unneeded statements replaced by spaces, which preserves line numbers. Returns null if
+    /// nothing can be removed.
+    /// </summary>
+    /// <param name="source">The source of a loaded library, without the shebang line, decoded as Latin-1.</param>
+    /// <param name="function">The name of the function to keep.</param>
+    public static string? Of(string source, string function)
+    {
+        LibraryPart part = new(source);
+        part.Divide();
+        return part.HidesLibrary() ? null : part.Without(part.Unneeded(function));
+    }
+
+    /// <summary>Splits the source into top-level statements, and pairs opening and closing tokens.</summary>
+    private void Divide()
+    {
+        Stack<int> open = new();
+        int start = 0;
+        for (int i = 0; i < _tokens.Count; i++)
+        {
+            LuaToken token = _tokens[i];
+            if (open.Count == 0 && i > start && EndsOperand(i - 1)
+                && (token.Kind == TokenKind.Name || (token.Kind == TokenKind.Symbol && Beginnings.Contains(token.Text))))
+            {
+                _statements.Add(Classify(start, i));
+                start = i;
+            }
+
+            if (token.Kind != TokenKind.Symbol)
+                continue;
+            switch (token.Text)
+            {
+                case "do" when open.TryPeek(out int loop) && _tokens[loop].Text is "while" or "for":
+                    open.Pop(); // "do" replaces the loop keyword as the token that "end" closes
+                    open.Push(i);
+                    break;
+                case "(" or "{" or "[" or "function" or "if" or "while" or "for" or "repeat" or "do":
+                    open.Push(i);
+                    break;
+                case ")" or "}" or "]" or "end" or "until":
+                    _closings[open.Pop()] = i;
+                    break;
+            }
+        }
+
+        if (start < _tokens.Count)
+            _statements.Add(Classify(start, _tokens.Count));
+    }
+
+    private Statement Classify(int start, int end)
+    {
+        int last = end - 1;
+        while (last > start && Is(last, ";"))
+            last--;
+        return new Statement(start, end, DefinedBy(start, last), RegisteredBy(start, last));
+    }
+
+    /// <summary>
+    /// Returns the variable that the statement assigns, directly or in one field, if the statement has no other effect.
+    /// Otherwise returns null.
+    /// </summary>
+    private string? DefinedBy(int first, int last)
+    {
+        if (Is(first, "local") && Is(first + 1, "function"))
+            return ClosesAt(first + 1, last) ? _tokens[first + 2].Text : null;
+        if (Is(first, "local"))
+        {
+            return last == first + 1 || (Is(first + 2, "=") && IsNew(first + 3, last)) ? _tokens[first + 1].Text : null;
+        }
+
+        if (Is(first, "function"))
+        {
+            bool isPlain = Is(first + 2, "(") || Is(first + 4, "(");
+            return isPlain && ClosesAt(first, last) ? _tokens[first + 1].Text : null;
+        }
+
+        bool isDefinition = (Is(first + 1, "=") && IsNew(first + 2, last))
+            || (Is(first + 1, ".") && Is(first + 3, "=") && IsPlain(first + 4, last));
+        return isDefinition ? _tokens[first].Text : null;
+    }
+
+    /// <summary>
+    /// Returns the name of the function that the statement registers, or null if it may do anything else.
+    /// </summary>
+    private string? RegisteredBy(int first, int last)
+    {
+        if (last < first + 4 || !IsLibrary(first) || !Is(first + 1, ".") || _tokens[first + 2].Text != "register_function")
+            return null;
+        int at = first + 3;
+        if (Is(at, "(") && ClosesAt(at, last))
+        {
+            at++;
+            last--;
+            if (_tokens[at].Kind == TokenKind.String)
+                return Is(at + 1, ",") && IsPlain(at + 2, last) ? _tokens[at].Value : null;
+        }
+
+        return Is(at, "{") && ClosesAt(at, last) && IsPlain(at, last) ? NameIn(at, last) : null;
+    }
+
+    /// <summary>Returns the "function_name" field of a table constructor if it is a single string literal.</summary>
+    private string? NameIn(int first, int last)
+    {
+        string? name = null;
+        for (int i = first + 1; i < last; i++)
+        {
+            if (Is(i, "["))
+                return null; // a computed key could be "function_name"
+            if (_tokens[i] is { Kind: TokenKind.Name, Text: "function_name" } && Is(i + 1, "="))
+            {
+                if (name is not null || _tokens[i + 2].Kind != TokenKind.String
+                    || !(Is(i + 3, ",") || Is(i + 3, ";") || Is(i + 3, "}")))
+                {
+                    return null;
+                }
+
+                name = _tokens[i + 2].Value;
+            }
+
+            i = _closings.GetValueOrDefault(i, i);
+        }
+
+        return name;
+    }
+
+    /// <summary>Whether the expression yields a constant or a new object, which no other variable can alias.</summary>
+    private bool IsNew(int first, int last)
+    {
+        if (Is(first, "function"))
+            return ClosesAt(first, last);
+        if (!IsPlain(first, last))
+            return false;
+        if (Is(first, "{") && ClosesAt(first, last))
+            return true;
+        for (int i = first; i <= last; i++)
+        {
+            if (_tokens[i].Kind == TokenKind.Name || Is(i, "{"))
+                return false;
+        }
+
+        return true;
+    }
+
+    /// <summary>Whether the expression contains no function call.</summary>
+    private bool IsPlain(int first, int last)
+    {
+        for (int i = first; i <= last; i++)
+        {
+            if (Is(i, "function"))
+            {
+                i = _closings[i];
+                continue;
+            }
+
+            bool mayCall = Is(i, "(") || Is(i, "{") || _tokens[i].Kind == TokenKind.String;
+            if (Is(i, ":") || (mayCall && i > first && EndsOperand(i - 1)))
+                return false;
+        }
+
+        return first <= last;
+    }
+
+    /// <summary>Whether a top-level variable shadows "redis" or "server", which defeats the analysis.</summary>
+    private bool HidesLibrary()
+    {
+        foreach (Statement statement in _statements)
+        {
+            if (statement.Defines is "redis" or "server")
+                return true;
+            if (!Is(statement.Start, "local") || Is(statement.Start + 1, "function"))
+                continue;
+            for (int i = statement.Start + 1; i < statement.End && !Is(i, "="); i++)
+            {
+                if (IsLibrary(i))
+                    return true;
+            }
+        }
+
+        return false;
+    }
+
+    private List<Statement> Unneeded(string function)
+    {
+        ILookup<string?, Statement> definitions =
+            _statements.Where(statement => statement.Defines is not null).ToLookup(statement => statement.Defines);
+        Stack<Statement> kept = new(_statements.Where(statement =>
+            statement.Registers is { } name ? name == function : statement.Defines is null));
+        HashSet<string> needed = [];
+        while (kept.TryPop(out Statement statement))
+        {
+            for (int i = statement.Start; i < statement.End; i++)
+            {
+                if (_tokens[i].Kind != TokenKind.Name || !needed.Add(_tokens[i].Text))
+                    continue;
+                foreach (Statement definition in definitions[_tokens[i].Text])
+                    kept.Push(definition);
+            }
+        }
+
+        return
+        [
+            .. _statements.Where(statement => statement.Registers is { } name ? name != function
+                : statement.Defines is { } variable && !needed.Contains(variable)),
+        ];
+    }
+
+    private string? Without(List<Statement> statements)
+    {
+        if (statements.Count == 0)
+            return null;
+
+        char[] part = _source.ToCharArray();
+        foreach (Statement statement in statements)
+        {
+            for (int i = statement.Start > 0 ? _ends[statement.Start - 1] : 0; i < _ends[statement.End - 1]; i++)
+            {
+                if (part[i] is not ('\n' or '\r'))
+                    part[i] = ' ';
+            }
+        }
+
+        return new string(part);
+    }
+
+    private bool Is(int token, string symbol) => token < _tokens.Count && _tokens[token].Is(symbol);
+
+    private bool IsLibrary(int token) => _tokens[token] is { Kind: TokenKind.Name, Text: "redis" or "server" };
+
+    private bool ClosesAt(int opening, int closing) => _closings.GetValueOrDefault(opening, -1) == closing;
+
+    private bool EndsOperand(int token) => _tokens[token].Kind != TokenKind.Symbol
+        || _tokens[token].Text is ")" or "}" or "]" or "end" or "nil" or "true" or "false" or "..." or ";" or "break";
+
+    /// <summary>A top-level statement.</summary>
+    /// <param name="Start">The index of its first token.</param>
+    /// <param name="End">The index just past its last token.</param>
+    /// <param name="Defines">The variable that it defines, or null if it may have other effects.</param>
+    /// <param name="Registers">The function that it registers, if that is its only effect.</param>
+    private readonly record struct Statement(int Start, int End, string? Defines, string? Registers);
+}

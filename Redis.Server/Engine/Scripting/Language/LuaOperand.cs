@@ -1,0 +1,23 @@
+namespace Redis.Server.Engine.Scripting.Language;
+
+/// <summary>The kinds of expression that the translation and error messages distinguish.</summary>
+internal enum OperandKind
+{
+    Other,
+    Number,
+    String,
+    Name,
+    Field,
+    Call,
+    Concat,
+}
+
+/// <summary>A parsed expression.</summary>
+/// <param name="Kind">The kind of expression.</param>
+/// <param name="Start">The position of its text in the output.</param>
+/// <param name="Name">Its description in Lua 5.1 error messages, such as "local 'x'", or empty.</param>
+/// <param name="IsSourceFunction">Whether it is a function that the script defines, or a call to one.</param>
+internal readonly record struct LuaOperand(OperandKind Kind, int Start, string Name = "", bool IsSourceFunction = false)
+{
+    public bool IsAssignable => Kind is OperandKind.Name or OperandKind.Field;
+}

@@ -1,0 +1,355 @@
+namespace Redis.Server.Engine.Scripting.Language;
+
+/// <summary>
+/// Translates Lua 5.1, the language of Redis scripts, to Lua 5.4, which this server runs. Syntax errors are reported as
+/// in Lua 5.1. This class handles statements; <see cref="Expressions"/> handles expressions and lists the changes.
+/// </summary>
+internal sealed class Translator
+{
+    /// <summary>
+    /// The prefix of generated names. Script names with this prefix get a trailing underscore to avoid collisions.
+    /// </summary>
+    public const string OwnPrefix = "_ENV";
+
+    /// <summary>The helper that formats a numeric operand of '..' as Lua 5.1 does.</summary>
+    public const string ConcatFunction = OwnPrefix + "c";
+
+    /// <summary>The helper that converts a string bound of a numeric 'for' to a number.</summary>
+    public const string BoundFunction = OwnPrefix + "n";
+
+    /// <summary>The helper that computes '%' as Lua 5.1 does.</summary>
+    public const string ModuloFunction = OwnPrefix + "m";
+
+    /// <summary>The helper that computes '^' without the platform's C library.</summary>
+    public const string PowerFunction = OwnPrefix + "p";
+
+    /// <summary>The identity helper, which is wrapped around a call to prevent a tail call.</summary>
+    public const string ReturnFunction = OwnPrefix + "r";
+
+    private const string ArgTable = $"local arg={OwnPrefix}a(...);";
+
+    private readonly Expressions _expressions;
+
+    private Translator(string source, string chunk, bool isPortable) =>
+        _expressions = new Expressions(new TokenReader(new Lexer(source, chunk)), this, isPortable);
+
+    private TokenReader Tokens => _expressions.Tokens;
+
+    private Emitter Output => _expressions.Output;
+
+    private FunctionScope Scope => _expressions.Scope;
+
+    /// <summary>
+    /// Translates a script to a Lua 5.4 chunk that takes the prelude's helpers as arguments and returns the script as a
+    /// function.
+    /// </summary>
+    /// <param name="source">The Lua 5.1 source, decoded as Latin-1.</param>
+    /// <param name="chunk">The chunk name for error messages.</param>
+    /// <param name="isPortable">Whether '^' calls <see cref="PowerFunction"/> instead of the C library.</param>
+    /// <exception cref="LuaSyntaxException">The source is not valid Lua 5.1.</exception>
+    public static string Translate(string source, string chunk, bool isPortable)
+    {
+        Translator translator = new(source, chunk, isPortable);
+        Emitter output = translator.Output;
+        output.Append($"local {ConcatFunction},{BoundFunction},{OwnPrefix}a,{ReturnFunction},{ModuloFunction}");
+        output.Append($"{(isPortable ? "," + PowerFunction : "")}=... return function(...)");
+        translator.Block(new FunctionScope(null, isVariadic: true));
+        if (translator.Tokens.Current.Kind != TokenKind.End)
+            throw translator.Tokens.Expected("<eof>");
+        output.Append("\nend");
+        return output.ToString();
+    }
+
+    /// <summary>Translates a function's parameter list and body.</summary>
+    public void FunctionBody(bool hasSelf, int line)
+    {
+        Tokens.Enter();
+        List<string> names = hasSelf ? ["self"] : [];
+        Take("(");
+        bool isVariadic = false;
+        while (!Tokens.Current.Is(")"))
+        {
+            if (Tokens.Current.Is("..."))
+            {
+                Copy();
+                isVariadic = true;
+                break;
+            }
+
+            if (Tokens.Current.Kind != TokenKind.Name)
+                throw Tokens.Error("<name> or '...' expected");
+            names.Add(CopyName());
+            if (!Tokens.Current.Is(","))
+                break;
+            Copy();
+            if (Tokens.Current.Is(")"))
+                throw Tokens.Error("<name> or '...' expected");
+        }
+
+        Take(")");
+        int bodyAt = Output.Position;
+        FunctionScope scope = new(Scope, isVariadic);
+        names.ForEach(scope.Declare);
+        Block(scope);
+        if (isVariadic && scope is { UsesArg: true, UsesDots: false })
+            Output.InsertAt(bodyAt, ArgTable);
+        TakeClosing("end", "function", line);
+        Tokens.Leave();
+    }
+
+    private void Block(FunctionScope scope)
+    {
+        FunctionScope outer = Scope;
+        _expressions.Scope = scope;
+        Statements();
+        _expressions.Scope = outer;
+    }
+
+    private void Block()
+    {
+        int mark = Scope.OpenBlock();
+        Statements();
+        Scope.CloseBlock(mark);
+    }
+
+    private void Loop()
+    {
+        Scope.Loops++;
+        Block();
+        Scope.Loops--;
+    }
+
+    private void Statements()
+    {
+        Tokens.Enter();
+        while (!IsBlockEnd(Tokens.Current))
+        {
+            bool isLast = Statement();
+            if (Tokens.Current.Is(";"))
+                Copy();
+            if (isLast)
+                break;
+        }
+
+        Tokens.Leave();
+    }
+
+    private static bool IsBlockEnd(in LuaToken token) =>
+        token.Kind == TokenKind.End || token.Is("else") || token.Is("elseif") || token.Is("end") || token.Is("until");
+
+    /// <summary>Translates one statement. Returns whether it must be the last in its block.</summary>
+    private bool Statement()
+    {
+        int line = Tokens.Current.Line;
+        switch (Tokens.Current.Kind == TokenKind.Symbol ? Tokens.Current.Text : "")
+        {
+            case "if":
+                If(line);
+                return false;
+            case "while":
+                Copy();
+                _expressions.Parse();
+                Take("do");
+                Loop();
+                TakeClosing("end", "while", line);
+                return false;
+            case "do":
+                Copy();
+                Block();
+                TakeClosing("end", "do", line);
+                return false;
+            case "for":
+                For(line);
+                return false;
+            case "repeat":
+                Repeat(line);
+                return false;
+            case "function":
+                Function(line);
+                return false;
+            case "local":
+                Local(line);
+                return false;
+            case "return":
+                Return();
+                return true;
+            case "break":
+                Copy();
+                return Scope.Loops > 0 ? true : throw Tokens.Error("no loop to break");
+            default:
+                ExpressionStatement();
+                return false;
+        }
+    }
+
+    private void If(int line)
+    {
+        Copy();
+        _expressions.Parse();
+        Take("then");
+        Block();
+        while (Tokens.Current.Is("elseif"))
+        {
+            Copy();
+            _expressions.Parse();
+            Take("then");
+            Block();
+        }
+
+        if (Tokens.Current.Is("else"))
+        {
+            Copy();
+            Block();
+        }
+
+        TakeClosing("end", "if", line);
+    }
+
+    private void For(int line)
+    {
+        Copy();
+        int mark = Scope.OpenBlock();
+        List<string> names = [CopyName()];
+        if (Tokens.Current.Is("="))
+        {
+            Copy();
+            _expressions.ParseBound();
+            Take(",");
+            _expressions.ParseBound();
+            if (Tokens.Current.Is(","))
+            {
+                Copy();
+                _expressions.ParseBound(isStep: true);
+            }
+        }
+        else if (Tokens.Current.Is(",") || Tokens.Current.Is("in"))
+        {
+            while (Tokens.Current.Is(","))
+            {
+                Copy();
+                names.Add(CopyName());
+            }
+
+            Take("in");
+            _expressions.ParseList();
+        }
+        else
+        {
+            throw Tokens.Error("'=' or 'in' expected");
+        }
+
+        Take("do");
+        names.ForEach(Scope.Declare);
+        Loop();
+        Scope.CloseBlock(mark);
+        TakeClosing("end", "for", line);
+    }
+
+    private void Repeat(int line)
+    {
+        Copy();
+        int mark = Scope.OpenBlock();
+        Scope.Loops++;
+        Statements();
+        Scope.Loops--;
+        TakeClosing("until", "repeat", line);
+        _expressions.Parse();
+        Scope.CloseBlock(mark);
+    }
+
+    private void Function(int line)
+    {
+        Copy();
+        CopyName();
+        bool hasSelf = false;
+        while (!hasSelf && (Tokens.Current.Is(".") || Tokens.Current.Is(":")))
+        {
+            hasSelf = Tokens.Current.Is(":");
+            Copy();
+            CopyName();
+        }
+
+        FunctionBody(hasSelf, line);
+    }
+
+    private void Local(int line)
+    {
+        Copy();
+        if (Tokens.Current.Is("function"))
+        {
+            Copy();
+            Scope.DeclareFunction(CopyName());
+            FunctionBody(hasSelf: false, line);
+            return;
+        }
+
+        List<string> names = [CopyName()];
+        while (Tokens.Current.Is(","))
+        {
+            Copy();
+            names.Add(CopyName());
+        }
+
+        if (Tokens.Current.Is("="))
+        {
+            Copy();
+            _expressions.ParseList();
+        }
+
+        names.ForEach(Scope.Declare);
+        Output.Append(";");
+    }
+
+    private void Return()
+    {
+        Copy();
+        if (IsBlockEnd(Tokens.Current) || Tokens.Current.Is(";"))
+            return;
+        int start = Output.PositionOn(Tokens.Current.Line);
+        LuaOperand first = _expressions.Parse();
+        if (Tokens.Current.Is(","))
+        {
+            Copy();
+            _expressions.ParseList();
+        }
+        else if (first.Kind == OperandKind.Call && !first.IsSourceFunction)
+        {
+            // The standard library is implemented in Lua here. A tail call into it would drop the script's frame, and
+            // error messages could not report the script's line.
+            Output.InsertAt(start, ReturnFunction + "(");
+            Output.Append(")");
+        }
+    }
+
+    private void ExpressionStatement()
+    {
+        LuaOperand first = _expressions.ParsePrimary();
+        if (first.Kind == OperandKind.Call)
+        {
+            Output.Append(";");
+            return;
+        }
+
+        if (!first.IsAssignable)
+            throw Tokens.Error("syntax error");
+        while (Tokens.Current.Is(","))
+        {
+            Copy();
+            if (!_expressions.ParsePrimary().IsAssignable)
+                throw Tokens.Error("syntax error");
+        }
+
+        Take("=");
+        _expressions.ParseList();
+        Output.Append(";");
+    }
+
+    private void Copy() => _expressions.Copy();
+
+    private string CopyName() => _expressions.CopyName();
+
+    private void Take(string symbol) => _expressions.Take(symbol);
+
+    private void TakeClosing(string closing, string opening, int line) =>
+        _expressions.TakeClosing(closing, opening, line);
+}

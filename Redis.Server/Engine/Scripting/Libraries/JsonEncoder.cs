@@ -1,0 +1,207 @@
+using System.Text;
+using Redis.Server.Engine.Scripting.Lua;
+
+namespace Redis.Server.Engine.Scripting.Libraries;
+
+/// <summary>Implements cjson.encode, compatible with Redis's lua-cjson 2.1.0.</summary>
+internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
+{
+    private readonly ResultText _output = new(machine);
+
+    public int Encode(LuaThread lua)
+    {
+        if (lua.Top != 1)
+            throw LuaErrorException.Argument(1, "encode", "expected 1 argument");
+        _output.Clear();
+        Append(lua, 0);
+        machine.Spend(lua, _output.Length / 16);
+        _output.MoveTo(lua);
+        return 1;
+    }
+
+    /// <summary>Encodes the value on top of the stack.</summary>
+    private void Append(LuaThread lua, int depth)
+    {
+        switch (lua.TypeOf(-1))
+        {
+            case LuaType.String:
+                AppendString(lua.Bytes(-1));
+                break;
+            case LuaType.Number:
+                AppendNumber(lua.Number(-1));
+                break;
+            case LuaType.Boolean:
+                _output.Write(lua.IsTrue(-1) ? "true"u8 : "false"u8);
+                break;
+            case LuaType.Table:
+                AppendTable(lua, depth + 1);
+                break;
+            case LuaType.Nil:
+                _output.Write("null"u8);
+                break;
+            case LuaType.LightUserData when lua.Pointer(-1) == 0:
+                _output.Write("null"u8);
+                break;
+            default:
+                throw Unsupported(lua.TypeName(-1), "type not supported");
+        }
+    }
+
+    private static LuaErrorException Unsupported(string type, string reason) =>
+        new($"Cannot serialise {type}: {reason}");
+
+    private void AppendTable(LuaThread lua, int depth)
+    {
+        if (depth > options.EncodeMaxDepth || !lua.TryReserve(3))
+            throw new LuaErrorException($"Cannot serialise, excessive nesting ({depth})");
+        LuaArguments.ChargeTable(machine, lua, _output.Length);
+        bool isMarked = options.KnowsMarkedArrays && IsMarkedAsArray(lua);
+        long length = isMarked ? lua.RawLength(-1) : ArrayLength(lua);
+        if (isMarked)
+            machine.CheckResult(length); // a sparse table's length can far exceed its element count
+
+        if (isMarked || length > 0)
+            AppendArray(lua, depth, length);
+        else
+            AppendObject(lua, depth);
+    }
+
+    /// <summary>
+    /// Whether the metatable of the table on top of the stack has __is_cjson_array, directly or through __index.
+    /// </summary>
+    private static bool IsMarkedAsArray(LuaThread lua)
+    {
+        const int LongestChain = 100;
+        int top = lua.Top;
+        bool isMarked = false;
+        bool hasTable = lua.TryPushMetatable(-1);
+        for (int i = 0; hasTable && i < LongestChain && lua.TryReserve(3); i++)
+        {
+            if (lua.GetField(-1, "__is_cjson_array"u8) != LuaType.Nil)
+            {
+                isMarked = lua.IsTrue(-1);
+                break;
+            }
+
+            hasTable = lua.TryPushMetatable(-2) && lua.GetField(-1, "__index"u8) == LuaType.Table;
+        }
+
+        lua.Top = top;
+        return isMarked;
+    }
+
+    /// <summary>
+    /// Returns the table's largest index, or -1 if it must be encoded as an object because a key is not a positive
+    /// integer. An excessively sparse array yields -1 or an error, depending on the settings.
+    /// </summary>
+    private long ArrayLength(LuaThread lua)
+    {
+        double max = 0;
+        long items = 0;
+        lua.PushNil();
+        while (lua.Next(-2))
+        {
+            double key = lua.TypeOf(-2) == LuaType.Number ? lua.Number(-2) : 0;
+            lua.Pop();
+            if (!(key >= 1) || key != Math.Floor(key))
+            {
+                lua.Pop();
+                return -1;
+            }
+
+            if (key > max)
+                max = key > int.MaxValue ? int.MinValue : key; // overflows as in C, which makes it an object
+            items++;
+        }
+
+        if (options.SparseRatio <= 0 || max <= items * (double)options.SparseRatio || max <= options.SparseSafe)
+            return (long)max;
+        return options.SparseConvert ? -1 : throw Unsupported("table", "excessively sparse array");
+    }
+
+    private void AppendArray(LuaThread lua, int depth, long length)
+    {
+        _output.Write("["u8);
+        for (long i = 1; i <= length; i++)
+        {
+            if (i > 1)
+                _output.Write(","u8);
+            lua.GetRaw(-1, i);
+            Append(lua, depth);
+            lua.Pop();
+        }
+
+        _output.Write("]"u8);
+    }
+
+    private void AppendObject(LuaThread lua, int depth)
+    {
+        _output.Write("{"u8);
+        bool isFirst = true;
+        lua.PushNil();
+        while (lua.Next(-2))
+        {
+            if (!isFirst)
+                _output.Write(","u8);
+            isFirst = false;
+            switch (lua.TypeOf(-2))
+            {
+                case LuaType.Number:
+                    _output.Write("\""u8);
+                    AppendNumber(lua.Number(-2));
+                    _output.Write("\""u8);
+                    break;
+                case LuaType.String:
+                    AppendString(lua.Bytes(-2));
+                    break;
+                default:
+                    throw Unsupported(lua.TypeName(-2), "table key must be a number or string");
+            }
+
+            _output.Write(":"u8);
+            Append(lua, depth);
+            lua.Pop();
+        }
+
+        _output.Write("}"u8);
+    }
+
+    private void AppendNumber(double value)
+    {
+        if (!double.IsFinite(value) && options.InvalidNumbers == InvalidNumberEncoding.Refused)
+            throw Unsupported("number", "must not be NaN or Inf");
+        string text = !double.IsFinite(value) && options.InvalidNumbers == InvalidNumberEncoding.AsNull ? "null"
+            : double.IsNaN(value) ? "nan"
+            : LuaNumbers.Format(value, options.NumberPrecision);
+        _output.Write(Encoding.ASCII.GetBytes(text));
+    }
+
+    private void AppendString(ReadOnlySpan<byte> text)
+    {
+        _output.Write("\""u8);
+        int start = 0;
+        for (int i = 0; i < text.Length; i++)
+        {
+            byte c = text[i];
+            if (c is >= 32 and not ((byte)'"' or (byte)'\\' or (byte)'/' or 127))
+                continue;
+            _output.Write(text[start..i]);
+            start = i + 1;
+            _output.Write(Encoding.ASCII.GetBytes(c switch
+            {
+                (byte)'"' => "\\\"",
+                (byte)'\\' => "\\\\",
+                (byte)'/' => "\\/",
+                (byte)'\b' => "\\b",
+                (byte)'\t' => "\\t",
+                (byte)'\n' => "\\n",
+                (byte)'\f' => "\\f",
+                (byte)'\r' => "\\r",
+                _ => $"\\u{(int)c:x4}",
+            }));
+        }
+
+        _output.Write(text[start..]);
+        _output.Write("\""u8);
+    }
+}

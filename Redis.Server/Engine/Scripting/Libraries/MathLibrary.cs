@@ -1,0 +1,183 @@
+using Redis.Server.Engine.Scripting.Lua;
+
+namespace Redis.Server.Engine.Scripting.Libraries;
+
+/// <summary>
+/// The Lua 5.1 math functions that Lua 5.4 lacks or implements differently. Random numbers come from the log entry's
+/// deterministic generator.
+/// </summary>
+internal sealed class MathLibrary(Func<DeterministicRandom> entry)
+{
+    private readonly DeterministicRandom _own = new();
+    private DeterministicRandom? _random;
+
+    public IEnumerable<(string Name, LuaFunction Function)> Functions =>
+        [("frexp", SplitExponent), ("cosh", Applied("cosh", Math.Cosh)), ("sinh", Applied("sinh", Math.Sinh)),
+            ("tanh", Applied("tanh", Math.Tanh)), ("random", Random), ("randomseed", Seed), ("number", ToNumber),
+            ("bits", LowBits)];
+
+    /// <summary>
+    /// Platform-independent functions that replace the C library's from group version
+    /// <see cref="GroupVersion.PortableMath"/>.
+    /// </summary>
+    public static IEnumerable<(string Name, LuaFunction Function)> PortableFunctions =>
+    [
+        Unary("exp", PortableExponentials.Exp), Unary("log", PortableExponentials.Log),
+        Unary("log10", PortableExponentials.Log10), Unary("sinh", PortableExponentials.Sinh),
+        Unary("cosh", PortableExponentials.Cosh), Unary("tanh", PortableExponentials.Tanh),
+        Unary("sin", PortableTrigonometry.Sin), Unary("cos", PortableTrigonometry.Cos),
+        Unary("tan", PortableTrigonometry.Tan), Unary("asin", PortableTrigonometry.Asin),
+        Unary("acos", PortableTrigonometry.Acos), Unary("atan", PortableTrigonometry.Atan),
+        Binary("atan2", PortableTrigonometry.Atan2), Binary("pow", PortableExponentials.Pow),
+        Binary("ldexp", static (x, e) => Math.ScaleB(x, (int)Math.Clamp(LuaNumbers.Truncate(e), -5000, 5000))),
+        ("number_text", NumberText), ("format_float", FormatFloat),
+    ];
+
+    /// <summary>Whether the group has reached <see cref="GroupVersion.PortableMath"/>.</summary>
+    public bool IsPortable { get; set; }
+
+    /// <summary>
+    /// Normalizes a NaN before a script can observe its bits. Processors produce NaNs with different signs and
+    /// payloads; <see cref="double.NaN"/> is the x86-64 one.
+    /// </summary>
+    public double Canonical(double value) => IsPortable && double.IsNaN(value) ? double.NaN : value;
+
+    /// <summary>Discards the previous script's math.randomseed.</summary>
+    public void Begin() => _random = null;
+
+    /// <summary>
+    /// Implements tonumber for strings, like strtod or, if a base is given, like strtoul (negative values wrap and
+    /// overflow saturates). Returns nil if the string is not a number.
+    /// </summary>
+    private static int ToNumber(LuaThread lua)
+    {
+        ReadOnlySpan<byte> text = lua.Bytes(1);
+        text = text.IndexOf((byte)0) is >= 0 and int end ? text[..end] : text;
+        text = text.Trim(" \t\n\v\f\r"u8);
+        double value;
+        bool isNumber = lua.IsNoneOrNil(2)
+            ? TryFloat(text, out value) : TryUnsigned(text, (int)lua.Number(2), out value);
+        if (isNumber)
+            lua.Push(value);
+        else
+            lua.PushNil();
+        return 1;
+    }
+
+    private static bool TryFloat(ReadOnlySpan<byte> text, out double value)
+    {
+        ReadOnlySpan<byte> digits = text is [(byte)'+' or (byte)'-', ..] ? text[1..] : text;
+        value = double.NaN;
+        return System.Text.Ascii.EqualsIgnoreCase(digits, "nan"u8) || Numbers.TryParseDouble(text, out value);
+    }
+
+    private static bool TryUnsigned(ReadOnlySpan<byte> text, int radix, out double value)
+    {
+        bool isNegative = text is [(byte)'-', ..];
+        if (text is [(byte)'+' or (byte)'-', ..])
+            text = text[1..];
+        if (radix == 16 && text is [(byte)'0', (byte)'x' or (byte)'X', _, ..])
+            text = text[2..];
+        ulong sum = 0;
+        bool isTooLarge = false;
+        value = 0;
+        foreach (byte c in text)
+        {
+            int digit = char.IsAsciiDigit((char)c) ? c - '0' : char.IsAsciiLetter((char)c)
+                ? (c | 0x20) - 'a' + 10 : radix;
+            if (digit >= radix)
+                return false;
+            UInt128 next = ((UInt128)sum * (ulong)radix) + (ulong)digit;
+            isTooLarge |= next > ulong.MaxValue;
+            sum = (ulong)next;
+        }
+
+        value = isTooLarge ? ulong.MaxValue : isNegative ? unchecked(0UL - sum) : sum;
+        return !text.IsEmpty;
+    }
+
+    // The next four functions do not validate their arguments, because the prelude has done so.
+    private static (string, LuaFunction) Unary(string name, Func<double, double> function) =>
+        (name, lua => Return(lua, function(lua.Number(1))));
+
+    private static (string, LuaFunction) Binary(string name, Func<double, double, double> function) =>
+        (name, lua => Return(lua, function(lua.Number(1), lua.Number(2))));
+
+    private static int NumberText(LuaThread lua)
+    {
+        lua.Push(FloatFormat.ToText(lua.Number(1)));
+        return 1;
+    }
+
+    private static int FormatFloat(LuaThread lua)
+    {
+        lua.Push(FloatFormat.Format(System.Text.Encoding.ASCII.GetString(lua.Bytes(1)), lua.Number(2)));
+        return 1;
+    }
+
+    private static int Return(LuaThread lua, double value)
+    {
+        lua.Push(value);
+        return 1;
+    }
+
+    private static LuaFunction Applied(string name, Func<double, double> function) => lua =>
+    {
+        lua.Push(function(LuaArguments.Number(lua, 1, name)));
+        return 1;
+    };
+
+    private static int SplitExponent(LuaThread lua)
+    {
+        double value = LuaArguments.Number(lua, 1, "frexp");
+        int exponent = value == 0 || !double.IsFinite(value) ? 0 : Math.ILogB(value) + 1;
+        lua.Push(exponent == 0 ? value : Math.ScaleB(value, -exponent));
+        lua.Push((double)exponent);
+        return 2;
+    }
+
+    /// <summary>
+    /// Converts a number to 32 bits as LuaBitOp does: adding 2^52 + 2^51 rounds it to an integer (ties to even), and
+    /// the low 32 bits of the sum are the result, even for values beyond 2^51.
+    /// </summary>
+    private int LowBits(LuaThread lua)
+    {
+        const double Magic = 6755399441055744.0; // 2^52 + 2^51
+        lua.Push((double)unchecked((uint)BitConverter.DoubleToInt64Bits(Canonical(lua.Number(1)) + Magic)));
+        return 1;
+    }
+
+    private int Seed(LuaThread lua)
+    {
+        _own.Seed(0, LuaNumbers.Truncate(lua.Number(1)));
+        _random = _own;
+        return 0;
+    }
+
+    /// <summary>Implements math.random([m [, n]]).</summary>
+    private int Random(LuaThread lua)
+    {
+        double drawn = (_random ?? entry()).NextDouble();
+        switch (lua.Top)
+        {
+            case 0:
+                lua.Push(drawn);
+                return 1;
+            case 1:
+                double to = Math.Floor(LuaArguments.Number(lua, 1, "random"));
+                if (to < 1)
+                    throw LuaErrorException.Argument(1, "random", "interval is empty");
+                lua.Push(Math.Floor(drawn * to) + 1);
+                return 1;
+            case 2:
+                double low = Math.Floor(LuaArguments.Number(lua, 1, "random")),
+                    high = Math.Floor(LuaArguments.Number(lua, 2, "random"));
+                if (low > high)
+                    throw LuaErrorException.Argument(2, "random", "interval is empty");
+                lua.Push(Math.Floor(drawn * (high - low + 1)) + low);
+                return 1;
+            default:
+                throw new LuaErrorException("wrong number of arguments");
+        }
+    }
+}

@@ -1,0 +1,326 @@
+using System.Runtime.InteropServices;
+using System.Text;
+using Redis.Server.Engine.Scripting.Lua;
+
+namespace Redis.Server.Engine.Scripting.Libraries;
+
+/// <summary>The managed functions of the Lua "redis" table, such as redis.call.</summary>
+internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, Action<int, string> log) : IDisposable
+{
+    // The instructions charged for each command, in addition to the charge for the size of its reply.
+    private const int CallCost = 100;
+
+    // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
+    private const int SpareBytes = 64;
+
+    private readonly RespWriter _frame = new() { MayGrowTo = length => length - SpareBytes <= machine.LongestResult };
+    private readonly RespWriter _reply = new() { MayGrowTo = length => length - SpareBytes <= machine.LongestResult };
+    private ArgRange[] _ranges = new ArgRange[16];
+
+    public IEnumerable<(string Name, LuaFunction Function)> Functions =>
+    [
+        ("call", lua => Call(lua, raises: true)), ("pcall", lua => Call(lua, raises: false)), ("sha1hex", Sha1Hex),
+        ("log", Log),
+        ("setresp", SetVersion), ("set_repl", SetReplication), ("acl_check_cmd", CheckPermission),
+    ];
+
+    /// <summary>The RESP version in which the script receives replies (redis.setresp).</summary>
+    public int Version { get; private set; } = 2;
+
+    /// <summary>The restrictions on the running script.</summary>
+    public ScriptRun Run { get; private set; }
+
+    /// <summary>Resets the per-script state.</summary>
+    public void Begin(ScriptRun run)
+    {
+        Run = run;
+        Version = 2;
+        _frame.IsExpendable = _reply.IsExpendable = !context.IsApplying;
+    }
+
+    public void Dispose()
+    {
+        _frame.Dispose();
+        _reply.Dispose();
+    }
+
+    /// <summary>Implements redis.call and redis.pcall.</summary>
+    private int Call(LuaThread lua, bool raises)
+    {
+        if (!TryReadArguments(lua, out string problem))
+            return Fail(lua, problem, raises);
+        CommandArgs args = new(_frame.Written, _ranges.AsSpan(0, lua.Top));
+        _reply.Clear();
+        if (Refusal(args, out Command? command) is { } refusal)
+        {
+            context.CallMeter?.Refused(command, Encoding.Latin1.GetBytes(refusal));
+            lua.Top = 0;
+            if (raises)
+                lua.PushPointer(machine.FailureMark);
+            ReplyToLua.PushError(lua, Encoding.Latin1.GetBytes(refusal));
+            return raises ? 2 : 1;
+        }
+
+        lua.Top = 0;
+        Execute(command!, args);
+        bool isTooLong = IsTooLong(_reply);
+        machine.Spend(lua, CallCost + (isTooLong ? machine.LongestResult : _reply.Length) / 16);
+        if (isTooLong)
+        {
+            _reply.Clear();
+            return Fail(lua, $"the reply to '{command!.Name}' is longer than the {machine.LongestResult} bytes that the script may hold", raises);
+        }
+
+        bool isError = _reply.Written[0] == '-';
+        if (raises && isError)
+            lua.PushPointer(machine.FailureMark);
+        new ReplyToLua(lua, _reply.Written).Push();
+        return raises && isError ? 2 : 1;
+    }
+
+    private void Execute(Command command, CommandArgs args)
+    {
+        RespWriter outer = context.Reply;
+        _reply.Version = Version;
+        _reply.Speaks70 = context.Version < GroupVersion.Streams;
+        _reply.HasFewestDigits = context.Version < GroupVersion.Redis88;
+        context.Reply = _reply;
+        context.RepliesToScript = true;
+        long started = context.CallMeter?.Now ?? 0;
+        try
+        {
+            if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= GroupVersion.AgreedLocalReplies)
+                RunAndAgree(command, args);
+            else if (command.Handler is not null)
+                context.Run(command, args);
+            else if (PlainCommands.Has(command))
+                PlainCommands.Run(command, args, context);
+            else
+                AskNode(context.Scripts.NodeAnswers(command)!, args);
+        }
+        finally
+        {
+            context.Reply = outer;
+            context.RepliesToScript = false;
+        }
+
+        try
+        {
+            Tell(command, args, started);
+        }
+        catch (Exception exception)
+        {
+            throw NodeFaultException.Of(exception); // observers are node-local, so this is not a script error
+        }
+    }
+
+    private void AskNode(NodeAnswer answer, CommandArgs args)
+    {
+        using RespWriter own = new() { Version = Version };
+        answer(args, own);
+        ReplyAgreed(own);
+    }
+
+    private void RunAndAgree(Command command, CommandArgs args)
+    {
+        using RespWriter own = new() { Version = Version };
+        context.Reply = own;
+        context.Run(command, args);
+        ReplyAgreed(own);
+    }
+
+    /// <summary>Writes the leader's reply in place of the local one, so that all replicas see the same value.</summary>
+    private void ReplyAgreed(RespWriter own)
+    {
+        if (context.Scripts.Watch.Agree(own.Written.ToArray()) is { } agreed)
+            _reply.Raw(agreed);
+        else
+            _reply.Error("ERR this node gets a snapshot instead"u8); // the script is abandoned
+    }
+
+    /// <summary>
+    /// Reports a completed call to this node's observers: key tracking, MONITOR and command statistics.
+    /// </summary>
+    private void Tell(Command command, CommandArgs args, long started)
+    {
+        if (command.Has(CommandFlags.ReadOnly) && !context.IsRunAgain)
+            context.ScriptReads?.Invoke(command, args);
+
+        context.CallWitness?.Called(command, args, context.Keyspace.Number);
+        context.CallMeter?.Ran(command, args, started, _reply.Written);
+    }
+
+    /// <summary>Looks up the command. Returns the error if the script may not call it, or null if it may.</summary>
+    private string? Refusal(CommandArgs args, out Command? command)
+    {
+        command = context.Table.Find(args[0]);
+        if (command is { Subcommands.Count: > 0 } && args.Count > 1)
+            command = context.Table.FindSubcommand(command, args[1]);
+        if (command == null || command.Since > context.Version)
+            return "ERR Unknown Redis command called from script";
+        if (!command.Accepts(args.Count))
+            return "ERR Wrong number of args calling Redis command from script";
+        bool isForScripts = !command.Has(CommandFlags.NoScript)
+            && (context.Version >= command.InScriptsSince || context.Options.ScriptsMayBlock);
+        if (!isForScripts || (command.Handler == null && !PlainCommands.Has(command) && !IsAboutNode(command)))
+            return "ERR This Redis command is not allowed from script";
+        if (context.Caller?.WhyNot(command, args, context.Witness) is { } forbidden)
+            return $"ERR {forbidden}";
+        if (context.Slots?.RefusalInScript(command, args) is { } elsewhere)
+            return elsewhere;
+        if (Run.IsReadOnly && command.MayWrite)
+            return "ERR Write commands are not allowed from read-only scripts.";
+        if (context.Forbids(command))
+            return System.Text.Encoding.ASCII.GetString(Errors.ReadOnly);
+        if (Run.RefusesOom && command.DeniesOom(context.Version) && !Run.HasWritten)
+            return "OOM command not allowed when used memory > 'maxmemory'.";
+        if (command.MayWrite)
+            context.Once.OnScriptWrite();
+        if (command.IsWrite)
+            Run = Run with { HasWritten = true };
+        return null;
+    }
+
+    private bool IsAboutNode(Command command) =>
+        context.Version >= GroupVersion.NodeAnswers && context.Scripts.NodeAnswers(command) is not null;
+
+    /// <summary>Encodes the Lua arguments as a RESP request, as if a client had sent it.</summary>
+    private bool TryReadArguments(LuaThread lua, out string problem)
+    {
+        int count = lua.Top;
+        problem = count == 0 ? "Please specify at least one argument for this redis lib call" : "";
+        _frame.Clear();
+        _frame.ArrayHeader(count);
+        if (_ranges.Length < count)
+            _ranges = new ArgRange[count * 2];
+        for (int i = 0; i < count && problem.Length == 0; i++)
+        {
+            switch (lua.TypeOf(i + 1))
+            {
+                case LuaType.String:
+                    Append(i, lua.Bytes(i + 1));
+                    break;
+                case LuaType.Number:
+                    AppendNumber(i, lua.Number(i + 1));
+                    break;
+                default:
+                    problem = "Lua redis lib command arguments must be strings or integers";
+                    break;
+            }
+        }
+
+        if (problem.Length == 0 && IsTooLong(_frame))
+        {
+            problem = $"the arguments are longer than the {machine.LongestResult} bytes that the script may hold";
+            _frame.Clear();
+        }
+
+        return problem.Length == 0;
+    }
+
+    /// <summary>
+    /// Whether the written data exceeds the script's size limit. IsCutOff alone is not deterministic, because it
+    /// depends on the capacity of the writer's current buffer.
+    /// </summary>
+    private bool IsTooLong(RespWriter written) => written.IsCutOff || written.Length > machine.LongestResult;
+
+    private void Append(int index, ReadOnlySpan<byte> text)
+    {
+        _frame.BulkString(text);
+        _ranges[index] = new ArgRange(_frame.Length - text.Length - 2, text.Length);
+    }
+
+    private void AppendNumber(int index, double value)
+    {
+        Span<byte> text = stackalloc byte[Numbers.MaxDoubleLength];
+        Append(index, text[..LuaNumbers.FormatArgument(value, context.Version >= GroupVersion.ScriptNumbers, text)]);
+    }
+
+    /// <summary>
+    /// Reports incorrect use of the library (luaPushError). The error is raised, or returned by redis.pcall.
+    /// </summary>
+    private int Fail(LuaThread lua, string problem, bool raises = true)
+    {
+        lua.Top = 0;
+        if (raises)
+            lua.PushPointer(machine.FailureMark);
+        lua.NewTable(0, 1);
+        lua.Push("ERR " + problem);
+        lua.SetField(-2, "err"u8);
+        return raises ? 2 : 1;
+    }
+
+    private int Sha1Hex(LuaThread lua)
+    {
+        if (lua.Top != 1)
+            return Fail(lua, "wrong number of arguments");
+        ReadOnlySpan<byte> text = lua.TypeOf(1) is LuaType.String or LuaType.Number
+            ? LuaArguments.Text(lua, 1, "sha1hex") : default;
+        machine.Spend(lua, text.Length / 4);
+        lua.Push(ScriptCache.NameOf(text));
+        return 1;
+    }
+
+    private int Log(LuaThread lua)
+    {
+        if (lua.Top < 2)
+            return Fail(lua, "redis.log() requires two arguments or more.");
+        if (!lua.TryNumber(1, out double level))
+            return Fail(lua, "First argument must be a number (log level).");
+        if (LuaNumbers.Truncate(level) is < 0 or > 3)
+            return Fail(lua, context.Version < GroupVersion.Streams ? "Invalid debug level." : "Invalid log level.");
+        List<byte> text = [];
+        for (int i = 2; i <= lua.Top; i++)
+        {
+            if (lua.TypeOf(i) is not (LuaType.String or LuaType.Number))
+                continue;
+            if (i > 2)
+                text.Add((byte)' ');
+            text.AddRange(LuaArguments.Text(lua, i, "log"));
+        }
+
+        log((int)level, Encoding.UTF8.GetString(LuaToReply.BeforeZero(CollectionsMarshal.AsSpan(text))));
+        return 0;
+    }
+
+    private int SetVersion(LuaThread lua)
+    {
+        if (lua.Top != 1)
+            return Fail(lua, "redis.setresp() requires one argument.");
+        int version = (int)LuaNumbers.Truncate(lua.Number(1));
+        if (version is not (2 or 3))
+            return Fail(lua, "RESP version must be 2 or 3.");
+        Version = version;
+        return 0;
+    }
+
+    /// <summary>
+    /// Implements redis.set_repl, which only validates its argument: the script itself is replicated, not its effects.
+    /// </summary>
+    private int SetReplication(LuaThread lua)
+    {
+        if (lua.Top != 1)
+        {
+            return Fail(lua, context.Version < GroupVersion.Streams
+                ? "redis.set_repl() requires two arguments." : "redis.set_repl() requires one argument.");
+        }
+
+        return lua.Number(1) is >= 0 and <= 3
+            ? 0 : Fail(lua, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
+    }
+
+    private int CheckPermission(LuaThread lua)
+    {
+        if (!TryReadArguments(lua, out string problem))
+            return Fail(lua, problem);
+        CommandArgs args = new(_frame.Written, _ranges.AsSpan(0, lua.Top));
+        Command? command = context.Table.Find(args[0]);
+        if (command is { Subcommands.Count: > 0 } && args.Count > 1)
+            command = context.Table.FindSubcommand(command, args[1]);
+        if (command == null || command.Since > context.Version)
+            return Fail(lua, "Invalid command passed to redis.acl_check_cmd()");
+        // This is only a query, so a denial is not recorded in ACL LOG.
+        lua.Push(context.Caller?.May(command, args) != false);
+        return 1;
+    }
+}

@@ -1,0 +1,55 @@
+using System.Runtime.InteropServices;
+
+namespace Redis.Server.Engine.Scripting.Lua;
+
+/// <summary>Reads Lua 5.4's activation record (lua_Debug), which lua_getinfo fills in.</summary>
+internal static unsafe class LuaActivation
+{
+    /// <summary>A buffer size that is large enough for lua_Debug on every platform.</summary>
+    public const int Size = 512;
+
+    [StructLayout(LayoutKind.Sequential)]
+    private struct Layout
+    {
+        public int Event;
+        public byte* Name;
+        public byte* NameWhat;
+        public byte* What;
+        public byte* Source;
+        public nuint SourceLength;
+        public int CurrentLine;
+        public int LineDefined;
+        public int LastLineDefined;
+        public byte UpvalueCount;
+        public byte ParameterCount;
+        public byte IsVariadic;
+        public byte IsTailCall;
+        public ushort FirstTransferred;
+        public ushort TransferredCount;
+        public byte ShortSource;
+    }
+
+    /// <summary>Returns the chunk name and current line. The line is -1 in a C function.</summary>
+    public static LuaPlace Read(byte* activation)
+    {
+        Layout* layout = (Layout*)activation;
+        string source = Marshal.PtrToStringUTF8((nint)layout->Source, (int)layout->SourceLength);
+        return new LuaPlace(source, Marshal.PtrToStringUTF8((nint)(&layout->ShortSource)) ?? "", layout->CurrentLine,
+            false, null);
+    }
+
+    /// <summary>Returns the name by which the function was called, or null if it is unknown.</summary>
+    public static string? NameOf(byte* activation) => Marshal.PtrToStringUTF8((nint)((Layout*)activation)->Name);
+
+    /// <summary>Whether the function was called as object:function().</summary>
+    public static bool IsMethod(byte* activation) =>
+        MemoryMarshal.CreateReadOnlySpanFromNullTerminated(((Layout*)activation)->NameWhat).SequenceEqual("method"u8);
+}
+
+/// <summary>A source location in a script, and the call made there.</summary>
+/// <param name="Source">The chunk name, including its '@' or '=' prefix.</param>
+/// <param name="Shown">The chunk name as it appears in error messages.</param>
+/// <param name="Line">The line number.</param>
+/// <param name="IsMethodCall">Whether the call used method syntax, object:function().</param>
+/// <param name="CalledName">The name of the called function, or null if a tail call has replaced its frame.</param>
+internal readonly record struct LuaPlace(string Source, string Shown, int Line, bool IsMethodCall, string? CalledName);

@@ -1,0 +1,184 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+
+namespace Redis.Server.Engine.Scripting.Lua;
+
+/// <summary>
+/// The allocator of one Lua state. Actual heap usage depends on earlier scripts and on garbage collection, so it
+/// differs between replicas and must not determine when a script pauses. Pauses depend on <see cref="Charged"/>
+/// instead, which deterministically counts the long strings, tables, functions and coroutines that the script creates.
+/// </summary>
+/// <remarks>
+/// Short strings (which are interned) and the resizing of tables and stacks depend on the collector, so they are not
+/// charged. A fixed cost per instruction covers them.
+/// </remarks>
+internal sealed unsafe class LuaHeap : IDisposable
+{
+    // The type tags (lua.h) that Lua passes to the allocator for a new object.
+    private const nuint String = 4;
+    private const nuint Table = 5;
+    private const nuint Function = 6;
+    private const nuint Thread = 8;
+
+    // The allocation size of a 40-byte string with its header. Lua interns strings up to this size.
+    private const nuint LongestShortString = 65;
+
+    /// <summary>From this size on, a script pauses before allocating a string, not at the next count hook.</summary>
+    private const nuint LargeString = 1 << 20;
+
+    private readonly State* _state;
+    private readonly GCHandle _self;
+    private readonly ObjectSpace? _objects = ObjectSpace.TryReserve();
+
+    public LuaHeap()
+    {
+        _self = GCHandle.Alloc(this);
+        _state = (State*)NativeMemory.AllocZeroed((nuint)sizeof(State));
+        _state->Owner = GCHandle.ToIntPtr(_self);
+    }
+
+    private enum Attempt
+    {
+        First,
+
+        /// <summary>The first attempt was failed on purpose, so that Lua collects garbage before the verdict.</summary>
+        AfterCollection,
+
+        /// <summary>The allocation was refused, so Lua's retry must fail too.</summary>
+        Refused,
+    }
+
+    private struct State
+    {
+        public long Used;
+        public long Charged;
+        public long Wanted;
+        public int IsGuarded;
+        public Attempt Attempt;
+        public nint Owner;
+    }
+
+    /// <summary>The allocator function (lua_Alloc).</summary>
+    public static delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> Allocator => &Allocate;
+
+    /// <summary>The allocator's user data pointer, which also serves as a unique address.</summary>
+    public nint Data => (nint)_state;
+
+    /// <summary>The allocated bytes, including garbage. Thread-safe.</summary>
+    public long Used => Volatile.Read(ref _state->Used);
+
+    /// <summary>The bytes charged to the running script. Identical on every replica.</summary>
+    public long Charged
+    {
+        get => _state->Charged;
+        set => _state->Charged = value;
+    }
+
+    /// <summary>The size of the large string allocation that is awaiting a verdict, or 0.</summary>
+    public long Wanted => _state->Wanted;
+
+    /// <summary>
+    /// Whether an allocation may be refused. True only while Lua code runs, because the resulting Lua error must not
+    /// unwind through managed frames.
+    /// </summary>
+    public bool IsGuarded
+    {
+        get => _state->IsGuarded != 0;
+        set => _state->IsGuarded = value ? 1 : 0;
+    }
+
+    /// <summary>
+    /// Starts charging allocations to a new script. Returns false if garbage must be collected first.
+    /// </summary>
+    public bool TryBeginScript()
+    {
+        Charged = 0;
+        return _objects?.TryBegin() ?? true;
+    }
+
+    /// <summary>Stops placing new objects in the script's <see cref="ObjectSpace"/>.</summary>
+    public void EndScript() => _objects?.IsOpen = false;
+
+    /// <summary>Called before a large string is allocated. Returns whether the script is due to pause.</summary>
+    public Func<bool> HasToAsk { get; set; } = () => false;
+
+    /// <summary>Pauses the script for a verdict. Returns false to refuse the allocation.</summary>
+    public Func<bool> Ask { get; set; } = () => true;
+
+    /// <summary>Returns whether the script exceeds its memory limit, counting uncollected garbage.</summary>
+    public Func<bool> IsOver { get; set; } = () => false;
+
+    public void Dispose()
+    {
+        NativeMemory.Free(_state);
+        _objects?.Dispose();
+        _self.Free();
+    }
+
+    [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
+    private static nint Allocate(nint data, nint block, nuint oldSize, nuint newSize)
+    {
+        State* state = (State*)data;
+        if (block == 0)
+            return New(state, kind: oldSize, newSize);
+        state->Used += (long)newSize - (long)oldSize;
+        if (newSize > 0)
+            return Grow(block, newSize);
+        if (Of(state)._objects?.TryRelease(block) != true)
+            NativeMemory.Free((void*)block);
+        return 0;
+    }
+
+    private static LuaHeap Of(State* state) => Unsafe.As<LuaHeap>(GCHandle.FromIntPtr(state->Owner).Target!);
+
+    private static nint New(State* state, nuint kind, nuint size)
+    {
+        if (size == 0 || !TryCharge(state, kind, size))
+            return 0;
+        bool isObject = kind is Table or Function or Thread && Of(state)._objects is { IsOpen: true };
+        nint made = isObject ? Of(state)._objects!.Take((long)size) : Grow(0, size);
+        if (made != 0)
+            state->Used += (long)size;
+        return made;
+    }
+
+    private static nint Grow(nint block, nuint size)
+    {
+        try
+        {
+            return (nint)NativeMemory.Realloc((void*)block, size);
+        }
+        catch (OutOfMemoryException)
+        {
+            // Failing the allocation would fail the script on this replica only, and the replicas would diverge.
+            Environment.FailFast("The system has no memory left for a script that the other nodes run as well.");
+            return 0;
+        }
+    }
+
+    private static bool TryCharge(State* state, nuint kind, nuint size)
+    {
+        bool isLongString = kind == String && size > LongestShortString;
+        if (state->Attempt == Attempt.First && (isLongString || kind is Table or Function or Thread))
+            state->Charged += (long)size;
+        if (!isLongString || size < LargeString || state->IsGuarded == 0)
+            return true;
+        Attempt attempt = state->Attempt;
+        state->Attempt = Attempt.First;
+        if (attempt == Attempt.Refused)
+            return false;
+        LuaHeap heap = Of(state);
+        if (!heap.HasToAsk())
+            return true;
+        state->Wanted = (long)size;
+        bool isGranted = false;
+        if (attempt == Attempt.First && heap.IsOver())
+            state->Attempt = Attempt.AfterCollection;
+        else if (heap.Ask())
+            isGranted = true;
+        else if (attempt == Attempt.First)
+            state->Attempt = Attempt.Refused;
+        state->Wanted = 0;
+        return isGranted;
+    }
+}

@@ -1,0 +1,389 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using System.Text;
+
+namespace Redis.Server.Engine.Scripting.Lua;
+
+/// <summary>
+/// A managed function that Lua can call. It reads its arguments from the stack, pushes its results and returns their
+/// count.
+/// </summary>
+internal delegate int LuaFunction(LuaThread lua);
+
+/// <summary>How a script ended.</summary>
+internal enum LuaOutcome
+{
+    /// <summary>The script returned. Its results are on the thread's stack.</summary>
+    Returned,
+
+    /// <summary>The script raised an error, which is on top of the stack. The call stack is not unwound.</summary>
+    Failed,
+
+    /// <summary>The script reached its instruction limit or was stopped by a callback.</summary>
+    Stopped,
+}
+
+/// <summary>
+/// A Lua state with limits on memory and executed instructions. Scripts run in a coroutine, so that the count hook can
+/// stop them by yielding. Unlike an error, a yield cannot be caught by pcall and is safe from managed code.
+/// </summary>
+internal sealed unsafe class LuaMachine : IDisposable
+{
+    /// <summary>The chunk name of Prelude.lua.</summary>
+    public const string PreludeChunk = "=redis";
+
+    // Instructions between two checks of the limits.
+    private const int HookInterval = 1000;
+
+    // Work is measured in bytes. This is the cost of one instruction: its time, plus the memory that LuaHeap does not
+    // charge.
+    private const int InstructionBytes = 25;
+
+    // The maximum work between two pauses, regardless of the memory limit: five million instructions.
+    private const long LongestStretch = 5_000_000 * InstructionBytes;
+
+    // If a script grows the heap by more than this, a full collection runs before the next script.
+    private const long LargeGarbage = 16 << 20;
+
+    private readonly List<LuaFunction> _functions = [];
+    private readonly GCHandle _self;
+    private readonly LuaHeap _heap = new();
+    private readonly nint _main;
+    private readonly Func<bool> _goesOn;
+    private readonly Func<bool> _pause;
+    private LuaThread _script;
+    private nint _current;
+    private long _left;
+    private long _instructions;
+    private long _memory;
+    private long _usedAtStart;
+    private long _stretch;
+    private long _nextPause;
+    private bool _isStopping;
+    private NodeFaultException? _failure;
+
+    public LuaMachine()
+    {
+        _self = GCHandle.Alloc(this);
+        delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> allocator = LuaHeap.Allocator;
+        _main = LuaApi.lua_newstate(allocator, _heap.Data);
+        HashSeed.Fix(_main, (nint)allocator, _heap.Data);
+        _goesOn = GoesOn;
+        _pause = Pause;
+        _heap.HasToAsk = () => WorkDone >= _nextPause;
+        _heap.IsOver = () => Held > _memory;
+        _heap.Ask = () => Guarded(_pause);
+        *ExtraSpace(_main) = GCHandle.ToIntPtr(_self);
+        nint script = LuaApi.lua_newthread(_main); // the main thread's stack keeps it from being collected
+        _script = new LuaThread(script);
+    }
+
+    /// <summary>The main Lua thread, used for setup. Index 1 of its stack holds the script thread.</summary>
+    public LuaThread Main => new(_main);
+
+    /// <summary>The thread in which scripts run.</summary>
+    public LuaThread Script => _script;
+
+    /// <summary>
+    /// A sentinel light userdata. To raise an error, a managed function returns it followed by a message or error
+    /// table.
+    /// </summary>
+    public nint FailureMark => _heap.Data;
+
+    /// <summary>The size of the Lua heap in bytes. Thread-safe.</summary>
+    public long UsedMemory => _heap.Used;
+
+    /// <summary>Called periodically while a script runs. Returns false to stop the script.</summary>
+    public Func<bool> Interrupted { get; set; } = () => true;
+
+    /// <summary>
+    /// Called after each fixed amount of work (instructions and allocations), at the same point on every replica.
+    /// Returns false to stop the script.
+    /// </summary>
+    public Func<bool> Paused { get; set; } = () => true;
+
+    /// <summary>
+    /// Whether the script exceeds its memory limit after garbage collection. The result differs between nodes, so use
+    /// it only to propose a verdict in <see cref="Paused"/>.
+    /// </summary>
+    public bool IsOverMemory
+    {
+        get
+        {
+            if (Held <= _memory)
+                return false;
+            if (_heap.Wanted == 0) // inside an allocation, Lua has just run a collection
+                _ = LuaApi.lua_gc(_current, LuaApi.CollectAll);
+            return Held > _memory;
+        }
+    }
+
+    /// <summary>Whether <see cref="LongestResult"/> is enforced.</summary>
+    public bool BoundsResults { get; set; } = true;
+
+    /// <summary>
+    /// The maximum size of an argument or result that a managed function may buffer outside the Lua heap. Identical on
+    /// every replica.
+    /// </summary>
+    public long LongestResult => BoundsResults ? _memory : long.MaxValue;
+
+    /// <summary>The instructions charged to the script so far. Identical on every replica.</summary>
+    public long Spent => _instructions - _left;
+
+    private long Held => _heap.Used + _heap.Wanted - _usedAtStart;
+
+    private long WorkDone => (_instructions - _left) * InstructionBytes + _heap.Charged;
+
+    /// <summary>Pushes <paramref name="function"/> as a Lua function.</summary>
+    public void PushFunction(LuaThread lua, LuaFunction function)
+    {
+        LuaApi.lua_pushinteger(lua.Handle, _functions.Count);
+        _functions.Add(function);
+        LuaApi.lua_pushcclosure(lua.Handle, &Dispatch, 1);
+    }
+
+    /// <summary>Opens a Lua standard library by name and registers it as a global.</summary>
+    public void OpenLibrary(string name)
+    {
+        nint library = NativeLibrary.Load("lua54", typeof(LuaApi).Assembly, null);
+        nint open = NativeLibrary.GetExport(library, "luaopen_" + name);
+        fixed (byte* text = Encoding.ASCII.GetBytes((name == "base" ? "_G" : name) + '\0'))
+            LuaApi.luaL_requiref(_main, text, open, 1);
+        Main.Pop();
+    }
+
+    /// <summary>Compiles Lua 5.4 source and pushes the function. On failure, pushes the error message.</summary>
+    public static bool Load(LuaThread lua, ReadOnlySpan<byte> text, string chunk)
+    {
+        fixed (byte* source = text, name = Encoding.Latin1.GetBytes(chunk + '\0'), mode = "t\0"u8)
+            return LuaApi.luaL_loadbufferx(lua.Handle, source, (nuint)text.Length, name, mode) == LuaApi.Ok;
+    }
+
+    /// <summary>
+    /// Switches to generational garbage collection after setup, because all objects created so far are permanent.
+    /// </summary>
+    public void Settle()
+    {
+        if (!OperatingSystem.IsLinux())
+        // Only Linux has an ObjectSpace, which depends on prompt collection. Also, this way of calling the variadic
+        // lua_gc does not work on every platform.
+        {
+            return;
+        }
+
+        _ = LuaApi.lua_gc(_main, LuaApi.CollectByGenerations, 0, 0);
+        _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
+    }
+
+    /// <summary>Prepares the heap for a script. Call before pushing any value that the script can see.</summary>
+    public void Begin()
+    {
+        if (_heap.TryBeginScript())
+            return;
+        _ = LuaApi.lua_gc(_main, LuaApi.CollectStep, 0, 0); // a minor collection usually frees earlier scripts' objects
+        if (_heap.TryBeginScript())
+            return;
+        _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
+        if (!_heap.TryBeginScript())
+            throw new NodeFaultException("Objects of scripts that have ended are still in use.");
+    }
+
+    /// <summary>Calls the function that lies below its arguments on the script thread's stack.</summary>
+    /// <param name="arguments">The number of arguments.</param>
+    /// <param name="instructions">The approximate instruction limit.</param>
+    /// <param name="memory">The number of bytes by which the script may grow the heap.</param>
+    public LuaOutcome Run(int arguments, long instructions, long memory)
+    {
+        _left = _instructions = instructions;
+        _memory = memory;
+        _usedAtStart = _heap.Used;
+        _stretch = _nextPause = Math.Min(LongestStretch, memory / 2);
+        _isStopping = false;
+        _failure = null;
+        LuaApi.lua_sethook(_script.Handle, &OnCount, LuaApi.MaskCount, HookInterval);
+        int results;
+        _heap.IsGuarded = true;
+        int status = LuaApi.lua_resume(_script.Handle, _main, arguments, &results);
+        _heap.IsGuarded = false;
+        if (_failure is not null)
+            throw _failure;
+        return status switch
+        {
+            LuaApi.Ok => LuaOutcome.Returned,
+            LuaApi.Yield => LuaOutcome.Stopped,
+            _ => _isStopping ? LuaOutcome.Stopped : LuaOutcome.Failed,
+        };
+    }
+
+    /// <summary>Resets the script thread for the next script, however the last one ended.</summary>
+    public void Reset()
+    {
+        _heap.EndScript();
+        if (LuaApi.lua_closethread(_script.Handle, _main) != LuaApi.Ok || _script.Top != 0)
+            _script.Top = 0;
+        if (_heap.Used - _usedAtStart > LargeGarbage)
+            _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
+    }
+
+    /// <summary>
+    /// Charges a managed function's work as instructions. Returns false if the instruction limit is reached; the
+    /// function should then return early, because the script is about to be stopped.
+    /// </summary>
+    public bool Spend(LuaThread lua, long instructions)
+    {
+        _left -= instructions;
+        if (_left > 0)
+            return true;
+        LuaApi.lua_sethook(lua.Handle, &OnCount, LuaApi.MaskCount, 1);
+        return false;
+    }
+
+    /// <summary>Checks the size of a result against <see cref="LongestResult"/>.</summary>
+    /// <exception cref="LuaErrorException">The result is too large.</exception>
+    public void CheckResult(long length)
+    {
+        if (length > LongestResult)
+            throw new LuaErrorException("the result is too large");
+    }
+
+    /// <summary>
+    /// Returns the location of the innermost script frame, or null if there is none. Also works after an error has
+    /// ended the thread.
+    /// </summary>
+    public static LuaPlace? FindPlace(LuaThread lua) => FindPlace(lua, crossesNative: true);
+
+    /// <summary>
+    /// Returns the script location that called the running library function, or null if the caller is a C function such
+    /// as pcall.
+    /// </summary>
+    public static LuaPlace? FindCaller(LuaThread lua) => FindPlace(lua, crossesNative: false);
+
+    private static LuaPlace? FindPlace(LuaThread lua, bool crossesNative)
+    {
+        byte* activation = stackalloc byte[LuaActivation.Size];
+        bool isMethod = false;
+        string? name = null;
+        for (int level = 0; LuaApi.lua_getstack(lua.Handle, level, activation) != 0; level++)
+        {
+            fixed (byte* what = "nSl\0"u8)
+                LuaApi.lua_getinfo(lua.Handle, what, activation);
+            LuaPlace place = LuaActivation.Read(activation) with { IsMethodCall = isMethod, CalledName = name };
+            if (place.Line > 0 && place.Source != PreludeChunk)
+                return place;
+            if (place.Line < 0 && level > 0 && !crossesNative)
+                return null;
+            isMethod = LuaActivation.IsMethod(activation);
+            name = LuaActivation.NameOf(activation);
+        }
+
+        return null;
+    }
+
+    public void Dispose()
+    {
+        LuaApi.lua_close(_main);
+        _heap.Dispose();
+        _self.Free();
+    }
+
+    /// <summary>
+    /// Returns the LUA_EXTRASPACE area, which precedes the state. New threads copy the main thread's.
+    /// </summary>
+    private static nint* ExtraSpace(nint state) => (nint*)(state - sizeof(nint));
+
+    private static LuaMachine Of(nint state) => (LuaMachine)GCHandle.FromIntPtr(*ExtraSpace(state)).Target!;
+
+    [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
+    private static int Dispatch(nint state)
+    {
+        LuaMachine machine = Of(state);
+        LuaThread lua = new(state);
+        bool wasGuarded = machine._heap.IsGuarded;
+        machine._heap.IsGuarded = false;
+        int results;
+        try
+        {
+            // A script can catch a node fault with pcall and run briefly afterwards, so refuse all further calls.
+            results = machine._failure is not null ? machine.RaiseFailure(lua)
+                : machine._functions[(int)LuaApi.lua_tointegerx(state, LuaApi.RegistryIndex - 1, null)](lua);
+        }
+        catch (LuaErrorException exception)
+        {
+            results = machine.Raise(lua, exception.Message);
+        }
+        catch (Exception exception) when (SharedDefect.Is(exception))
+        {
+            results = machine.Raise(lua, $"internal error: {exception.GetType().Name}: {exception.Message}");
+        }
+        catch (Exception exception)
+        {
+            machine._failure = NodeFaultException.Of(exception); // Run throws it once no Lua frames remain
+            results = machine.RaiseFailure(lua);
+        }
+
+        machine._heap.IsGuarded = wasGuarded;
+        return results;
+    }
+
+    private int Raise(LuaThread lua, string message)
+    {
+        lua.Top = 0;
+        lua.PushPointer(FailureMark);
+        lua.Push(message);
+        return 2;
+    }
+
+    /// <summary>Stops the script after a node fault, even if the script catches the error.</summary>
+    private int RaiseFailure(LuaThread lua)
+    {
+        _isStopping = true;
+        LuaApi.lua_sethook(lua.Handle, &OnCount, LuaApi.MaskCount, 1);
+        lua.Top = 0;
+        lua.PushPointer(FailureMark);
+        lua.Push("this node fails"u8);
+        return 2;
+    }
+
+    private bool Pause()
+    {
+        _nextPause = WorkDone + _stretch;
+        return Paused();
+    }
+
+    /// <summary>
+    /// Invokes a managed callback from a Lua hook or the allocator. Returns false to stop the script.
+    /// </summary>
+    private bool Guarded(Func<bool> ask)
+    {
+        _heap.IsGuarded = false;
+        try
+        {
+            _isStopping |= !ask();
+        }
+        catch (Exception exception)
+        {
+            // An exception must not unwind through Lua frames. The callbacks do node-local work, so a failure is a node
+            // fault and not a script error.
+            _failure = NodeFaultException.Of(exception);
+            _isStopping = true;
+        }
+
+        _heap.IsGuarded = true;
+        return !_isStopping;
+    }
+
+    private bool GoesOn() => Interrupted() && (WorkDone < _nextPause || Pause());
+
+    [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
+    private static void OnCount(nint state, nint activation)
+    {
+        LuaMachine machine = Of(state);
+        machine._current = state;
+        machine._left -= HookInterval;
+        if (machine._left > 0 && !machine._isStopping && machine.Guarded(machine._goesOn))
+            return;
+        LuaApi.lua_sethook(state, &OnCount, LuaApi.MaskCount, 1);
+        if (LuaApi.lua_isyieldable(state) != 0)
+            LuaApi.lua_yieldk(state, 0, 0, 0);
+    }
+}

@@ -1,0 +1,155 @@
+using System.Runtime.InteropServices;
+
+namespace Redis.Server.Engine.Scripting.Lua;
+
+/// <summary>
+/// Allocates tables, functions and coroutines at deterministic addresses. Lua hashes such a table key by the low 32
+/// bits of its address, so with a normal allocator the order of pairs() and the timing of table growth would differ
+/// between replicas. Here each script allocates sequentially from a 4 GiB-aligned window, which gives its objects the
+/// same low 32 bits on every replica.
+/// </summary>
+/// <remarks>
+/// Addresses are not reused within a script, because reuse would depend on the garbage collector. Chunks without live
+/// objects are returned to the operating system. A window reserves address space only, not memory.
+/// </remarks>
+internal sealed unsafe partial class ObjectSpace : IDisposable
+{
+    private const int Windows = 64;
+    private const long WindowSize = 1L << 32;
+    private const long ChunkSize = 64 << 10;
+
+    private readonly nint _mapping;
+    private readonly nint _start;
+    private readonly Window[] _windows = new Window[Windows];
+    private int _current;
+
+    private ObjectSpace(nint mapping)
+    {
+        _mapping = mapping;
+        _start = (nint)((mapping + WindowSize - 1) & ~(WindowSize - 1));
+        for (int i = 0; i < Windows; i++)
+            _windows[i] = new Window();
+    }
+
+    /// <summary>Whether new objects are allocated here: true during setup and while a script runs.</summary>
+    public bool IsOpen { get; set; } = true;
+
+    /// <summary>
+    /// Reserves the address space. Returns null except on 64-bit Linux; the order of object keys can then differ
+    /// between replicas.
+    /// </summary>
+    public static ObjectSpace? TryReserve()
+    {
+        const int Private = 2, Anonymous = 0x20, NoReserve = 0x4000;
+        if (!OperatingSystem.IsLinux() || sizeof(nint) != 8)
+            return null;
+        nint mapping = Map(0, Length, Protection.None, Private | Anonymous | NoReserve, -1, 0);
+        return mapping != -1 ? new ObjectSpace(mapping)
+            : throw new PlatformNotSupportedException(
+                "Scripts need 256 GB of addresses (not of memory), and the system does not give them. Is there a limit on virtual memory (ulimit -v)?");
+    }
+
+    /// <summary>Selects an empty window for a new script. Returns false if garbage must be collected first.</summary>
+    public bool TryBegin()
+    {
+        IsOpen = true;
+        for (int i = 0; i < Windows; i++)
+        {
+            int candidate = (_current + i) % Windows;
+            if (_windows[candidate].Living > 0)
+                continue;
+            _current = candidate;
+            _windows[candidate].Next = 0;
+            return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>Allocates an object. Returns 0 if no window has space.</summary>
+    public nint Take(long size)
+    {
+        size = (size + 7) & ~7L;
+        Window window = _windows[_current];
+        if (window.Next % ChunkSize + size > ChunkSize)
+            window.Next = (window.Next + ChunkSize - 1) & ~(ChunkSize - 1);
+        if (window.Next + size > WindowSize)
+        {
+            if (!TryBegin())
+                return 0;
+            window = _windows[_current];
+        }
+
+        int chunk = (int)(window.Next / ChunkSize);
+        nint at = Address(_current, window.Next);
+        if (chunk == window.Chunks.Count)
+        {
+            if (Protect(Address(_current, chunk * ChunkSize), (nuint)ChunkSize, Protection.ReadWrite) != 0)
+                Environment.FailFast("The system has no memory left for a script that the other nodes run as well.");
+            window.Chunks.Add(0);
+        }
+
+        window.Chunks[chunk]++;
+        window.Living++;
+        window.Next += size;
+        return at;
+    }
+
+    /// <summary>Frees an object. Returns false if the address was not allocated here.</summary>
+    public bool TryRelease(nint at)
+    {
+        long offset = at - _start;
+        if (offset is < 0 or >= Windows * WindowSize)
+            return false;
+        int number = (int)(offset / WindowSize);
+        Window window = _windows[number];
+        int chunk = (int)(offset % WindowSize / ChunkSize);
+        window.Living--;
+        bool isFilled = number != _current || (chunk + 1) * ChunkSize <= window.Next;
+        if (--window.Chunks[chunk] == 0 && isFilled && chunk > 0)
+            _ = Advise(Address(number, chunk * ChunkSize), (nuint)ChunkSize, Advice.DoNotNeed);
+        return true;
+    }
+
+    public void Dispose() => _ = Unmap(_mapping, Length);
+
+    private static nuint Length => unchecked((nuint)((Windows + 1) * WindowSize));
+
+    private nint Address(int window, long offset) => (nint)(_start + window * WindowSize + offset);
+
+    [LibraryImport("libc", EntryPoint = "mmap")]
+    private static partial nint Map(nint at, nuint length, Protection protection, int flags, int file, nint offset);
+
+    [LibraryImport("libc", EntryPoint = "mprotect")]
+    private static partial int Protect(nint at, nuint length, Protection protection);
+
+    [LibraryImport("libc", EntryPoint = "madvise")]
+    private static partial int Advise(nint at, nuint length, Advice advice);
+
+    [LibraryImport("libc", EntryPoint = "munmap")]
+    private static partial int Unmap(nint at, nuint length);
+
+    private enum Protection
+    {
+        None = 0,
+        ReadWrite = 3,
+    }
+
+    private enum Advice
+    {
+        DoNotNeed = 4,
+    }
+
+    /// <summary>A 4 GiB range of addresses.</summary>
+    private sealed class Window
+    {
+        /// <summary>Offset of the next object.</summary>
+        public long Next { get; set; }
+
+        /// <summary>The number of live objects in the window.</summary>
+        public int Living { get; set; }
+
+        /// <summary>The number of live objects in each chunk that has been used.</summary>
+        public List<int> Chunks { get; } = [];
+    }
+}

@@ -1,0 +1,215 @@
+using Redis.Server.Engine.Scripting.Lua;
+
+namespace Redis.Server.Engine.Scripting;
+
+/// <summary>Converts a script's return value to a RESP reply, as Redis does (luaReplyToRedisReply).</summary>
+/// <param name="lua">The script's stack.</param>
+/// <param name="reply">The writer for the client's reply, in the client's RESP version.</param>
+/// <param name="version">The RESP version that the script selected with redis.setresp.</param>
+internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
+{
+    private const int MaxDepth = 2000;
+
+    // Limits how often MaxDepth may be hit. Otherwise a table that contains itself twice is written 2^2000 times.
+    private const int MostTooDeep = 10_000;
+    private const int LongestReply = 512 << 20;
+
+    private readonly int _start = reply.Length;
+    private int _tooDeep;
+
+    private bool IsFull => reply.IsCutOff || _tooDeep > MostTooDeep || reply.Length - _start > LongestReply;
+
+    /// <summary>Writes the value on top of the stack and pops it.</summary>
+    public void Write()
+    {
+        Write(0);
+        if (!IsFull || reply.IsCutOff)
+            return;
+        reply.Truncate(_start);
+        reply.Error("ERR the reply of the script contains itself or is too large"u8);
+    }
+
+    private void Write(int depth)
+    {
+        if (IsFull)
+        {
+            lua.Pop();
+            return;
+        }
+
+        if (depth > MaxDepth || !lua.TryReserve(4))
+        {
+            _tooDeep++;
+            reply.Error("ERR reached lua stack limit"u8);
+            lua.Pop();
+            return;
+        }
+
+        switch (lua.TypeOf(-1))
+        {
+            case LuaType.String:
+                reply.BulkString(lua.Bytes(-1));
+                break;
+            case LuaType.Number:
+                reply.Integer(Libraries.LuaNumbers.Truncate(lua.Number(-1)));
+                break;
+            case LuaType.Boolean when version >= 3:
+                reply.Boolean(lua.IsTrue(-1));
+                break;
+            case LuaType.Boolean when lua.IsTrue(-1):
+                reply.Integer(1);
+                break;
+            case LuaType.Table:
+                WriteTable(depth + 1);
+                break;
+            default:
+                reply.Null();
+                break;
+        }
+
+        lua.Pop();
+    }
+
+    /// <summary>Writes the table on top of the stack without popping it.</summary>
+    private void WriteTable(int depth)
+    {
+        if (TryWriteSpecial(depth))
+            lua.Pop();
+        else
+            WriteArray(depth);
+    }
+
+    /// <summary>
+    /// Writes the table if it has a special field (err, ok, double, …), and leaves that field on top of the stack.
+    /// </summary>
+    private bool TryWriteSpecial(int depth)
+    {
+        if (HasField("err"u8, LuaType.String))
+            WriteError();
+        else if (HasField("ok"u8, LuaType.String))
+            reply.SimpleString(WithoutLineEnds(BeforeZero(lua.Bytes(-1))));
+        else if (HasField("double"u8, LuaType.Number))
+            WriteDouble(lua.Number(-1));
+        else if (HasField("map"u8, LuaType.Table))
+            WriteMap(depth);
+        else if (HasField("set"u8, LuaType.Table))
+            WriteSet(depth);
+        else if (HasField("big_number"u8, LuaType.String))
+            reply.BigNumber(WithoutLineEnds(lua.Bytes(-1)));
+        else
+            return HasField("verbatim_string"u8, LuaType.Table) && TryWriteVerbatim();
+        return true;
+    }
+
+    /// <summary>
+    /// Writes the string on top of the stack as an error. An error that a command raised is not counted again in the
+    /// error statistics.
+    /// </summary>
+    private void WriteError()
+    {
+        bool isCounted = lua.GetField(-2, "ignore_error_stats_update"u8) == LuaType.Boolean && lua.IsTrue(-1);
+        lua.Pop();
+        if (isCounted)
+            reply.RepeatError(BeforeZero(lua.Bytes(-1)));
+        else
+            reply.Error(BeforeZero(lua.Bytes(-1)));
+    }
+
+    /// <summary>Truncates the text at its first NUL byte, as Redis's C code does.</summary>
+    public static ReadOnlySpan<byte> BeforeZero(ReadOnlySpan<byte> text) =>
+        text.IndexOf((byte)0) is >= 0 and int end ? text[..end] : text;
+
+    /// <summary>Pushes a field of the table on top of the stack if the field has the given type.</summary>
+    private bool HasField(ReadOnlySpan<byte> name, LuaType type)
+    {
+        if (lua.GetField(-1, name) == type)
+            return true;
+        lua.Pop();
+        return false;
+    }
+
+    private static ReadOnlySpan<byte> WithoutLineEnds(ReadOnlySpan<byte> text)
+    {
+        if (text.IndexOfAny((byte)'\r', (byte)'\n') < 0)
+            return text;
+        byte[] line = text.ToArray();
+        line.AsSpan().Replace((byte)'\r', (byte)' ');
+        line.AsSpan().Replace((byte)'\n', (byte)' ');
+        return line;
+    }
+
+    private void WriteArray(int depth)
+    {
+        int place = reply.BeginDeferred();
+        int count = 0;
+        while (lua.GetRaw(-1, count + 1) != LuaType.Nil)
+        {
+            Write(depth);
+            count++;
+        }
+
+        lua.Pop();
+        reply.EndDeferred(place, '*', count);
+    }
+
+    private void WriteMap(int depth)
+    {
+        int place = reply.BeginDeferred();
+        int count = 0;
+        lua.PushNil();
+        while (lua.Next(-2))
+        {
+            lua.PushCopy(-2);
+            Write(depth);
+            Write(depth);
+            count++;
+        }
+
+        reply.EndDeferred(place, '%', count);
+    }
+
+    private void WriteSet(int depth)
+    {
+        int place = reply.BeginDeferred();
+        int count = 0;
+        lua.PushNil();
+        while (lua.Next(-2))
+        {
+            lua.Pop();
+            lua.PushCopy(-1);
+            Write(depth);
+            count++;
+        }
+
+        reply.EndDeferred(place, '~', count);
+    }
+
+    /// <summary>
+    /// Writes the table on top of the stack as a verbatim string. Pops the table and returns false if it lacks the
+    /// "format" or "string" field.
+    /// </summary>
+    private bool TryWriteVerbatim()
+    {
+        bool isWhole = lua.GetField(-1, "format"u8) == LuaType.String & lua.GetField(-2, "string"u8) == LuaType.String;
+        if (isWhole)
+        {
+            Span<byte> format = stackalloc byte[3];
+            format.Fill((byte)' ');
+            ReadOnlySpan<byte> given = lua.Bytes(-2);
+            given[..Math.Min(3, given.Length)].CopyTo(format);
+            reply.VerbatimString(format, lua.Bytes(-1));
+        }
+
+        lua.Pop(isWhole ? 2 : 3);
+        return isWhole;
+    }
+
+    /// <summary>Writes a double. Redis 7.0 prints NaN with its sign, which is usually negative on x86.</summary>
+    private void WriteDouble(double value)
+    {
+        if (double.IsNaN(value) && reply.Speaks70)
+            reply.DoubleText("-nan"u8);
+        else
+            reply.Double(value);
+    }
+}

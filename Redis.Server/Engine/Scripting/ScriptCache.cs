@@ -1,0 +1,222 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
+using System.Security.Cryptography;
+
+namespace Redis.Server.Engine.Scripting;
+
+/// <summary>A script in the script cache.</summary>
+internal sealed class CachedScript(string sha, byte[] body, ScriptHeader header)
+{
+    private bool _isGone;
+
+    public string Sha => sha;
+
+    public byte[] Body => body;
+
+    public ScriptHeader Header => header;
+
+    /// <summary>The Lua registry reference of the compiled script, or null until it is first compiled.</summary>
+    public int? Compiled { get; set; }
+
+    /// <summary>Whether static analysis shows that the script calls no write command. Set on compilation.</summary>
+    public bool OnlyReads { get; set; }
+
+    /// <summary>Whether the script has been removed from the cache. Thread-safe.</summary>
+    public bool IsGone
+    {
+        get => Volatile.Read(ref _isGone);
+        set => Volatile.Write(ref _isGone, value);
+    }
+
+    /// <summary>The script's node in the LRU list of EVAL scripts, or null if it is never evicted.</summary>
+    public LinkedListNode<CachedScript>? Place { get; set; }
+
+    /// <summary>The value of the cache's use counter when the script was last used.</summary>
+    public long LastUse { get; set; }
+}
+
+/// <summary>
+/// The script cache, keyed by SHA-1. It is part of the replicated state, so only log entries add scripts, remove them
+/// or change their LRU order. Scripts from SCRIPT LOAD stay until SCRIPT FLUSH; scripts from EVAL are evicted in LRU
+/// order, as in Redis 7.4 and later.
+/// </summary>
+/// <remarks>Only the apply thread modifies the cache; lookups are thread-safe.</remarks>
+/// <param name="release">Releases the Lua registry reference of a compiled script.</param>
+internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
+{
+    /// <summary>The length of a SHA-1 digest in hexadecimal digits.</summary>
+    public const int NameLength = 40;
+
+    /// <summary>The maximum number of EVAL scripts in the cache.</summary>
+    public const int MostRecent = 500;
+
+    private const string Field = "raft-script";
+    private const string RecentField = "raft-eval-script";
+
+    // Estimated overhead per script: the digest string, the object and the dictionary entry.
+    private const int EntryBytes = 240;
+
+    private readonly ConcurrentDictionary<string, CachedScript> _scripts = new();
+    private readonly LinkedList<CachedScript> _recent = new(); // least recently used first
+    private long _bytes;
+    private long _evicted;
+    private long _uses;
+    private readonly CachedScript?[] _called = new CachedScript?[64]; // lookup cache of FindText
+
+    public bool IsContent => true;
+
+    /// <summary>The number of cached scripts. Thread-safe.</summary>
+    public int Count => _scripts.Count;
+
+    /// <summary>The estimated memory use of all scripts: source plus overhead. Thread-safe.</summary>
+    public long Bytes => Volatile.Read(ref _bytes);
+
+    /// <summary>The number of scripts evicted since startup (INFO evicted_scripts). Thread-safe.</summary>
+    public long Evicted => Volatile.Read(ref _evicted);
+
+    /// <summary>The digests of the scripts that are never evicted, in no particular order.</summary>
+    public IEnumerable<string> KeptNames =>
+        _scripts.Values.Where(script => script.Place is null).Select(script => script.Sha);
+
+    /// <summary>Computes a script's SHA-1 digest as 40 lowercase hexadecimal digits.</summary>
+    [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
+    public static string NameOf(ReadOnlySpan<byte> body) => Convert.ToHexStringLower(SHA1.HashData(body));
+
+    /// <summary>Finds a script by its digest, ignoring case. Thread-safe.</summary>
+    public CachedScript? Find(ReadOnlySpan<byte> sha)
+    {
+        if (sha.Length != NameLength)
+            return null;
+        Span<char> name = stackalloc char[NameLength];
+        for (int i = 0; i < NameLength; i++)
+            name[i] = char.ToLowerInvariant((char)sha[i]);
+        return _scripts.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(name, out CachedScript? script)
+            ? script : null;
+    }
+
+    /// <summary>Finds a script by its lowercase digest. Thread-safe.</summary>
+    public CachedScript? Find(string sha) => _scripts.GetValueOrDefault(sha);
+
+    /// <summary>
+    /// Finds a script by its source. Clients repeat the same scripts, so a small direct-mapped cache is checked first:
+    /// comparing the source is cheaper than hashing it. Thread-safe.
+    /// </summary>
+    public CachedScript? FindText(ReadOnlySpan<byte> body)
+    {
+        int letters = body.IsEmpty ? 0 : body[^1] + (3 * body[body.Length / 2]) + (7 * body[body.Length * 2 / 3]);
+        ref CachedScript? called = ref _called[(body.Length + letters) % _called.Length];
+        CachedScript? script = Volatile.Read(ref called);
+        if (script is { IsGone: false } && body.SequenceEqual(script.Body))
+            return script;
+        script = Find(NameOf(body));
+        if (script is not null)
+            Volatile.Write(ref called, script);
+        return script;
+    }
+
+    /// <summary>Adds the script, or pins the cached copy, so that it stays until SCRIPT FLUSH.</summary>
+    public void Keep(CachedScript script)
+    {
+        if (Find(script.Sha) is not { } known)
+        {
+            Add(script);
+        }
+        else if (known.Place is { } place)
+        {
+            _recent.Remove(place);
+            known.Place = null;
+        }
+    }
+
+    /// <summary>Adds an EVAL script, evicting the least recently used one if the cache is full.</summary>
+    public void AddRecent(CachedScript script)
+    {
+        if (_recent.Count >= MostRecent)
+        {
+            Remove(_recent.First!.Value);
+            Volatile.Write(ref _evicted, _evicted + 1);
+        }
+
+        Add(script);
+        script.Place = _recent.AddLast(script);
+        script.LastUse = ++_uses;
+    }
+
+    /// <summary>Marks the script as most recently used. Call only while applying a log entry.</summary>
+    public void Use(CachedScript script)
+    {
+        if (script.Place is not { } place || place == _recent.Last)
+            return;
+
+        _recent.Remove(place);
+        _recent.AddLast(place);
+        script.LastUse = ++_uses;
+    }
+
+    /// <summary>
+    /// Whether the script is close to eviction. A read runs on one node and cannot update the replicated LRU order, so
+    /// a read of such a script must go through the log to keep the script cached.
+    /// </summary>
+    public bool IsFading(CachedScript script) => script.Place is not null && _recent.Count > MostRecent / 2
+        && _uses - script.LastUse > MostRecent / 2;
+
+    public void Clear()
+    {
+        foreach (CachedScript script in _scripts.Values)
+            LetGo(script);
+
+        _scripts.Clear();
+        _recent.Clear();
+        Array.Clear(_called);
+        Volatile.Write(ref _bytes, 0);
+    }
+
+    public void Save(RdbExtras extras)
+    {
+        foreach (string name in KeptNames)
+            extras.Add(Field, _scripts[name].Body);
+        foreach (CachedScript script in _recent)
+            extras.Add(RecentField, script.Body);
+    }
+
+    public void Restore(RdbExtras extras)
+    {
+        Clear();
+        foreach ((byte[] name, byte[] body) in extras)
+        {
+            bool isRecent = name.AsSpan().SequenceEqual("raft-eval-script"u8);
+            if (!isRecent && !name.AsSpan().SequenceEqual("raft-script"u8))
+                continue;
+            if (!ScriptHeader.TryRead(body, out ScriptHeader header, out string error))
+                throw new FormatException(error);
+            CachedScript script = new(NameOf(body), body, header);
+            if (isRecent)
+                AddRecent(script);
+            else
+                Keep(script);
+        }
+    }
+
+    private static long BytesOf(CachedScript script) => script.Body.Length + EntryBytes;
+
+    private void Add(CachedScript script)
+    {
+        _scripts[script.Sha] = script;
+        Volatile.Write(ref _bytes, _bytes + BytesOf(script));
+    }
+
+    private void Remove(CachedScript script)
+    {
+        _scripts.TryRemove(script.Sha, out _);
+        _recent.Remove(script.Place!);
+        Volatile.Write(ref _bytes, _bytes - BytesOf(script));
+        LetGo(script);
+    }
+
+    private void LetGo(CachedScript script)
+    {
+        script.IsGone = true;
+        if (script.Compiled is { } compiled)
+            release(compiled);
+    }
+}

@@ -1,0 +1,552 @@
+using System.Text;
+using Redis.Server.Engine.Scripting.Language;
+using Redis.Server.Engine.Scripting.Libraries;
+using Redis.Server.Engine.Scripting.Lua;
+
+namespace Redis.Server.Engine.Scripting;
+
+/// <summary>
+/// Compiles and runs scripts and functions in the node's single Lua state. Used only on the apply thread.
+/// <see cref="ScriptCache"/> and <see cref="FunctionLibraries"/> store the scripts and functions.
+/// </summary>
+internal sealed class ScriptEngine : IDisposable
+{
+    private const string ScriptChunk = "user_script";
+    private const string FunctionChunk = "user_function";
+
+    // The instruction limit for compiling and for loading libraries, which script-max-instructions does not cover.
+    private const long SetupInstructions = 100_000_000;
+
+    private readonly CommandContext _context;
+    private readonly ScriptWatch _watch;
+    private readonly LuaMachine _machine = new();
+    private readonly RedisLibrary _redis;
+    private readonly JsonLibrary _json;
+    private readonly MathLibrary _math;
+    private readonly int _scriptEnvironment;
+    private readonly int _functionEnvironment;
+    private readonly int _startScript;
+    private readonly int _startLibrary;
+    private readonly int _startFunction;
+    private readonly int _startPart;
+    private readonly int _make;
+    private readonly int _makePortable;
+    private readonly int _usePortable;
+    private readonly int _useDetails;
+    private readonly int[] _versionTables;
+    private readonly int[] _globals;
+    private readonly int[] _servers;
+    private readonly int _os;
+    private string _version = "";
+    private readonly List<RegisteredFunction> _registered = [];
+
+    // Maps compiled code to its variant with the portable '^' operator. Code that uses '^' is compiled both ways,
+    // because it may run before and after the group version is raised.
+    private readonly Dictionary<int, int> _portableVariants = [];
+
+    public ScriptEngine(CommandContext context, ScriptWatch watch, Action<int, string> log)
+    {
+        _context = context;
+        _watch = watch;
+        _machine.Interrupted = watch.GoesOn;
+        _machine.Paused = watch.HasLeave;
+        _redis = new RedisLibrary(_machine, context, log);
+        _json = new JsonLibrary(_machine);
+        _math = new MathLibrary(() => context.Random);
+        foreach (string library in new[] { "base", "string", "table", "math", "coroutine" })
+            _machine.OpenLibrary(library);
+        LuaThread lua = _machine.Script;
+        if (!LuaMachine.Load(lua, Prelude.Text, LuaMachine.PreludeChunk))
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        PushRaw(lua);
+        lua.PushPointer(_machine.FailureMark);
+        if (_machine.Run(2, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        int prepareDetails = lua.Keep();
+        int preparePortable = lua.Keep();
+        _servers = [lua.Keep(), lua.Keep(), lua.Keep()];
+        int libraryGlobals = lua.Keep();
+        _versionTables = [lua.Keep(), lua.Keep(), lua.Keep()];
+        _globals = [libraryGlobals, lua.Keep(), lua.Keep()];
+        _os = lua.Keep();
+        _make = lua.Keep();
+        _startPart = lua.Keep();
+        _startFunction = lua.Keep();
+        _startLibrary = lua.Keep();
+        _startScript = lua.Keep();
+        _functionEnvironment = lua.Keep();
+        _scriptEnvironment = lua.Keep();
+
+        // Create these objects last: the earlier ones must keep the addresses that they had in the previous release, or
+        // table iteration order would differ in a mixed cluster (see ObjectSpace).
+        lua.PushKept(preparePortable);
+        lua.NewTable();
+        Add(lua, MathLibrary.PortableFunctions);
+        if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        _makePortable = lua.Keep();
+        _usePortable = lua.Keep();
+        lua.PushKept(prepareDetails);
+        _machine.PushFunction(lua, _json.DecodeArrayWithMetatable);
+        if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        _json.Options.ArrayMetatable = lua.Keep();
+        _useDetails = lua.Keep();
+        _machine.Reset();
+        _machine.Settle();
+    }
+
+    /// <summary>Whether the running script has called a write command.</summary>
+    public bool HasWritten => _redis.Run.HasWritten;
+
+    /// <summary>Whether the running script exceeds its memory limit on this node.</summary>
+    public bool IsOverMemory => _machine.IsOverMemory;
+
+    /// <summary>The size of the Lua heap in bytes.</summary>
+    public long UsedMemory => _machine.UsedMemory;
+
+    /// <summary>
+    /// Compiles an EVAL script. Returns a reference for <see cref="RunScript"/>, or null with Lua's error message.
+    /// </summary>
+    public int? CompileScript(ReadOnlySpan<byte> code, out string error) =>
+        Compile(code, ScriptChunk, _scriptEnvironment, out error);
+
+    /// <summary>
+    /// Compiles a library. Returns a reference for <see cref="LoadLibrary"/> and <see cref="RunFunction"/>, or null
+    /// with Lua's error message.
+    /// </summary>
+    public int? CompileLibrary(ReadOnlySpan<byte> code, out string error) =>
+        Compile(code, FunctionChunk, _functionEnvironment, out error);
+
+    public void Release(int reference)
+    {
+        _machine.Main.Release(reference);
+        if (_portableVariants.Remove(reference, out int variant))
+            _machine.Main.Release(variant);
+    }
+
+    /// <summary>Runs a script and writes its reply.</summary>
+    /// <param name="reference">The compiled script.</param>
+    /// <param name="name">The script's SHA-1 digest, for error messages.</param>
+    /// <param name="run">The restrictions on this run.</param>
+    /// <param name="args">The arguments of EVAL.</param>
+    /// <param name="keys">The number of keys, which start at argument index 3.</param>
+    public void RunScript(int reference, string name, ScriptRun run, CommandArgs args, int keys)
+    {
+        LuaThread lua = _machine.Script;
+        PushEntrance(_startScript, reference);
+        Execute(lua, 1, name, isFunction: false, run, args, keys);
+    }
+
+    /// <summary>Runs a library function and writes its reply.</summary>
+    /// <param name="library">The compiled library code.</param>
+    /// <param name="isPart">
+    /// Whether the code is run as a <see cref="LibraryPart"/>, which skips registration checks.
+    /// </param>
+    /// <param name="name">The function name.</param>
+    /// <param name="run">The restrictions on this run.</param>
+    /// <param name="args">The arguments of FCALL.</param>
+    /// <param name="keys">The number of keys, which start at argument index 3.</param>
+    public void RunFunction(int library, bool isPart, string name, ScriptRun run, CommandArgs args, int keys)
+    {
+        LuaThread lua = _machine.Script;
+        _registered.Clear();
+        PushEntrance(isPart ? _startPart : _startFunction, library);
+        lua.Push(name);
+        Execute(lua, 2, name, isFunction: true, run, args, keys);
+    }
+
+    /// <summary>Runs a library's top-level code and returns the functions it registers, or null on error.</summary>
+    /// <param name="library">The compiled library code.</param>
+    /// <param name="isRequested">
+    /// False if the library is being restored. It has loaded successfully before, so <see cref="ScriptWatch"/> does not
+    /// monitor it.
+    /// </param>
+    /// <param name="error">The error message, if loading failed.</param>
+    public IReadOnlyList<RegisteredFunction>? LoadLibrary(int library, bool isRequested, out string error)
+    {
+        LuaThread lua = _machine.Script;
+        _registered.Clear();
+        PushEntrance(_startLibrary, library);
+        Begin(new ScriptRun(IsReadOnly: true, RefusesOom: false));
+        if (!isRequested)
+            TellVersion(RedisVersion.Text); // a snapshot may carry a newer group version than the current one
+
+        if (isRequested)
+            _watch.Begin(this, "", isFunction: true);
+        LuaOutcome outcome = _machine.Run(1, SetupInstructions, ScriptLimits.DefaultMemory);
+        _watch.End();
+        error = outcome switch
+        {
+            LuaOutcome.Returned => "",
+            LuaOutcome.Failed => ErrorText(lua),
+            _ when _watch.Ended == ScriptVerdict.OutOfMemory => "ERR not enough memory",
+            _ => "ERR FUNCTION LOAD timeout",
+        };
+        _machine.Reset();
+        return outcome == LuaOutcome.Returned ? [.. _registered] : null;
+    }
+
+    public void Dispose()
+    {
+        _machine.Dispose();
+        _redis.Dispose();
+    }
+
+    /// <summary>Selects the libraries of the group version, and pushes a prelude function and compiled code.</summary>
+    private void PushEntrance(int entrance, int code)
+    {
+        LuaThread lua = _machine.Script;
+        bool isPortable = _context.Version >= GroupVersion.PortableMath;
+        if (_math.IsPortable != isPortable)
+            _math.IsPortable = Switch(_usePortable, isPortable);
+
+        bool hasDetails = _context.Version >= GroupVersion.Redis88Details;
+        if (_json.Options.KnowsMarkedArrays != hasDetails)
+            _json.Options.KnowsMarkedArrays = Switch(_useDetails, hasDetails);
+
+        lua.PushKept(entrance);
+        lua.PushKept(isPortable ? _portableVariants.GetValueOrDefault(code, code) : code);
+    }
+
+    private bool Switch(int function, bool isOn)
+    {
+        _machine.Script.PushKept(function);
+        _machine.Script.Push(isOn);
+        if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+            throw new NodeFaultException("The libraries of scripts could not be switched.");
+        _machine.Reset();
+        return isOn;
+    }
+
+    private void Begin(ScriptRun run)
+    {
+        TellVersion(RedisVersion.InScripts(_context.Version));
+        _machine.Begin();
+        // Release 0.1.0 has no limit on result size, so log entries enforce it only once all members support it.
+        _machine.BoundsResults = !_context.IsApplying || _context.Version >= GroupVersion.Streams;
+        _redis.Begin(run);
+        _json.Begin();
+        _math.Begin();
+    }
+
+    /// <summary>
+    /// Sets the Redis version that scripts and libraries see: REDIS_VERSION, and the globals that Redis 7.0 lacks
+    /// ("os", and "server", Valkey's alias for "redis").
+    /// </summary>
+    private void TellVersion(string version)
+    {
+        if (_version == version)
+            return;
+        LuaThread lua = _machine.Main;
+        foreach (int table in _versionTables)
+        {
+            lua.PushKept(table);
+            lua.Push(version);
+            lua.SetField(-2, "REDIS_VERSION"u8);
+            lua.Push((double)RedisVersion.NumberOf(version));
+            lua.SetField(-2, "REDIS_VERSION_NUM"u8);
+            lua.Pop();
+        }
+
+        for (int i = 0; i < _globals.Length; i++)
+        {
+            if (i > 0) // "os" is not available while a library loads
+                SetGlobal(lua, _globals[i], "os"u8, RedisVersion.IsPast70(version) ? _os : null);
+
+            SetGlobal(lua, _globals[i], "server"u8, RedisVersion.IsPast70(version) ? _servers[i] : null);
+        }
+
+        _version = version;
+    }
+
+    private static void SetGlobal(LuaThread lua, int globals, ReadOnlySpan<byte> name, int? value)
+    {
+        lua.PushKept(globals);
+        if (value is { } kept)
+            lua.PushKept(kept);
+        else
+            lua.PushNil();
+
+        lua.SetField(-2, name);
+        lua.Pop();
+    }
+
+    private void Execute(LuaThread lua, int arguments, string name, bool isFunction, ScriptRun run, CommandArgs args,
+        int keys)
+    {
+        Begin(run);
+        PushTable(lua, args, 3, keys);
+        PushTable(lua, args, 3 + keys, args.Count - 3 - keys);
+        bool wasInTransaction = _context.IsInTransaction;
+        _context.IsInTransaction = true;
+        int database = _context.Keyspace.Number;
+        ScriptLimits limits = _context.ScriptLimits;
+        _watch.Begin(this, name, isFunction);
+        LuaOutcome outcome = _machine.Run(arguments + 2, limits.Instructions, limits.Memory);
+        _watch.End();
+        _context.Select(database); // SELECT in a script does not affect the caller
+        _context.IsInTransaction = wasInTransaction;
+        switch (outcome)
+        {
+            case LuaOutcome.Returned:
+                Answer(lua);
+                break;
+            case LuaOutcome.Failed:
+                Fail(ErrorText(lua), name, IsCounted(lua));
+                break;
+            case LuaOutcome.Stopped when _watch.Ended == ScriptVerdict.OutOfMemory:
+                Fail($"ERR Script stopped: not enough memory, it may use {limits.Memory} bytes (script-max-memory).", name);
+                break;
+            case LuaOutcome.Stopped when _watch.Ended != ScriptVerdict.GoOn:
+                Fail("ERR Script killed by user with SCRIPT KILL...", name);
+                break;
+            default:
+                Fail($"ERR Script stopped after {limits.Instructions} instructions (script-max-instructions).", name);
+                break;
+        }
+
+        _machine.Reset();
+    }
+
+    private void Answer(LuaThread lua)
+    {
+        if (_context.Reply.IsMuted)
+            return;
+        lua.Top = Math.Min(lua.Top, 1);
+        if (lua.Top == 0)
+            lua.PushNil();
+        new LuaToReply(lua, _context.Reply, _redis.Version).Write();
+    }
+
+    private void Fail(string error, string name, bool isCounted = false)
+    {
+        string place = LuaMachine.FindPlace(_machine.Script) is { } found
+            ? $" script: {name}, on {found.Source}:{found.Line}." : $" script: {name}";
+        if (isCounted)
+            _context.Reply.RepeatError(Encoding.Latin1.GetBytes(error + place));
+        else
+            _context.Reply.Error(error + place);
+    }
+
+    /// <summary>
+    /// Whether the error on top of the stack came from a called command, and so is already in the error statistics.
+    /// </summary>
+    private static bool IsCounted(LuaThread lua)
+    {
+        if (lua.TypeOf(-1) != LuaType.Table)
+            return false;
+        bool isCounted = lua.GetField(-1, "ignore_error_stats_update"u8) == LuaType.Boolean && lua.IsTrue(-1);
+        lua.Pop();
+        return isCounted;
+    }
+
+    /// <summary>Formats the error on top of the stack: a table's "err" field, or "ERR" and the value.</summary>
+    private static string ErrorText(LuaThread lua)
+    {
+        if (lua.TypeOf(-1) == LuaType.Table)
+        {
+            bool hasText = lua.GetField(-1, "err"u8) == LuaType.String;
+            string text = hasText ? Encoding.Latin1.GetString(LuaToReply.BeforeZero(lua.Bytes(-1)))
+                : "ERR unknown error";
+            lua.Pop();
+            return text;
+        }
+
+        return "ERR " + lua.TypeOf(-1) switch
+        {
+            LuaType.String => ScriptErrors.InLua51(Encoding.Latin1.GetString(lua.Bytes(-1)), LuaMachine.FindPlace(lua)),
+            LuaType.Number => LuaNumbers.Format(lua.Number(-1), 14),
+            LuaType.Boolean => lua.IsTrue(-1) ? "true" : "false",
+            _ => lua.TypeName(-1),
+        };
+    }
+
+    private static void PushTable(LuaThread lua, CommandArgs args, int first, int count)
+    {
+        lua.NewTable(count);
+        for (int i = 0; i < count; i++)
+        {
+            lua.Push(args[first + i]);
+            lua.SetRaw(-2, i + 1);
+        }
+    }
+
+    private int? Compile(ReadOnlySpan<byte> code, string chunk, int environment, out string error)
+    {
+        int? compiled = Compile(code, chunk, environment, isPortable: false, out error);
+        if (compiled is { } plain && code.Contains((byte)'^')
+            && Compile(code, chunk, environment, isPortable: true, out _) is { } portable)
+        {
+            _portableVariants.Add(plain, portable);
+        }
+
+        return compiled;
+    }
+
+    private int? Compile(ReadOnlySpan<byte> code, string chunk, int environment, bool isPortable, out string error)
+    {
+        LuaThread lua = _machine.Main;
+        int top = lua.Top;
+        if (!TryLoad(lua, Encoding.Latin1.GetString(code), chunk, "@" + chunk, environment, isPortable, out error))
+        {
+            lua.Top = top;
+            return null;
+        }
+
+        int loaded = lua.Keep();
+        LuaThread script = _machine.Script;
+        script.PushKept(isPortable ? _makePortable : _make);
+        script.PushKept(loaded);
+        LuaOutcome outcome = _machine.Run(1, SetupInstructions, long.MaxValue);
+        int? made = outcome == LuaOutcome.Returned ? script.Keep() : null;
+        error = made is null ? "out of memory" : "";
+        _machine.Reset();
+        lua.Release(loaded);
+        return made;
+    }
+
+    /// <summary>Translates Lua 5.1 source and compiles it. Pushes the chunk on success, nothing on failure.</summary>
+    private static bool TryLoad(LuaThread lua, string code, string chunk, string name, int environment,
+        bool isPortable, out string error)
+    {
+        error = "";
+        string translated;
+        try
+        {
+            translated = Translator.Translate(code, chunk, isPortable);
+        }
+        catch (LuaSyntaxException exception)
+        {
+            error = exception.Message;
+            return false;
+        }
+
+        // A chunk takes its globals from registry slot 2 (LUA_RIDX_GLOBALS) at load time.
+        lua.PushKept(environment);
+        lua.SetRaw(LuaApi.RegistryIndex, 2);
+        if (LuaMachine.Load(lua, Encoding.Latin1.GetBytes(translated), name))
+            return true;
+        error = Encoding.Latin1.GetString(lua.Bytes(-1));
+        lua.Pop();
+        return false;
+    }
+
+    /// <summary>Compiles a string for Lua's loadstring and load.</summary>
+    private int LoadText(LuaThread lua)
+    {
+        string code = Encoding.Latin1.GetString(LuaArguments.Text(lua, 1, "loadstring"));
+        string name = Encoding.Latin1.GetString(LuaArguments.Text(lua, 2, "loadstring"));
+        _machine.Spend(lua, code.Length);
+        if (TryLoad(lua, code, ChunkNames.Shown(name), name, _scriptEnvironment, _math.IsPortable, out string error))
+            return 1;
+        lua.PushNil();
+        lua.Push(error);
+        return 2;
+    }
+
+    private int Register(LuaThread lua)
+    {
+        string? description = lua.TypeOf(3) == LuaType.String ? Encoding.Latin1.GetString(lua.Bytes(3)) : null;
+        ScriptHeader.TryFlags(Encoding.Latin1.GetString(lua.Bytes(2)).Split(' ', StringSplitOptions.RemoveEmptyEntries),
+            out ScriptFlags flags);
+        _registered.Add(new RegisteredFunction(Encoding.Latin1.GetString(lua.Bytes(1)), flags, description));
+        return 0;
+    }
+
+    private static int FixMessage(LuaThread lua)
+    {
+        lua.Push(ScriptErrors.InLua51(Encoding.Latin1.GetString(lua.Bytes(1)), LuaMachine.FindPlace(lua)));
+        return 1;
+    }
+
+    /// <summary>
+    /// Returns three values for error messages: the "chunk:line: " prefix of the calling script, whether the call used
+    /// method syntax, and the name of the called function ("" if unknown).
+    /// </summary>
+    private static int Where(LuaThread lua)
+    {
+        LuaPlace? place = LuaMachine.FindCaller(lua);
+        lua.Push(place is { } found ? $"{found.Shown}:{found.Line}: " : "");
+        lua.Push(place is { IsMethodCall: true });
+        lua.Push(place is null ? "?" : place.Value.CalledName ?? "");
+        return 3;
+    }
+
+    /// <summary>
+    /// Wraps a C function in a closure. The address of a bare C function differs between processes, and would change
+    /// the iteration order of a table that uses it as a key.
+    /// </summary>
+    private static int Box(LuaThread lua)
+    {
+        lua.PushNil();
+        LuaApi.lua_pushcclosure(lua.Handle, LuaApi.lua_tocfunction(lua.Handle, 1), 1);
+        return 1;
+    }
+
+    /// <summary>
+    /// Implements os.clock deterministically: the log entry's timestamp plus a time derived from the instruction count.
+    /// </summary>
+    private int Clock(LuaThread lua)
+    {
+        const double InstructionsPerSecond = 1e8;
+        lua.Push(_context.TimeOfDay / 1000.0 + _machine.Spent / InstructionsPerSecond);
+        return 1;
+    }
+
+    private int Spend(LuaThread lua)
+    {
+        _machine.Spend(lua, (long)lua.Number(1));
+        return 0;
+    }
+
+    /// <summary>Pushes the prelude's "raw" table, which holds the managed functions.</summary>
+    private void PushRaw(LuaThread lua)
+    {
+        lua.NewTable();
+        Add(lua, [.. new StringLibrary(_machine).Functions, .. _math.Functions, .. _redis.Functions, ("load", LoadText),
+            ("registered", Register), ("fix", FixMessage), ("where", Where), ("spend", Spend), ("clock", Clock),
+            ("box", Box)]);
+        AddTable(lua, "struct"u8, new StructLibrary(_machine, _math).Functions);
+        lua.Pop();
+        AddTable(lua, "cmsgpack"u8, new MessagePackLibrary(_machine, _math).Functions);
+        SetText(lua, "_NAME"u8, "cmsgpack"u8);
+        SetText(lua, "_VERSION"u8, "lua-cmsgpack 0.4.0"u8);
+        SetText(lua, "_COPYRIGHT"u8, "Copyright (C) 2012, Salvatore Sanfilippo"u8);
+        SetText(lua, "_DESCRIPTION"u8, "MessagePack C implementation for Lua"u8);
+        lua.Pop();
+        AddTable(lua, "cjson"u8, _json.Functions);
+        SetText(lua, "_NAME"u8, "cjson"u8);
+        SetText(lua, "_VERSION"u8, "2.1.0"u8);
+        lua.PushPointer(0);
+        lua.SetField(-2, "null"u8);
+        lua.Pop();
+    }
+
+    /// <summary>
+    /// Adds a table of functions as a field of the table on top of the stack, and pushes the new table.
+    /// </summary>
+    private void AddTable(LuaThread lua, ReadOnlySpan<byte> name,
+        IEnumerable<(string Name, LuaFunction Function)> functions)
+    {
+        lua.NewTable();
+        Add(lua, functions);
+        lua.PushCopy(-1);
+        lua.SetField(-3, name);
+    }
+
+    private void Add(LuaThread lua, IEnumerable<(string Name, LuaFunction Function)> functions)
+    {
+        foreach ((string name, LuaFunction function) in functions)
+        {
+            _machine.PushFunction(lua, function);
+            lua.SetField(-2, Encoding.ASCII.GetBytes(name));
+        }
+    }
+
+    private static void SetText(LuaThread lua, ReadOnlySpan<byte> name, ReadOnlySpan<byte> text)
+    {
+        lua.Push(text);
+        lua.SetField(-2, name);
+    }
+}

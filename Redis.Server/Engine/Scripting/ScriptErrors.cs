@@ -1,0 +1,56 @@
+using System.Text.RegularExpressions;
+using Redis.Server.Engine.Scripting.Lua;
+
+namespace Redis.Server.Engine.Scripting;
+
+/// <summary>Rewrites Lua 5.4 error messages to the wording of Lua 5.1.</summary>
+internal static partial class ScriptErrors
+{
+    /// <summary>Returns the message that Lua 5.1 would have raised.</summary>
+    /// <param name="message">The message as Lua 5.4 raised it.</param>
+    /// <param name="place">The script location that replaces a location inside the prelude.</param>
+    public static string InLua51(string message, LuaPlace? place)
+    {
+        Match own = OwnPlace().Match(message);
+        bool isOwn = own.Success;
+        if (isOwn)
+        {
+            // Lua 5.1 implements the prelude's functions in C, so they have no source location, and their argument
+            // errors report the caller's location.
+            message = message[own.Length..];
+            if (!message.StartsWith("attempt to ", StringComparison.Ordinal) && place is { } script)
+                message = $"{script.Shown}:{script.Line}: {message}";
+        }
+
+        message = WithName().Replace(message, match =>
+        {
+            if (isOwn)
+            // Hide the names of the prelude's variables.
+            {
+                return $"attempt to {match.Groups["what"].Value} a {match.Groups["type"].Value} value";
+            }
+
+            string name = match.Groups["name"].Value == "integer index" ? "?" : match.Groups["name"].Value;
+            string problem = $"attempt to {match.Groups["what"].Value} ";
+            return match.Groups["kind"].Value is "constant" or "for iterator"
+                ? $"{problem}a {match.Groups["type"].Value} value"
+                : $"{problem}{match.Groups["kind"].Value} '{name}' (a {match.Groups["type"].Value} value)";
+        });
+        message = ForBound().Replace(message, match => $"'for' {match.Groups[1].Value} must be a number");
+        message = message.Replace("to 'for iterator'", "to '(for generator)'", StringComparison.Ordinal);
+        return QualifiedName().Replace(message, "to '$1'");
+    }
+
+    /// <summary>Matches messages such as "attempt to call a nil value (global 'f')".</summary>
+    [GeneratedRegex(@"attempt to (?<what>call|index|perform arithmetic on|get length of|concatenate) a (?<type>\w+) value \((?<kind>global|local|upvalue|field|method|constant|for iterator) '(?<name>[^']*)'\)")]
+    private static partial Regex WithName();
+
+    [GeneratedRegex(@"^redis:\d+: ")]
+    private static partial Regex OwnPlace();
+
+    [GeneratedRegex(@"'?bad '?for' (initial value|limit|step) \(number expected, got \w+( \w+)?\)")]
+    private static partial Regex ForBound();
+
+    [GeneratedRegex(@"to '(?:string|table|math|coroutine)\.(\w+)'")]
+    private static partial Regex QualifiedName();
+}

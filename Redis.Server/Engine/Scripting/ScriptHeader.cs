@@ -1,0 +1,109 @@
+using System.Text;
+
+namespace Redis.Server.Engine.Scripting;
+
+/// <summary>A script's parsed shebang line, such as "#!lua flags=no-writes,allow-oom".</summary>
+/// <param name="HasHeader">Whether there is a shebang line. Without one, the rules before Redis 7 apply.</param>
+/// <param name="Flags">The declared flags.</param>
+/// <param name="CodeStart">
+/// The offset of the code. It points at the shebang line's newline, to preserve line numbers.
+/// </param>
+internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, int CodeStart)
+{
+    private static readonly (string Name, ScriptFlags Flag)[] Names =
+    [
+        ("no-writes", ScriptFlags.NoWrites), ("allow-oom", ScriptFlags.AllowOom),
+        ("allow-stale", ScriptFlags.AllowStale),
+        ("no-cluster", ScriptFlags.NoCluster), ("allow-cross-slot-keys", ScriptFlags.AllowCrossSlotKeys),
+    ];
+
+    /// <summary>Whether the text starts with a shebang.</summary>
+    public static bool Begins(ReadOnlySpan<byte> text) => text.StartsWith("#!"u8);
+
+    /// <summary>Parses the shebang line of an EVAL script, if any. Returns false with an error reply.</summary>
+    public static bool TryRead(ReadOnlySpan<byte> script, out ScriptHeader header, out string error)
+    {
+        header = default;
+        error = "";
+        if (!Begins(script))
+            return true;
+        if (!TryWords(script, out int end, out List<string> words))
+        {
+            error = end < 0 ? "ERR Invalid script shebang" : "ERR Invalid engine in script shebang";
+            return false;
+        }
+
+        ScriptFlags flags = ScriptFlags.None;
+        if (words[0] != "#!lua")
+            error = $"ERR Unexpected engine in script shebang: {words[0]}";
+        for (int i = 1; i < words.Count && error.Length == 0; i++)
+        {
+            if (!words[i].StartsWith("flags=", StringComparison.Ordinal))
+            {
+                error = $"ERR Unknown lua shebang option: {words[i]}";
+            }
+            else if (TryFlags(words[i].Length == 6 ? [] : words[i][6..].Split(','), out ScriptFlags read)
+                is { } unknown)
+            {
+                error = $"ERR Unexpected flag in script shebang: {unknown}";
+            }
+            else
+            {
+                flags |= read;
+            }
+        }
+
+        header = new ScriptHeader(true, flags, end);
+        return error.Length == 0;
+    }
+
+    /// <summary>
+    /// Splits the shebang line into words, with the quoting rules of inline commands. Returns false if a quote is
+    /// unbalanced, or if the line has no newline, in which case <paramref name="end"/> is -1.
+    /// </summary>
+    public static bool TryWords(ReadOnlySpan<byte> code, out int end, out List<string> words)
+    {
+        words = [];
+        end = code.IndexOfAny((byte)'\n', (byte)0);
+        if (end < 0 || code[end] == 0) // Redis stops at a NUL byte
+        {
+            end = -1;
+            return false;
+        }
+
+        bool isSplit = InlineCommand.TrySplit(code[..end], out List<byte[]> split);
+        words.AddRange(split.Select(Encoding.Latin1.GetString));
+        return isSplit;
+    }
+
+    /// <summary>Returns the flag names as FUNCTION LIST reports them.</summary>
+    public static IEnumerable<string> NamesOf(ScriptFlags flags) =>
+        Names.Where(row => (flags & row.Flag) != 0).Select(row => row.Name);
+
+    /// <summary>Parses flag names. Returns the first unknown name, or null if all are valid.</summary>
+    public static string? TryFlags(IEnumerable<string> names, out ScriptFlags flags)
+    {
+        flags = ScriptFlags.None;
+        foreach (string name in names)
+        {
+            ScriptFlags flag = Names.FirstOrDefault(row => row.Name == name).Flag;
+            if (flag == ScriptFlags.None)
+                return name;
+            flags |= flag;
+        }
+
+        return null;
+    }
+}
+
+/// <summary>The flags that a script or function can declare.</summary>
+[Flags]
+internal enum ScriptFlags
+{
+    None = 0,
+    NoWrites = 1,
+    AllowOom = 2,
+    AllowStale = 4,
+    NoCluster = 8,
+    AllowCrossSlotKeys = 16,
+}

@@ -1,0 +1,67 @@
+using System.Text;
+using Redis.Server.Engine.Scripting.Language;
+
+namespace Redis.Server.Engine.Scripting;
+
+/// <summary>Writes the reply to a node-local command, which reports on the node and not on the data.</summary>
+internal delegate void NodeAnswer(CommandArgs args, RespWriter reply);
+
+/// <summary>The scripting state of a node: script cache, function libraries, Lua engine and script monitor.</summary>
+internal sealed class Scripts : IDisposable
+{
+    private ScriptEngine? _engine;
+
+    public Scripts(CommandContext context)
+    {
+        Context = context;
+        Watch = new ScriptWatch(context);
+        Cache = new ScriptCache(compiled => Engine.Release(compiled));
+        Libraries = new FunctionLibraries(() => Engine);
+    }
+
+    /// <summary>Receives the level (0 to 3) and message of each redis.log call.</summary>
+    public Action<int, string> Log { get; set; } = (_, _) => { };
+
+    /// <summary>Returns the handler of a node-local command, or null if scripts may not call the command.</summary>
+    public Func<Command, NodeAnswer?> NodeAnswers { get; set; } = static _ => null;
+
+    public ScriptCache Cache { get; }
+
+    /// <summary>Monitors the running script.</summary>
+    public ScriptWatch Watch { get; }
+
+    public FunctionLibraries Libraries { get; }
+
+    /// <summary>The Lua engine, created on first use.</summary>
+    public ScriptEngine Engine => _engine ??= new ScriptEngine(Context, Watch, (level, text) => Log(level, text));
+
+    /// <summary>The memory use of script and library sources, which counts toward used_memory. Thread-safe.</summary>
+    public long Bytes => Cache.Bytes + Libraries.Bytes;
+
+    /// <summary>The size of the Lua heap, including compiled scripts; 0 before the first script. Thread-safe.</summary>
+    public long EngineBytes => Volatile.Read(ref _engine)?.UsedMemory ?? 0;
+
+    private CommandContext Context { get; }
+
+    /// <summary>Compiles the script if necessary. Returns its Lua registry reference, or null on error.</summary>
+    public int? Compile(CachedScript script, out string error)
+    {
+        error = "";
+        if (script.Compiled is null)
+        {
+            ReadOnlySpan<byte> code = script.Body.AsSpan(script.Header.CodeStart);
+            script.Compiled = Engine.CompileScript(code, out error);
+            script.OnlyReads = script.Compiled is not null
+                && CalledCommands.In(Encoding.Latin1.GetString(code)) is { } called && called.All(IsRead);
+        }
+
+        return script.Compiled;
+    }
+
+    public void Dispose() => _engine?.Dispose();
+
+    private bool IsRead(string name) =>
+        Context.Table.Find(Encoding.Latin1.GetBytes(name)) is { Subcommands.Count: 0, MayWrite: false, EntersLog: false }
+            command && !command.Has(CommandFlags.NoScript)
+        && (command.Handler is not null || (PlainCommands.Has(command) && !command.Has(CommandFlags.Blocking)));
+}

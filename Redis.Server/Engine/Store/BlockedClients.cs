@@ -1,0 +1,326 @@
+namespace Redis.Server.Engine;
+
+/// <summary>A blocked command, such as BLPOP, that waits for one of its keys.</summary>
+/// <param name="Id">The id of the command's log entry, which identifies the waiter.</param>
+/// <param name="Deadline">The cluster time at which it times out, or long.MaxValue for never.</param>
+/// <param name="Type">The type that it waits for. A key of another type does not wake it.</param>
+/// <param name="Keys">The keys, in the order of the arguments.</param>
+/// <param name="Frame">The command, to be run again when one of the keys appears.</param>
+/// <param name="Database">The database of the keys.</param>
+internal sealed record BlockedClient(
+    EntryPosition Id, long Deadline, RedisType Type, byte[][] Keys, byte[] Frame, int Database = 0)
+{
+    /// <summary>
+    /// Whether this is XREADGROUP. It is rerun when its consumer group may have been deleted, so that the client gets
+    /// an error.
+    /// </summary>
+    public bool IsInGroup { get; } = Type == RedisType.Stream && IsXReadGroup(Frame);
+
+    /// <summary>
+    /// Whether this may be XREADGROUP with CLAIM, which also waits for other consumers' pending entries to become idle.
+    /// It must be rechecked at <see cref="WakeAt"/>.
+    /// </summary>
+    public bool MayClaim { get; } = Type == RedisType.Stream && IsXReadGroup(Frame) && Names(Frame, "$5\r\nclaim\r\n"u8);
+
+    /// <summary>
+    /// The earliest time at which an entry can be claimed. This is a cache, not replicated state; 0 is always safe.
+    /// </summary>
+    public long WakeAt { get; set; }
+
+    /// <summary>
+    /// Whether serving the command also modifies another key (BLMOVE). Used for WATCH on the node that received the
+    /// command; not replicated state.
+    /// </summary>
+    public bool MovesOn { get; init; }
+
+    /// <summary>The id of the process incarnation ("run") that the client is connected to, or 0 if unknown.</summary>
+    public long Run { get; init; }
+
+    /// <summary>The id of the node that the client is connected to.</summary>
+    public int Node => (int)(Run >> 32);
+
+    /// <summary>Whether it is skipped until its node confirms it (<see cref="Waiting.BeginTerm"/>).</summary>
+    public bool IsSuspended { get; set; }
+
+    /// <summary>The error to reply with instead of serving the command, or empty.</summary>
+    public byte[] Refusal { get; set; } = [];
+
+    /// <summary>The deduplication state if the request has an idempotency token; otherwise null.</summary>
+    public OnceWaiter? Once { get; set; }
+
+    /// <summary>XREAD or XREADGROUP, told apart by the length of the name.</summary>
+    private static bool IsXReadGroup(ReadOnlySpan<byte> frame) =>
+        frame[frame.IndexOf((byte)'$')..].StartsWith("$10\r\n"u8);
+
+    private static bool Names(ReadOnlySpan<byte> frame, ReadOnlySpan<byte> word)
+    {
+        for (; frame.Length >= word.Length; frame = frame[1..])
+        {
+            int next = frame.IndexOf(word[..4]);
+            if (next < 0 || next + word.Length > frame.Length)
+                return false;
+            frame = frame[next..];
+            if (System.Text.Ascii.EqualsIgnoreCase(frame[..word.Length], word))
+                return true;
+        }
+
+        return false;
+    }
+}
+
+/// <summary>
+/// The blocked commands. They are replicated state: only log entries add or remove them (by a push, a timeout or an
+/// UNBLOCK), so every replica serves the same waiter with the same element.
+/// </summary>
+internal sealed class BlockedClients
+{
+    // The minimum interval, in milliseconds, between log entries that a leader proposes only to wake claiming
+    // consumers.
+    private const long LeastWakeInterval = 100;
+
+    private static readonly Comparer<(long Deadline, EntryPosition Id)> SoonestFirst =
+        Comparer<(long Deadline, EntryPosition Id)>.Create(
+        (a, b) => a.Deadline != b.Deadline ? a.Deadline.CompareTo(b.Deadline) : a.Id.CompareTo(b.Id));
+
+    private readonly SortedDictionary<EntryPosition, BlockedClient> _byId = [];
+    private readonly SortedSet<(long Deadline, EntryPosition Id)> _byDeadline = new(SoonestFirst);
+    private readonly SortedSet<(long Time, EntryPosition Id)> _byWake = new(SoonestFirst);
+    private readonly Dictionary<int, Dict<List<BlockedClient>>> _byKey = [];
+    private readonly Dictionary<ulong, BlockedClient> _byToken = [];
+    private readonly Queue<(int Database, byte[] Key)> _ready = new();
+    private volatile int _movers;
+    private long _lookedAt;
+
+    /// <summary>Number of waiters.</summary>
+    public int Count => _byId.Count;
+
+    /// <summary>The number of waiters that will modify a second key. Readable from any thread.</summary>
+    public int Movers => _movers;
+
+    /// <summary>The waiters in order of arrival, as a snapshot keeps them; add them again in this order.</summary>
+    public IEnumerable<BlockedClient> InOrderOfArrival => _byId.Values;
+
+    /// <summary>The earliest timeout of any waiter, or long.MaxValue if there is none.</summary>
+    public long EarliestDeadline => _byDeadline.Count == 0 ? long.MaxValue : _byDeadline.Min.Deadline;
+
+    /// <summary>
+    /// The next time at which a waiter times out or may be able to claim. The leader proposes an entry when its clock
+    /// passes this time.
+    /// </summary>
+    public long NextDueTime => _byWake.Count == 0 ? EarliestDeadline
+        : Math.Min(EarliestDeadline, Math.Max(_byWake.Min.Time, _lookedAt + LeastWakeInterval));
+
+    /// <summary>How many waiters have a deadline.</summary>
+    public int CountWithDeadline => _byDeadline.Count;
+
+    /// <summary>How many keys are waited for.</summary>
+    public int KeyCount => _byKey.Values.Sum(static byKey => byKey.Count);
+
+    /// <summary>The number of keys that an XREADGROUP is blocked on.</summary>
+    public int GroupKeyCount => _byKey.Values.Sum(static byKey => Enumerable.Range(0, byKey.Count)
+        .Count(key => byKey.ValueAt(key).Exists(static client => client.IsInGroup)));
+
+    /// <summary>Whether a key has become ready since its waiters were last served.</summary>
+    public bool HasReady => _ready.Count > 0;
+
+    /// <summary>Returns the waiter with this entry id, or null.</summary>
+    public BlockedClient? Find(EntryPosition id) => _byId.GetValueOrDefault(id);
+
+    /// <summary>The waiter whose request has this token, or null.</summary>
+    public BlockedClient? Find(ReadOnlySpan<byte> token) =>
+        _byToken.Count > 0 && _byToken.TryGetValue(SipHash.Hash(token), out BlockedClient? client)
+            && token.SequenceEqual(client.Once!.Token) ? client : null;
+
+    /// <summary>Associates a waiter with the idempotency token of its request.</summary>
+    public void Name(EntryPosition id, OnceWaiter once)
+    {
+        _byId[id].Once = once;
+        _byToken[SipHash.Hash(once.Token)] = _byId[id];
+    }
+
+    /// <summary>Adds a waiter behind the existing ones on each of its keys.</summary>
+    public void Add(BlockedClient client)
+    {
+        _byId.Add(client.Id, client);
+        _movers += client.MovesOn ? 1 : 0;
+        if (client.Deadline != long.MaxValue)
+            _byDeadline.Add((client.Deadline, client.Id));
+        if (client.MayClaim)
+            _byWake.Add((client.WakeAt, client.Id));
+        if (!_byKey.TryGetValue(client.Database, out Dict<List<BlockedClient>>? byKey))
+            _byKey.Add(client.Database, byKey = new Dict<List<BlockedClient>>());
+        foreach (byte[] key in client.Keys)
+        {
+            ref List<BlockedClient> waiting = ref byKey.GetOrAdd(key, out bool existed);
+            if (!existed)
+                waiting = [];
+            // A command may list the same key twice.
+            if (waiting.Count == 0 || !ReferenceEquals(waiting[^1], client))
+                waiting.Add(client);
+        }
+    }
+
+    /// <summary>Removes all waiters, because another state replaces this one.</summary>
+    public void Clear()
+    {
+        foreach (BlockedClient client in _byId.Values.ToArray())
+            Remove(client);
+
+        _ready.Clear();
+    }
+
+    /// <summary>Removes a waiter from all its keys and timers.</summary>
+    public void Remove(BlockedClient client)
+    {
+        _byId.Remove(client.Id);
+        if (client.Once is { } once)
+            _byToken.Remove(SipHash.Hash(once.Token));
+        _movers -= client.MovesOn ? 1 : 0;
+        _byDeadline.Remove((client.Deadline, client.Id));
+        _byWake.Remove((client.WakeAt, client.Id));
+        Dict<List<BlockedClient>> byKey = _byKey[client.Database];
+        foreach (byte[] key in client.Keys)
+        {
+            int index = byKey.IndexOf(key);
+            if (index >= 0 && byKey.ValueAt(index).Remove(client) && byKey.ValueAt(index).Count == 0)
+                byKey.RemoveAt(index);
+        }
+
+        if (byKey.Count == 0)
+            _byKey.Remove(client.Database);
+    }
+
+    /// <summary>
+    /// Returns the waiter with the earliest deadline if that has passed at <paramref name="now"/>; otherwise null.
+    /// </summary>
+    public BlockedClient? NextDue(long now) =>
+        EarliestDeadline <= now ? _byId[_byDeadline.Min.Id] : null;
+
+    /// <summary>Returns the waiters that may be able to claim an entry at <paramref name="now"/>.</summary>
+    public BlockedClient[] ToWake(long now)
+    {
+        _lookedAt = now;
+        return _byWake.Count == 0 || _byWake.Min.Time > now ? [] : Due(now);
+    }
+
+    /// <summary>A separate method, so that the closure is allocated only when a waiter is due.</summary>
+    private BlockedClient[] Due(long now) =>
+        [.. _byWake.TakeWhile(waiter => waiter.Time <= now).Select(waiter => _byId[waiter.Id])];
+
+    /// <summary>Postpones a claiming waiter's next check until the given time.</summary>
+    public void WakeLater(BlockedClient client, long time)
+    {
+        _byWake.Remove((client.WakeAt, client.Id));
+        client.WakeAt = time;
+        _byWake.Add((time, client.Id));
+    }
+
+    /// <summary>
+    /// Marks a stream as ready for claiming consumers, because a pending entry was released or its idle time was
+    /// raised.
+    /// </summary>
+    public void EntryAged(int database, ReadOnlySpan<byte> key)
+    {
+        if (_byWake.Count > 0)
+            KeyAppeared(database, key);
+    }
+
+    /// <summary>
+    /// Marks a key as ready because it got a non-string value or a new stream entry. Its waiters are served after the
+    /// current command.
+    /// </summary>
+    public void KeyAppeared(int database, ReadOnlySpan<byte> key)
+    {
+        if (_byId.Count > 0 && _byKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey)
+            && byKey.IndexOf(key) is >= 0 and int index)
+        {
+            MakeReady(database, byKey.KeyArrayAt(index));
+        }
+    }
+
+    /// <summary>
+    /// Marks a stream as ready because it is being deleted or overwritten, so that blocked XREADGROUP commands fail
+    /// after the current command.
+    /// </summary>
+    public void KeyGoes(int database, ReadOnlySpan<byte> key, in RedisValue value)
+    {
+        if (_byId.Count > 0 && value.Object is StreamValue
+            && _byKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey)
+            && byKey.IndexOf(key) is >= 0 and int index
+            && byKey.ValueAt(index).Exists(static client => client.IsInGroup))
+        {
+            MakeReady(database, byKey.KeyArrayAt(index));
+        }
+    }
+
+    /// <summary>
+    /// Marks the keys of blocked XREADGROUP commands as ready, because their database is being flushed.
+    /// </summary>
+    public void AllKeysGo(int database)
+    {
+        foreach (BlockedClient client in _byId.Values)
+        {
+            foreach (byte[] key in client.IsInGroup && client.Database == database ? client.Keys : [])
+                MakeReady(database, key);
+        }
+    }
+
+    /// <summary>
+    /// Marks keys as ready before a database's content is swapped: those that will exist, and streams that XREADGROUP
+    /// is blocked on.
+    /// </summary>
+    public void KeysChange(int database, Keyspace before, Keyspace after)
+    {
+        foreach (BlockedClient client in _byId.Values)
+        {
+            foreach (byte[] key in client.Database == database ? client.Keys : [])
+            {
+                if (!after.Peek(key).IsNone || (client.IsInGroup && before.Peek(key).Type == RedisType.Stream))
+                    MakeReady(database, key);
+            }
+        }
+    }
+
+    /// <summary>Dequeues the next ready key, with its waiters in order of arrival.</summary>
+    public bool TryTakeReady(out byte[] key, out BlockedClient[] waiting)
+    {
+        waiting = [];
+        (int database, key) = _ready.TryDequeue(out (int, byte[]) ready) ? ready : (0, null!);
+        if (key is null)
+            return false;
+        if (_byKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey)
+            && byKey.IndexOf(key) is >= 0 and int index)
+        {
+            waiting = [.. byKey.ValueAt(index)];
+        }
+
+        return true;
+    }
+
+    /// <summary>Ends the suspension of waiters: they are served after the entry, if their keys allow it.</summary>
+    public void Reactivate(IEnumerable<BlockedClient> clients)
+    {
+        HashSet<List<BlockedClient>> queued = [];
+        foreach (BlockedClient client in clients)
+        {
+            client.IsSuspended = false;
+            Dict<List<BlockedClient>> byKey = _byKey[client.Database];
+            foreach (byte[] key in client.Keys)
+            {
+                if (queued.Add(byKey.ValueAt(byKey.IndexOf(key))))
+                    _ready.Enqueue((client.Database, key));
+            }
+        }
+    }
+
+    private void MakeReady(int database, byte[] key)
+    {
+        foreach ((int otherDatabase, byte[] other) in _ready)
+        {
+            if (otherDatabase == database && other.AsSpan().SequenceEqual(key))
+                return;
+        }
+
+        _ready.Enqueue((database, key));
+    }
+}

@@ -1,0 +1,341 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The databases of one Raft group, each a <see cref="Keyspace"/>, and their shared state, such as the time and the
+/// blocked clients. Database 0 always exists; the others are created on first use.
+/// </summary>
+internal sealed class Databases
+{
+    // Sorted by number. Copy-on-write, because other threads read it.
+    private volatile Keyspace[] _used;
+    private readonly DueTimes _dueTimes = new();
+
+    // The databases that the current entry has modified, so that EndEntry need not visit the others.
+    private readonly List<Keyspace> _changed = [];
+    private long _usedMemory;
+    private long _now;
+
+    public Databases()
+    {
+        _used = [new Keyspace(this, 0)];
+        Account(_used[0]);
+    }
+
+    /// <summary>The databases that were ever used, by number.</summary>
+    public ReadOnlySpan<Keyspace> Used => _used;
+
+    /// <summary>Gets or creates a database. Only on the apply thread, except for database 0.</summary>
+    public Keyspace this[int number]
+    {
+        get
+        {
+            Keyspace[] used = _used;
+            int place = Math.Min(number, used.Length - 1);
+            if (used[place].Number == number)
+                return used[place]; // fast path: databases are usually numbered without gaps
+            place = PlaceOf(number);
+            if (place < used.Length && used[place].Number == number)
+                return used[place];
+            Keyspace added = new(this, number);
+            _used = [.. used[..place], added, .. used[place..]];
+            for (int i = place; i < _used.Length; i++)
+                _used[i].Place = i;
+            _dueTimes.Insert(place);
+            Account(added);
+            return added;
+        }
+    }
+
+    /// <summary>Whether a database contains any keys. Callable from any thread.</summary>
+    public bool HasKeysIn(long number) => Array.Exists(_used, used => used.Number == number && used.Count > 0);
+
+    /// <summary>Cluster time in milliseconds since the Unix epoch: the time of the last entry applied.</summary>
+    public long Now
+    {
+        get => _now;
+        set
+        {
+            _now = value;
+            Horizon = value;
+            AccessSeconds = SecondsOf(value);
+        }
+    }
+
+    /// <summary>
+    /// Keys that expire before this time are treated as absent. It equals <see cref="Now"/>, except after
+    /// <see cref="KeepDueKeys"/>.
+    /// </summary>
+    public long Horizon { get; private set; }
+
+    /// <summary>
+    /// Disables expiry until <see cref="Now"/> is next set, for commands replicated from a server that deletes expired
+    /// keys itself.
+    /// </summary>
+    public void KeepDueKeys() => Horizon = long.MinValue;
+
+    /// <summary>
+    /// This node's wall clock during a read, otherwise 0. It is needed because <see cref="Now"/> advances only with log
+    /// entries.
+    /// </summary>
+    public long Clock
+    {
+        get;
+        set
+        {
+            field = value;
+            AccessSeconds = SecondsOf(Math.Max(Now, value));
+        }
+    }
+
+    /// <summary>The current time in the 24-bit format in which keys store their last access.</summary>
+    public int AccessSeconds { get; private set; }
+
+    /// <summary>A time in the form of <see cref="AccessSeconds"/>.</summary>
+    public static int SecondsOf(long time) => (int)(time / 1000) & 0xFFFFFF;
+
+    /// <summary>CLIENT NO-TOUCH: the running command does not change when keys were last used.</summary>
+    public bool LeavesAccessTimes { get; set; }
+
+    /// <summary>
+    /// The leader's wall clock during a read, otherwise 0. A key that has expired by this clock but not by
+    /// <see cref="Now"/> sets <see cref="MetDueKey"/>, and the read must wait for cluster time to catch up.
+    /// </summary>
+    public long LeaderClock { get; set; }
+
+    /// <summary>
+    /// Whether a read found a key that has expired only by <see cref="LeaderClock"/>. The reader resets it.
+    /// </summary>
+    public bool MetDueKey { get; set; }
+
+    /// <summary>The observer of all key changes, or null if there is none.</summary>
+    public IKeyspaceObserver? Observer { get; private set; }
+
+    /// <summary>The commands that wait for keys.</summary>
+    public BlockedClients Blocked { get; } = new();
+
+    /// <summary>The stored replies to requests with an idempotency token.</summary>
+    public OnceAnswers Answers { get; } = new();
+
+    /// <summary>A counter that is incremented for every modification of a key.</summary>
+    public long ChangedKeys { get; set; }
+
+    /// <summary>
+    /// The long strings that the snapshot in progress has yet to write; null if no snapshot is in progress.
+    /// </summary>
+    public FrozenStrings? FrozenStrings { get; private set; }
+
+    /// <summary>The number of clients on this node that watch keys.</summary>
+    public int Watchers { get; private set; }
+
+    /// <summary>The number of keys that clients on this node watch.</summary>
+    public long WatchedKeys => Sum(static keyspace => keyspace.WatchedKeys);
+
+    /// <summary>Number of keys. Any thread.</summary>
+    public long Count => Sum(static keyspace => keyspace.Count);
+
+    /// <summary>
+    /// Estimated bytes of all keys, values, tables and kept answers, as of the last entry. Any thread.
+    /// </summary>
+    public long UsedMemory => Volatile.Read(ref _usedMemory) + Answers.MemoryBytes;
+
+    /// <summary>The part of <see cref="UsedMemory"/> that is neither keys nor values.</summary>
+    public long TableBytes => Sum(static keyspace => keyspace.TableBytes);
+
+    /// <summary>Keys removed by expiry since startup (INFO expired_keys).</summary>
+    public long ExpiredKeys => Sum(static keyspace => keyspace.ExpiredKeys);
+
+    /// <summary>Hash fields removed by expiry (INFO expired_subkeys).</summary>
+    public long ExpiredFields => Sum(static keyspace => keyspace.ExpiredFields);
+
+    /// <inheritdoc cref="Keyspace.ActivelyExpired"/>
+    public (long Keys, long Fields) ActivelyExpired =>
+        (Sum(static keyspace => keyspace.ActivelyExpired.Keys),
+            Sum(static keyspace => keyspace.ActivelyExpired.Fields));
+
+    /// <summary>
+    /// Values that Redis would have freed in the background (INFO lazyfreed_objects). Here the garbage collector frees
+    /// all values.
+    /// </summary>
+    public long LazilyFreed { get; private set; }
+
+    /// <summary>Lookups by reads that found their key (INFO keyspace_hits).</summary>
+    public long Hits => Sum(static keyspace => keyspace.Hits);
+
+    /// <summary>Lookups by reads that did not find their key (INFO keyspace_misses).</summary>
+    public long Misses => Sum(static keyspace => keyspace.Misses);
+
+    /// <summary>The earliest expiry of a key, hash field or stored reply; long.MaxValue if there is none.</summary>
+    public long EarliestExpiry
+    {
+        get
+        {
+            foreach (Keyspace keyspace in _changed)
+                _dueTimes.Set(keyspace.Place, keyspace.EarliestExpiry);
+            return Math.Min(_dueTimes.Soonest, Answers.EarliestExpiry);
+        }
+    }
+
+    /// <summary>CONFIG RESETSTAT.</summary>
+    public void ResetStatistics()
+    {
+        LazilyFreed = 0;
+        foreach (Keyspace keyspace in _used)
+            keyspace.ResetStatistics();
+    }
+
+    /// <summary>Subscribes an observer to key changes.</summary>
+    public void Observe(IKeyspaceObserver observer) =>
+        Observer = Observer == null
+            ? observer
+            : new KeyspaceObservers([.. Listening.Where(other => other != observer), observer]);
+
+    /// <summary>Unsubscribes an observer.</summary>
+    public void Ignore(IKeyspaceObserver observer)
+    {
+        IKeyspaceObserver[] left = [.. Listening.Where(other => other != observer)];
+        Observer = left.Length > 1 ? new KeyspaceObservers(left) : left.FirstOrDefault();
+    }
+
+    /// <summary>
+    /// Removes at most <paramref name="budget"/> keys that have expired at <see cref="Now"/>, in database order, so
+    /// that every replica removes the same ones.
+    /// </summary>
+    public void ExpireDue(int budget)
+    {
+        if (EarliestExpiry >= Now)
+            return;
+        while (budget > 0 && _dueTimes.FirstBefore(Now) is >= 0 and int place)
+        {
+            budget -= _used[place].ExpireDue(budget);
+            _dueTimes.Set(place, _used[place].EarliestExpiry);
+        }
+    }
+
+    /// <summary>Records a database's first modification since <see cref="EndEntry"/>.</summary>
+    public void Changes(Keyspace keyspace) => _changed.Add(keyspace);
+
+    /// <summary>
+    /// Finishes applying a log entry: packs the values that it modified and updates the memory total.
+    /// </summary>
+    public void EndEntry()
+    {
+        foreach (Keyspace keyspace in _changed)
+            keyspace.PutBack();
+        foreach (Keyspace keyspace in _changed)
+        {
+            keyspace.EndEntry();
+            Account(keyspace);
+        }
+
+        _changed.Clear();
+    }
+
+    /// <summary>
+    /// Whether <see cref="GiveBackMemory"/> could reclaim fragmented memory. Readable from any thread.
+    /// </summary>
+    public bool HasHoles => Array.Exists(_used, static keyspace => keyspace.HasHoles);
+
+    /// <summary>
+    /// Defragments for a fraction of a millisecond. Applying entries does this too; call it while the log is idle.
+    /// </summary>
+    public void GiveBackMemory()
+    {
+        const int bytes = 64 * 1024;
+        EndEntry(); // a node-local command may have modified a value
+        if (Array.Find(_used, static keyspace => keyspace.HasHoles) is { } keyspace)
+            keyspace.GiveBackMemory(bytes);
+    }
+
+    /// <summary>Counts values that UNLINK and FLUSHALL ASYNC remove.</summary>
+    public void CountLazilyFreed(long values) => LazilyFreed += values;
+
+    /// <summary>Removes all keys of all databases (FLUSHALL).</summary>
+    public void Flush()
+    {
+        foreach (Keyspace keyspace in _used)
+            keyspace.Empty();
+        Observer?.Flushed();
+    }
+
+    /// <summary>
+    /// Replaces all keys with those of <paramref name="loaded"/>, into which a snapshot was loaded. That instance must
+    /// not be used afterwards.
+    /// </summary>
+    public void TakeOver(Databases loaded)
+    {
+        foreach (Keyspace keyspace in loaded._used)
+            _ = this[keyspace.Number];
+        foreach (Keyspace keyspace in _used)
+        {
+            keyspace.TakeOver(loaded[keyspace.Number]);
+            Account(keyspace);
+        }
+
+        Now = loaded.Now;
+        Observer?.Flushed();
+    }
+
+    /// <summary>Removes all of a client's watches.</summary>
+    public void Unwatch(WatchSet watches)
+    {
+        Watchers -= watches.Count > 0 && watches.IsOfClient ? 1 : 0;
+        foreach (WatchedKeys keys in watches.Databases)
+            this[keys.Database].Unwatch(keys, watches);
+        watches.Clear();
+    }
+
+    /// <summary>
+    /// Marks all watches dirty, because an installed snapshot skips entries whose changes this node never sees.
+    /// </summary>
+    public void InvalidateWatches()
+    {
+        foreach (Keyspace keyspace in _used)
+            keyspace.InvalidateWatches();
+    }
+
+    /// <summary>From now on changes of the key make <paramref name="watches"/> dirty.</summary>
+    public void Watch(Keyspace keyspace, ReadOnlySpan<byte> key, WatchSet watches)
+    {
+        Watchers += watches.Count == 0 ? 1 : 0;
+        keyspace.Watch(key, watches);
+    }
+
+    /// <summary>Starts copy-on-write for the long strings of a snapshot.</summary>
+    public void BeginSnapshot(FrozenStrings strings) => FrozenStrings = strings;
+
+    /// <summary>Ends copy-on-write, unless <paramref name="strings"/> belongs to an earlier snapshot.</summary>
+    public void EndSnapshot(FrozenStrings strings)
+    {
+        if (FrozenStrings != strings)
+            return;
+        FrozenStrings = null;
+        foreach (Keyspace keyspace in _used)
+            keyspace.EndSnapshot();
+    }
+
+    /// <summary>Returns a database's index in the array, or the index at which to insert it.</summary>
+    private int PlaceOf(int number)
+    {
+        Keyspace[] used = _used;
+        (int low, int high) = (0, used.Length);
+        while (low < high)
+        {
+            int middle = (low + high) / 2;
+            (low, high) = used[middle].Number < number ? (middle + 1, high) : (low, middle);
+        }
+
+        return low;
+    }
+
+    /// <summary>Updates the earliest expiry and the memory total from one database.</summary>
+    private void Account(Keyspace keyspace)
+    {
+        _dueTimes.Set(keyspace.Place, keyspace.EarliestExpiry);
+        Volatile.Write(ref _usedMemory, _usedMemory + keyspace.TakeMemoryChange());
+    }
+
+    private IReadOnlyList<IKeyspaceObserver> Listening =>
+        Observer is KeyspaceObservers several ? several.Listening : Observer is { } one ? [one] : [];
+
+    private long Sum(Func<Keyspace, long> figure) => _used.Sum(figure);
+}

@@ -1,0 +1,376 @@
+using System.Numerics;
+using System.Runtime.CompilerServices;
+
+namespace Redis.Server.Engine;
+
+/// <summary>A hash table with a deterministic order, whose items contain their keys.</summary>
+/// <remarks>
+/// Entries are stored densely in chunks, at indexes 0 to Count - 1. A new entry is appended, and the last entry fills
+/// the gap of a removed one. A random entry can thus be picked in constant time, and the order depends only on the
+/// operations, not on hashes. Saving and reloading the items in order gives an equal table, so a restored replica picks
+/// the same SPOP member.
+/// <para>
+/// Buckets hold entry indexes and are rehashed incrementally, a few with each change. <see cref="Scan"/> keeps the
+/// guarantees of Redis's SCAN while the table grows or shrinks.
+/// </para>
+/// </remarks>
+internal abstract class HashTable<TItem>
+    where TItem : struct
+{
+    private const int ChunkBits = 10;
+    private const int ChunkSize = 1 << ChunkBits;
+    private const int MinBuckets = 4;
+    private const int GrowingStep = 4;
+    private const int ShrinkingStep = 16;
+
+    // This object, and the headers of the arrays of chunks and buckets.
+    private const int OwnBytes = 72 + 2 * ArrayHeader;
+    private const int ArrayHeader = 24;
+
+    private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
+    private int _chunkCount;
+    private int[] _buckets = new int[MinBuckets];
+    private int[]? _target;
+    private int _migrated;
+
+    // Marks the chunks that a frozen copy shares. They are copied before an item changes. Links may change freely,
+    // because the copy does not read them.
+    private bool[]? _isShared;
+
+    protected struct Entry
+    {
+        public TItem Item;
+        public uint Hash;
+
+        /// <summary>A link, as in a bucket: the next entry's number + 1, 0 at the end of the chain.</summary>
+        public int Next;
+    }
+
+    /// <summary>Number of entries.</summary>
+    public int Count { get; private set; }
+
+    /// <summary>
+    /// The table's own bytes, excluding keys and values. Readable from any thread, but approximate while the table
+    /// grows.
+    /// </summary>
+    public long TableBytes
+    {
+        get
+        {
+            Entry[][] chunks = _chunks;
+            int count = Math.Min(_chunkCount, chunks.Length); // the two reads may race with a resize
+            // only the first chunk starts small
+            long entries = count == 1 ? chunks[0]?.Length ?? 0 : (long)count * ChunkSize;
+            return OwnBytes + entries * Unsafe.SizeOf<Entry>() + (8L * chunks.Length) + ((long)count * ArrayHeader)
+                + 4L * (_buckets.Length + (_target?.Length ?? 0));
+        }
+    }
+
+    /// <summary>The average table overhead per entry: the entry itself and one to two buckets.</summary>
+    public static int BytesAnEntry => Unsafe.SizeOf<Entry>() + 6;
+
+    /// <summary>Whether an incremental rehash is in progress.</summary>
+    public bool IsRehashing => _target != null;
+
+    /// <summary>Whether a frozen copy may still read the values, which then must not be modified in place.</summary>
+    public bool IsShared => _isShared != null;
+
+    /// <summary>
+    /// Looks up several hashes with interleaved chain walks and prefetching, so that their cache misses overlap.
+    /// </summary>
+    /// <param name="hashes">At most 32 hashes.</param>
+    /// <param name="links">Receives, for each hash, the index + 1 of the first entry with that hash, or 0.</param>
+    public void FindTogether(ReadOnlySpan<uint> hashes, Span<int> links)
+    {
+        for (int i = 0; i < hashes.Length; i++)
+            links[i] = Bucket(hashes[i]);
+        uint open = 0;
+        for (int i = 0; i < hashes.Length; i++)
+            open |= Approach(links[i]) << i;
+        while (open != 0)
+        {
+            uint left = open;
+            for (open = 0; left != 0; left &= left - 1)
+            {
+                int i = System.Numerics.BitOperations.TrailingZeroCount(left);
+                ref Entry entry = ref At(links[i] - 1);
+                if (entry.Hash != hashes[i])
+                    open |= Approach(links[i] = entry.Next) << i;
+            }
+        }
+
+        uint Approach(int link)
+        {
+            if (link == 0)
+                return 0;
+            Prefetch.Struct(ref At(link - 1));
+            return 1;
+        }
+    }
+
+    /// <summary>Removes entry <paramref name="index"/>; the last entry takes its number.</summary>
+    public virtual void RemoveAt(int index)
+    {
+        if (_isShared != null)
+        {
+            Own(index);
+            Own(Count - 1);
+        }
+
+        ref Entry entry = ref At(index);
+        LinkTo(entry.Hash, index) = entry.Next;
+        int last = Count - 1;
+        ref Entry moved = ref At(last);
+        if (index != last)
+        {
+            LinkTo(moved.Hash, last) = index + 1;
+            entry = moved;
+        }
+
+        moved = default;
+        Count = last;
+        // One empty chunk is kept, so that a count that moves around a boundary does not allocate again and again.
+        int needed = (last >> ChunkBits) + 2;
+        if (_chunkCount > needed)
+            RemoveLastChunk();
+        if (_target == null && _buckets.Length > MinBuckets && Count < _buckets.Length / 8)
+            StartRehash(Math.Max(MinBuckets, (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, 1))));
+        Step();
+    }
+
+    /// <summary>Permutes the entries: entry i moves to index <paramref name="numbers"/>[i].</summary>
+    public virtual void Renumber(ReadOnlySpan<int> numbers)
+    {
+        Entry[][] old = _chunks;
+        int count = Count;
+        _chunks = new Entry[old.Length][];
+        for (int i = 0; i < _chunkCount; i++)
+            _chunks[i] = new Entry[old[i].Length];
+        _buckets = new int[_target?.Length ?? _buckets.Length];
+        _target = null;
+        for (int i = 0; i < count; i++)
+            At(numbers[i]) = old[i >> ChunkBits][i & (ChunkSize - 1)];
+        // The result is the same as if they had been added in this order.
+        for (int i = 0; i < count; i++)
+        {
+            ref Entry entry = ref At(i);
+            ref int bucket = ref Bucket(entry.Hash);
+            entry.Next = bucket;
+            bucket = i + 1;
+        }
+    }
+
+    /// <summary>Presizes the buckets of an empty table, to avoid rehashing while it is filled.</summary>
+    public void Reserve(int count)
+    {
+        if (Count == 0 && _target == null && count > _buckets.Length)
+            _buckets = new int[(int)Math.Min(BitOperations.RoundUpToPowerOf2((uint)count), 1 << 30)];
+    }
+
+    /// <summary>Removes everything.</summary>
+    public void Clear()
+    {
+        _chunks = [];
+        _chunkCount = 0;
+        _buckets = new int[MinBuckets];
+        _target = null;
+        _isShared = null;
+        _migrated = 0;
+        Count = 0;
+    }
+
+    /// <summary>
+    /// One step of SCAN (Redis's dictScan, Pieter Noordhuis's reverse binary iteration): appends the indexes of one
+    /// bucket's entries to <paramref name="found"/> and returns the next cursor, 0 at the end. Every entry that exists
+    /// throughout the scan is returned at least once. The cursor uses a bucket count derived from <see cref="Count"/>,
+    /// not the actual one, because scripts can scan and must get the same result on every replica.
+    /// </summary>
+    public ulong Scan(ulong cursor, List<int> found)
+    {
+        ulong mask = BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinBuckets)) - 1;
+        int first = found.Count;
+        Collect(_buckets, cursor & mask, mask, found);
+        if (_target != null)
+            Collect(_target, cursor & mask, mask, found);
+        found.Sort(first, found.Count - first, null);
+        return Reverse(Reverse(cursor | ~mask) + 1);
+    }
+
+    /// <summary>Like <see cref="Scan"/>, but over the actual buckets, as release 0.1.0 scans.</summary>
+    public ulong ScanBuckets(ulong cursor, List<int> found)
+    {
+        int[] small = _buckets, large = _buckets;
+        if (_target != null)
+        {
+            small = _target.Length < _buckets.Length ? _target : _buckets;
+            large = _target.Length < _buckets.Length ? _buckets : _target;
+        }
+
+        ulong smallMask = (ulong)small.Length - 1, largeMask = (ulong)large.Length - 1;
+        if (_target != null)
+            Collect(small, cursor & smallMask, found);
+        do
+        {
+            Collect(large, cursor & largeMask, found);
+            cursor = Reverse(Reverse(cursor | ~largeMask) + 1);
+        }
+        while ((cursor & (smallMask ^ largeMask)) != 0);
+        return cursor;
+    }
+
+    public static uint HashOf(ReadOnlySpan<byte> key) => (uint)SipHash.Hash(key);
+
+    /// <summary>Returns the entry at an index.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    protected ref Entry At(int index) => ref _chunks[index >> ChunkBits][index & (ChunkSize - 1)];
+
+    /// <summary>
+    /// The bucket of a hash. While rehashing, a bucket of the old table that has been migrated lives in the new one.
+    /// </summary>
+    protected ref int Bucket(uint hash)
+    {
+        int old = (int)(hash & (uint)(_buckets.Length - 1));
+        if (_target == null || old >= _migrated)
+            return ref _buckets[old];
+        return ref _target[hash & (uint)(_target.Length - 1)];
+    }
+
+    /// <summary>Adds an item whose key is not in the table, and returns its index.</summary>
+    protected int Add(in TItem item, uint hash)
+    {
+        if (_target == null && Count >= _buckets.Length && _buckets.Length < 1 << 30)
+            StartRehash(_buckets.Length * 2);
+        Step();
+        int index = Count;
+        EnsureRoom(index);
+        if (_isShared != null)
+            Own(index);
+        ref Entry entry = ref At(index);
+        entry.Item = item;
+        entry.Hash = hash;
+        ref int bucket = ref Bucket(hash);
+        entry.Next = bucket;
+        bucket = index + 1;
+        Count++;
+        return index;
+    }
+
+    /// <summary>
+    /// Gives an empty table a copy-on-write view of the current entries, readable by index. It copies only one
+    /// reference per 1024 entries.
+    /// </summary>
+    protected void ShareWith(HashTable<TItem> copy)
+    {
+        _isShared = new bool[_chunkCount];
+        Array.Fill(_isShared, true);
+        copy._chunks = (Entry[][])_chunks.Clone();
+        copy._chunkCount = _chunkCount;
+        copy.Count = Count;
+    }
+
+    /// <summary>Copies the chunk that contains an index if it is shared with a frozen copy.</summary>
+    protected void Own(int index)
+    {
+        int chunk = index >> ChunkBits;
+        if (chunk >= _isShared!.Length || !_isShared[chunk])
+            return;
+        _chunks[chunk] = (Entry[])_chunks[chunk].Clone();
+        _isShared[chunk] = false;
+    }
+
+    private void Collect(int[] buckets, ulong bucket, List<int> found)
+    {
+        for (int link = buckets[bucket]; link != 0; link = At(link - 1).Next)
+            found.Add(link - 1);
+    }
+
+    /// <summary>
+    /// Collects the entries of a virtual bucket under <paramref name="mask"/>. They may be spread over several actual
+    /// buckets, or share one with other entries.
+    /// </summary>
+    private void Collect(int[] buckets, ulong bucket, ulong mask, List<int> found)
+    {
+        for (ulong at = bucket & ((ulong)buckets.Length - 1); at < (ulong)buckets.Length; at += mask + 1)
+        {
+            for (int link = buckets[at]; link != 0; link = At(link - 1).Next)
+            {
+                if ((At(link - 1).Hash & mask) == bucket)
+                    found.Add(link - 1);
+            }
+        }
+    }
+
+    private void EnsureRoom(int index)
+    {
+        int chunk = index >> ChunkBits;
+        if (chunk == _chunkCount)
+        {
+            if (chunk == _chunks.Length)
+                Array.Resize(ref _chunks, chunk + chunk / 8 + 1);
+            _chunks[chunk] = new Entry[chunk == 0 ? MinBuckets : ChunkSize];
+            _chunkCount++;
+        }
+
+        // Only the first chunk starts small.
+        if ((index & (ChunkSize - 1)) == _chunks[chunk].Length)
+            Array.Resize(ref _chunks[chunk], _chunks[chunk].Length * 2);
+    }
+
+    private void RemoveLastChunk()
+    {
+        _chunks[--_chunkCount] = null!;
+        if (_chunkCount < _chunks.Length / 2)
+            Array.Resize(ref _chunks, _chunkCount);
+    }
+
+    /// <summary>The link that leads to entry <paramref name="index"/>: its bucket, or the Next before it.</summary>
+    private ref int LinkTo(uint hash, int index)
+    {
+        ref int link = ref Bucket(hash);
+        while (link != index + 1)
+            link = ref At(link - 1).Next;
+        return ref link;
+    }
+
+    private void StartRehash(int size)
+    {
+        _target = new int[size];
+        _migrated = 0;
+    }
+
+    private void Step()
+    {
+        if (_target == null)
+            return;
+        // Shrinking takes larger steps: the buckets are mostly empty, and few further changes may come to drive the
+        // rehash.
+        int step = _target.Length > _buckets.Length ? GrowingStep : ShrinkingStep;
+        int end = Math.Min(_migrated + step, _buckets.Length);
+        while (_migrated < end)
+        {
+            int link = _buckets[_migrated];
+            while (link != 0)
+            {
+                ref Entry entry = ref At(link - 1);
+                ref int bucket = ref _target[entry.Hash & (uint)(_target.Length - 1)];
+                (link, entry.Next, bucket) = (entry.Next, bucket, link);
+            }
+
+            _buckets[_migrated++] = 0;
+        }
+
+        if (_migrated == _buckets.Length)
+        {
+            _buckets = _target;
+            _target = null;
+        }
+    }
+
+    private static ulong Reverse(ulong value)
+    {
+        value = (value >> 1 & 0x5555555555555555) | (value & 0x5555555555555555) << 1;
+        value = (value >> 2 & 0x3333333333333333) | (value & 0x3333333333333333) << 2;
+        value = (value >> 4 & 0x0F0F0F0F0F0F0F0F) | (value & 0x0F0F0F0F0F0F0F0F) << 4;
+        return System.Buffers.Binary.BinaryPrimitives.ReverseEndianness(value);
+    }
+}

@@ -1,0 +1,675 @@
+using System.Runtime.CompilerServices;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The keys of one database, as a deterministic state machine whose time is <see cref="Databases.Now"/>. Reads never
+/// change replicated state: an expired key ("due") appears absent, but stays until a log entry removes it. Every
+/// modification goes through <see cref="FindForWrite(ReadOnlySpan{byte})"/>, <see cref="Set"/>, <see cref="Store"/>,
+/// <see cref="Remove"/> or an expiry method, so that a snapshot in progress can save the old value first.
+/// </summary>
+internal sealed class Keyspace
+{
+    private readonly Databases _databases;
+    private KeyTable _keys = new();
+    private ExpiryHeap _expiries;
+    private ExpiryTable _fieldExpiries = new();
+    private SnapshotSection? _snapshot;
+    private WatchTable? _watched;
+    private long _accounted;
+    private bool _isChanging;
+
+    public Keyspace(Databases databases, int number)
+    {
+        _databases = databases;
+        Number = number;
+        _expiries = new ExpiryHeap(_keys);
+    }
+
+    /// <summary>The database number, as used by SELECT.</summary>
+    public int Number { get; }
+
+    /// <summary>The index of this database in <see cref="Databases.Used"/>.</summary>
+    public int Place { get; set; }
+
+    /// <summary>The number of keys, including expired ones that are not yet removed (DBSIZE).</summary>
+    public int Count => _keys.Count;
+
+    /// <summary>Number of keys with an expiry.</summary>
+    public int ExpiringCount => _expiries.Count;
+
+    /// <summary>Number of hashes whose fields expire.</summary>
+    public int HashesWithExpiry => _fieldExpiries.Count;
+
+    /// <summary>The earliest expiry of a key or hash field; long.MaxValue if there is none.</summary>
+    public long EarliestExpiry => Math.Min(_expiries.EarliestTime, _fieldExpiries.Earliest);
+
+    /// <summary>Mean remaining life of the expiring keys in milliseconds.</summary>
+    public double AverageTtl(long now) => _expiries.AverageTtl(now);
+
+    /// <summary>Estimated bytes of all keys, values and tables.</summary>
+    public long UsedMemory => _keys.DataBytes + _keys.TableBytes + _expiries.TableBytes + _fieldExpiries.MemoryBytes +
+        (Slots?.MemoryBytes ?? 0);
+
+    /// <summary>The index of keys by hash slot; null unless the slots are shared with other groups.</summary>
+    public SlotIndex? Slots { get; private set; }
+
+    /// <summary>The part of <see cref="UsedMemory"/> that is neither keys nor values.</summary>
+    public long TableBytes => UsedMemory - _keys.DataBytes;
+
+    /// <summary>The epoch of the current or last snapshot. A key with this epoch needs no saving.</summary>
+    public byte SnapshotEpoch { get; private set; }
+
+    /// <summary>Keys removed by expiry since startup (INFO expired_keys).</summary>
+    public long ExpiredKeys { get; private set; }
+
+    /// <summary>Hash fields removed by expiry (INFO expired_subkeys).</summary>
+    public long ExpiredFields { get; private set; }
+
+    /// <summary>The keys and fields removed by active expiry, not on access (INFO expired_keys_active).</summary>
+    public (long Keys, long Fields) ActivelyExpired { get; private set; }
+
+    /// <summary>The number of keys that clients on this node watch.</summary>
+    public int WatchedKeys => _watched?.Count ?? 0;
+
+    /// <summary>Lookups by reads that found their key (INFO keyspace_hits).</summary>
+    public long Hits { get; private set; }
+
+    /// <summary>Lookups by reads that did not find their key (INFO keyspace_misses).</summary>
+    public long Misses { get; private set; }
+
+    /// <summary>
+    /// Prefetches several keys. A lookup follows bucket, entry and record, each usually a cache miss; doing this for
+    /// several keys at once overlaps the misses.
+    /// </summary>
+    public void PrefetchKeys(ReadOnlySpan<uint> hashes) => _keys.PrefetchValues(hashes);
+
+    /// <summary>Returns the key's value for reading; none if the key is absent or expired.</summary>
+    public RedisValue Find(ReadOnlySpan<byte> key)
+    {
+        ref KeyEntry entry = ref _keys.Find(key, out int index);
+        if (Unsafe.IsNullRef(ref entry) || IsGone(in entry, index))
+        {
+            Answered(key, isFound: false);
+            return default;
+        }
+
+        Hits++;
+        if (!_databases.LeavesAccessTimes)
+            entry.AccessSeconds = _databases.AccessSeconds;
+        return _keys.ValueAt(index);
+    }
+
+    /// <summary>
+    /// Counts a hit or miss for a command that does its own lookup, and optionally publishes a keymiss event.
+    /// </summary>
+    public void Answered(ReadOnlySpan<byte> key, bool isFound, bool tells = true)
+    {
+        Hits += isFound ? 1 : 0;
+        Misses += isFound ? 0 : 1;
+        if (tells && !isFound)
+            _databases.Observer?.Event(Number, EventClass.KeyMiss, "keymiss"u8, key);
+    }
+
+    /// <summary>
+    /// Like <see cref="Find"/>, but without counting a hit or miss or updating the access time (OBJECT, TYPE, SCAN,
+    /// DEBUG).
+    /// </summary>
+    public RedisValue Peek(ReadOnlySpan<byte> key)
+    {
+        ref KeyEntry entry = ref _keys.Find(key, out int index);
+        return Unsafe.IsNullRef(ref entry) || IsGone(in entry, index) ? default : _keys.ValueAt(index);
+    }
+
+    /// <summary>Returns the key's value for modifying in place; none if absent. Removes an expired key.</summary>
+    public RedisValue FindForWrite(ReadOnlySpan<byte> key) => FindForWrite(key, out _);
+
+    /// <summary>
+    /// Like <see cref="FindForWrite(ReadOnlySpan{byte})"/>, and also returns the key's index for <see cref="Store"/>.
+    /// The index is valid until a key is added or removed.
+    /// </summary>
+    public RedisValue FindForWrite(ReadOnlySpan<byte> key, out int entry)
+    {
+        entry = _keys.IndexOf(key);
+        if (entry < 0)
+            return default;
+        ref KeyEntry found = ref _keys.EntryAt(entry);
+        if (IsGone(in found, entry))
+        {
+            Expire(entry);
+            entry = -1;
+            return default;
+        }
+
+        Changes(entry);
+        if (!_databases.LeavesAccessTimes)
+            found.AccessSeconds = _databases.AccessSeconds;
+        return _keys.ValueForChange(entry);
+    }
+
+    /// <summary>
+    /// Returns the buffer of a string that was found for writing, after saving the range to be modified for any
+    /// snapshot in progress.
+    /// </summary>
+    public Span<byte> BufferForChange(in RedisValue value, int start, int count)
+    {
+        _databases.FrozenStrings?.Save(value.Buffer, start, count);
+        return value.Buffer;
+    }
+
+    /// <summary>
+    /// Puts another value in the place of the one that <see cref="FindForWrite(ReadOnlySpan{byte}, out int)"/> found.
+    /// The expiry stays.
+    /// </summary>
+    public void Store(int entry, RedisValue value) => _keys.SetValue(entry, value);
+
+    /// <summary>
+    /// Sets a key, replacing any value. Its expiry is removed unless <paramref name="keepExpiry"/> is true.
+    /// </summary>
+    public void Set(ReadOnlySpan<byte> key, RedisValue value, bool keepExpiry = false)
+    {
+        int entry = Prepare(key, value.Type, keepExpiry, out bool isNew);
+        Store(entry, value);
+        if (value.Object == null)
+            return;
+        if (isNew)
+        // As in Redis, only a new key wakes blocked clients.
+        {
+            _databases.Blocked.KeyAppeared(Number, key);
+        }
+
+        if (value.Object is HashValue { Expiry: not null } hash)
+            WatchFields(key, hash);
+    }
+
+    /// <summary>Sets a key to a string, reusing the previous value's memory if it fits.</summary>
+    public void SetString(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool keepExpiry = false)
+    {
+        PackedForm form = PackedForm.OfString(value, stackalloc byte[PackedForm.MostIntegerBytes]);
+        int entry = Prepare(key, RedisType.String, keepExpiry, out _, form.Bytes.Length);
+        _keys.SetString(entry, form);
+    }
+
+    /// <summary>Removes a key. Returns false if it is absent or expired; an expired key is removed as such.</summary>
+    /// <param name="key">The key's name.</param>
+    /// <param name="isLazy">Whether a large value counts as freed in the background (UNLINK).</param>
+    public bool Remove(ReadOnlySpan<byte> key, bool isLazy = false)
+    {
+        const int mostFreedAtOnce = 64; // Redis's LAZYFREE_THRESHOLD
+        int entry = _keys.IndexOf(key);
+        if (entry < 0)
+            return false;
+        if (IsGone(in _keys.EntryAt(entry), entry))
+        {
+            Expire(entry);
+            return false;
+        }
+
+        if (isLazy && _keys.ApartValueAt(entry).Object is { Pieces: > mostFreedAtOnce })
+            _databases.CountLazilyFreed(1);
+        RemoveEntry(entry);
+        return true;
+    }
+
+    /// <summary>
+    /// Returns the expiry of a key that the caller has found, in Unix milliseconds, or -1 if it has none.
+    /// </summary>
+    public long ExpiryOf(ReadOnlySpan<byte> key)
+    {
+        ref KeyEntry entry = ref _keys.Find(key, out _);
+        return Unsafe.IsNullRef(ref entry) || entry.ExpirySlot == 0 ? -1 : _expiries.TimeOf(entry.ExpirySlot);
+    }
+
+    /// <summary>Sets the expiry of an existing key, in Unix milliseconds.</summary>
+    public void SetExpiry(ReadOnlySpan<byte> key, long at)
+    {
+        int entry = _keys.IndexOf(key);
+        Changes(entry);
+        _expiries.Set(entry, at);
+    }
+
+    /// <summary>Removes the key's expiry; false if it had none.</summary>
+    public bool ClearExpiry(ReadOnlySpan<byte> key)
+    {
+        int entry = _keys.IndexOf(key);
+        if (entry < 0)
+            return false;
+        Changes(entry);
+        return _expiries.Remove(entry);
+    }
+
+    /// <summary>
+    /// Removes at most <paramref name="budget"/> keys and hash fields that have expired at <see cref="Databases.Now"/>,
+    /// earliest first, and returns their number. The choice depends only on expiry times and names, so it is the same
+    /// on every replica.
+    /// </summary>
+    public int ExpireDue(int budget)
+    {
+        int expired = 0;
+        while (expired < budget && _expiries.EarliestTime < _databases.Now)
+        {
+            Expire(_expiries.EarliestEntry);
+            expired++;
+        }
+
+        int keys = expired;
+        while (expired < budget && _fieldExpiries.Earliest < _databases.Now)
+            expired += ExpireFields(_fieldExpiries.EarliestName, budget - expired);
+        ActivelyExpired = (ActivelyExpired.Keys + keys, ActivelyExpired.Fields + expired - keys);
+        return expired;
+    }
+
+    /// <summary>Reschedules a hash for <see cref="ExpireDue"/> after the expiry times of its fields changed.</summary>
+    public void WatchFields(ReadOnlySpan<byte> key, HashValue hash)
+    {
+        if (hash.Expiry is { } fields)
+            _fieldExpiries.Set(key, fields.Earliest);
+        else if (_fieldExpiries.Count > 0)
+            _fieldExpiries.Remove(key);
+    }
+
+    /// <summary>Removes all keys (FLUSHDB).</summary>
+    public void Flush()
+    {
+        Empty();
+        _databases.Observer?.Flushed();
+    }
+
+    /// <summary>As <see cref="Flush"/>, without telling observers.</summary>
+    public void Empty()
+    {
+        _databases.Blocked.AllKeysGo(Number);
+        Clear();
+    }
+
+    /// <summary>Enables or disables the <see cref="Slots"/> index.</summary>
+    public void IndexSlots(bool isWanted) => Slots = isWanted ? Slots ?? new SlotIndex(_keys) : null;
+
+    /// <summary>Presizes an empty keyspace for a number of keys.</summary>
+    public void Reserve(int keys) => _keys.Reserve(keys);
+
+    /// <summary>
+    /// Adds a key loaded from a snapshot and takes ownership of its name and value. An expiry of -1 means none. Returns
+    /// false if the key already exists.
+    /// </summary>
+    public bool TryLoad(byte[] key, in RedisValue value, long expiry)
+    {
+        int entry = _keys.TryAdd(key, value);
+        if (entry < 0)
+            return false;
+        Changes();
+        ref KeyEntry added = ref _keys.EntryAt(entry);
+        added.AccessSeconds = _databases.AccessSeconds;
+        added.SnapshotEpoch = SnapshotEpoch;
+        if (value.Object is HashValue { Expiry: not null } hash)
+            WatchFields(key, hash);
+        if (expiry >= 0)
+            _expiries.Set(entry, expiry);
+        return true;
+    }
+
+    /// <summary>
+    /// Replaces all keys with those of <paramref name="loaded"/>, into which a snapshot was loaded. That instance must
+    /// not be used afterwards.
+    /// </summary>
+    public void TakeOver(Keyspace loaded)
+    {
+        _watched?.KeysChange(loaded);
+        Clear();
+        _keys = loaded._keys;
+        _expiries = loaded._expiries;
+        _fieldExpiries = loaded._fieldExpiries;
+        RenewIndex();
+    }
+
+    /// <summary>
+    /// Exchanges all keys with another database (SWAPDB). Blocked clients and watches stay with the database number,
+    /// while a snapshot in progress follows the keys.
+    /// </summary>
+    public void Swap(Keyspace other)
+    {
+        _databases.Blocked.KeysChange(Number, this, other);
+        _databases.Blocked.KeysChange(other.Number, other, this);
+        _watched?.KeysChange(other);
+        other._watched?.KeysChange(this);
+        Changes();
+        other.Changes();
+        (_keys, other._keys) = (other._keys, _keys);
+        (_expiries, other._expiries) = (other._expiries, _expiries);
+        (_fieldExpiries, other._fieldExpiries) = (other._fieldExpiries, _fieldExpiries);
+        (_snapshot, other._snapshot) = (other._snapshot, _snapshot);
+        (SnapshotEpoch, other.SnapshotEpoch) = (other.SnapshotEpoch, SnapshotEpoch);
+    }
+
+    /// <summary>
+    /// Reports that a key was modified, created or deleted, which marks its watches dirty (Redis's signalModifiedKey).
+    /// </summary>
+    public void Modified(ReadOnlySpan<byte> key)
+    {
+        _databases.ChangedKeys++;
+        _watched?.Modified(key);
+        _databases.Observer?.Modified(key);
+    }
+
+    /// <summary>Reports that an expired field of the hash at <paramref name="key"/> is about to be removed.</summary>
+    public void FieldExpires(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
+    {
+        ExpiredFields++;
+        _databases.Observer?.FieldExpires(Number, key, field);
+    }
+
+    /// <summary>
+    /// Adds a changed field to the next hash notification. Returns <paramref name="isChanged"/>.
+    /// </summary>
+    public bool NoteField(ReadOnlySpan<byte> field, bool isChanged = true)
+    {
+        if (isChanged)
+            _databases.Observer?.FieldChanged(field);
+        return isChanged;
+    }
+
+    /// <summary>Notifies that a key's whole value was replaced, unless <paramref name="before"/> is none.</summary>
+    public void NotifyReplaced(ReadOnlySpan<byte> key, RedisType before, RedisType after)
+    {
+        if (before == RedisType.None)
+            return;
+        Notify(EventClass.Overwritten, "overwritten"u8, key);
+        if (before != after)
+            Notify(EventClass.TypeChanged, "type_changed"u8, key);
+    }
+
+    /// <summary>A keyspace notification, such as (String, "set", key).</summary>
+    public void Notify(EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key) =>
+        _databases.Observer?.Event(Number, kind, name, key);
+
+    /// <summary><see cref="Modified"/> and <see cref="Notify"/> in one.</summary>
+    public void Modified(ReadOnlySpan<byte> key, EventClass kind, ReadOnlySpan<byte> name)
+    {
+        _databases.ChangedKeys++;
+        _watched?.Modified(key);
+        if (_databases.Observer is not { } observer)
+            return;
+        observer.Modified(key);
+        observer.Event(Number, kind, name, key);
+    }
+
+    /// <summary>From now on changes of the key make <paramref name="watches"/> dirty.</summary>
+    public void Watch(ReadOnlySpan<byte> key, WatchSet watches)
+    {
+        RedisValue value = Peek(key);
+        long expiry = value.IsNone ? -1 : ExpiryOf(key);
+        long earliest = Math.Min(expiry < 0 ? long.MaxValue : expiry, value.Object?.EarliestExpiry ?? long.MaxValue);
+        Watch(key, watches, !value.IsNone, earliest);
+    }
+
+    /// <summary>Watches a key, given whether it existed and when it was to expire at the time of WATCH.</summary>
+    public void Watch(ReadOnlySpan<byte> key, WatchSet watches, bool exists, long expiry)
+    {
+        if (watches.Add(Number, key, exists, expiry))
+            (_watched ??= new WatchTable(Number)).Add(key, watches);
+    }
+
+    /// <summary>See <see cref="Databases.InvalidateWatches"/>.</summary>
+    public void InvalidateWatches() => _watched?.Invalidate();
+
+    /// <summary>Removes a client's watches in this database. See <see cref="Databases.Unwatch"/>.</summary>
+    public void Unwatch(WatchedKeys keys, WatchSet watches)
+    {
+        _watched?.Remove(keys, watches);
+        if (_watched is { IsEmpty: true })
+            _watched = null; // then writes cost one branch
+    }
+
+    /// <summary>
+    /// The name of key number <paramref name="index"/>, 0 to Count - 1 (RANDOMKEY, KEYS, snapshots). Numbers change
+    /// when a key is removed.
+    /// </summary>
+    public ReadOnlySpan<byte> KeyAt(int index) => _keys.KeyAt(index);
+
+    /// <summary>The value of key number <paramref name="index"/>.</summary>
+    public RedisValue ValueAt(int index) => _keys.ValueAt(index);
+
+    /// <summary>When key number <paramref name="index"/> expires, or -1.</summary>
+    public long ExpiryAt(int index)
+    {
+        int slot = _keys.EntryAt(index).ExpirySlot;
+        return slot == 0 ? -1 : _expiries.TimeOf(slot);
+    }
+
+    /// <summary>Whether the key at an index has expired and so appears absent to readers.</summary>
+    public bool IsDueAt(int index) => IsGone(in _keys.EntryAt(index), index);
+
+    /// <summary>Returns the seconds since the last access to a key that the caller has found.</summary>
+    public int IdleSeconds(ReadOnlySpan<byte> key, long now)
+    {
+        const int mostAhead = 24 * 60 * 60; // the access time may come from another node's faster clock
+        ref KeyEntry entry = ref _keys.Find(key, out _);
+        int idle = Unsafe.IsNullRef(ref entry) ? 0 : (Databases.SecondsOf(now) - entry.AccessSeconds) & 0xFFFFFF;
+        return idle > 0xFFFFFF - mostAhead ? 0 : idle;
+    }
+
+    /// <summary>Sets the idle time of an existing key (RESTORE IDLETIME).</summary>
+    public void SetIdle(ReadOnlySpan<byte> key, long seconds) =>
+        _keys.Find(key, out _).AccessSeconds = (int)((_databases.AccessSeconds - seconds) & 0xFFFFFF);
+
+    /// <summary>
+    /// Estimated bytes of a key with its value and its place in the tables (MEMORY USAGE); for a key that was found.
+    /// </summary>
+    public long MemoryOf(ReadOnlySpan<byte> key) => _keys.IndexOf(key) is >= 0 and int index ? _keys.BytesOf(index) : 0;
+
+    /// <summary>CONFIG RESETSTAT.</summary>
+    public void ResetStatistics() =>
+        (Hits, Misses, ExpiredKeys, ExpiredFields, ActivelyExpired) = (0, 0, 0, 0, default);
+
+    /// <summary>One step of SCAN: see <see cref="HashTable{TItem}.Scan"/>.</summary>
+    public ulong Scan(ulong cursor, List<int> found) => _keys.Scan(cursor, found);
+
+    /// <summary>One step of SCAN with the cursors of release 0.1.0.</summary>
+    public ulong ScanBuckets(ulong cursor, List<int> found) => _keys.ScanBuckets(cursor, found);
+
+    /// <summary>
+    /// Whether <see cref="GiveBackMemory"/> could reclaim fragmented memory. Readable from any thread.
+    /// </summary>
+    public bool HasHoles => _keys.HasHoles;
+
+    /// <summary>Defragments about <paramref name="bytes"/> of records.</summary>
+    public void GiveBackMemory(int bytes) => _keys.MoveTogether(bytes);
+
+    /// <summary>The first phase of finishing a log entry (<see cref="KeyTable.PutBack"/>).</summary>
+    public void PutBack() => _keys.PutBack();
+
+    /// <summary>The second phase of finishing a log entry. It invalidates the values that were looked up.</summary>
+    public void EndEntry()
+    {
+        _keys.EndEntry();
+        _isChanging = false;
+    }
+
+    /// <summary>Returns the change in <see cref="UsedMemory"/> since the last call.</summary>
+    public long TakeMemoryChange()
+    {
+        long change = UsedMemory - _accounted;
+        _accounted += change;
+        return change;
+    }
+
+    /// <summary>
+    /// Starts copy-on-write: <paramref name="section"/> saves each existing key before its first modification. Saved
+    /// keys are marked with <see cref="SnapshotEpoch"/>.
+    /// </summary>
+    public void BeginSnapshot(SnapshotSection section)
+    {
+        if (++SnapshotEpoch == 0)
+        {
+            // The epoch wrapped around. Reset the marks, or a key that aborted snapshots skipped could appear saved.
+            for (int i = 0; i < _keys.Count; i++)
+                _keys.EntryAt(i).SnapshotEpoch = 0;
+            SnapshotEpoch = 1;
+        }
+
+        _snapshot = section;
+        section.Begin(_keys, _expiries, SnapshotEpoch);
+    }
+
+    /// <summary>Ends copy-on-write for the snapshot.</summary>
+    public void EndSnapshot() => _snapshot = null;
+
+    /// <summary>
+    /// Moves the key at index i to <paramref name="numbers"/>[i], to restore the original order after loading a
+    /// snapshot.
+    /// </summary>
+    public void Renumber(int[] numbers)
+    {
+        _keys.Renumber(numbers);
+        for (int i = 0; i < _keys.Count; i++)
+        {
+            int slot = _keys.EntryAt(i).ExpirySlot;
+            if (slot != 0)
+                _expiries.Renumber(slot, i);
+        }
+
+        RenewIndex();
+    }
+
+    private void Clear()
+    {
+        Changes();
+        _watched?.Flushed();
+        // A snapshot in progress keeps the old tables, which are now immutable.
+        _snapshot = null;
+        _keys = new KeyTable();
+        _expiries = new ExpiryHeap(_keys);
+        _fieldExpiries = new ExpiryTable();
+        RenewIndex();
+    }
+
+    private void RenewIndex() => Slots = Slots == null ? null : new SlotIndex(_keys);
+
+    /// <summary>
+    /// Finds or adds a key that is about to be overwritten, and returns its index. <paramref name="length"/> is the
+    /// size of the new value, if known.
+    /// </summary>
+    private int Prepare(ReadOnlySpan<byte> key, RedisType type, bool keepExpiry, out bool isNew, int length = 0)
+    {
+        int entry = _keys.GetOrAdd(key, out bool existed, length);
+        if (existed && IsGone(in _keys.EntryAt(entry), entry))
+        {
+            Expire(entry);
+            entry = _keys.GetOrAdd(key, out existed, length);
+        }
+
+        isNew = !existed;
+        ref KeyEntry found = ref _keys.EntryAt(entry);
+        found.AccessSeconds = _databases.AccessSeconds;
+        if (!existed)
+        {
+            Changes();
+            found.SnapshotEpoch = SnapshotEpoch;
+            Slots?.Added(entry, key);
+            _databases.Observer?.Event(Number, EventClass.New, "new"u8, key);
+            return entry;
+        }
+
+        Changes(entry);
+        _databases.Blocked.KeyGoes(Number, key, _keys.ApartValueAt(entry));
+        if (_databases.Observer is not null)
+            NotifyReplaced(key, _keys.ValueAt(entry).Type, type);
+        if (found.ExpirySlot != 0 && !keepExpiry)
+            _expiries.Remove(entry);
+        return entry;
+    }
+
+    private bool IsDue(int expirySlot) => expirySlot != 0 && IsPast(_expiries.TimeOf(expirySlot));
+
+    /// <summary>Whether the key appears absent: it has expired, or it is a hash whose fields all have.</summary>
+    private bool IsGone(in KeyEntry entry, int index) =>
+        IsDue(entry.ExpirySlot)
+            || (_fieldExpiries.Count > 0 && _keys.ApartValueAt(index).Object is { } value && AreAllPartsDue(value));
+
+    private bool AreAllPartsDue(RedisObject value)
+    {
+        _databases.MetDueKey |= value.EarliestExpiry < _databases.LeaderClock && value.EarliestExpiry >= _databases.Now;
+        return value.IsGoneAt(_databases.Horizon);
+    }
+
+    private bool IsPast(long expiry)
+    {
+        if (expiry < _databases.Horizon)
+            return true;
+        _databases.MetDueKey |= expiry < _databases.LeaderClock;
+        return false;
+    }
+
+    /// <summary>Removes at most <paramref name="budget"/> expired fields of a hash, and returns their number.</summary>
+    private int ExpireFields(byte[] key, int budget)
+    {
+        int entry = _keys.IndexOf(key);
+        if (entry < 0 || _keys.ApartValueAt(entry).Object is not HashValue { Expiry: not null })
+        {
+            _fieldExpiries.Remove(key);
+            return 0;
+        }
+
+        Changes(entry);
+        HashValue hash = (HashValue)_keys.ValueForChange(entry).Object!;
+        int removed = hash.RemoveDue(_databases.Now, budget, this, key);
+        WatchFields(key, hash);
+        if (removed > 0)
+            Modified(key, EventClass.Hash, "hexpired"u8);
+        if (hash.Count == 0)
+        {
+            RemoveEntry(entry);
+            Modified(key, EventClass.Generic, "del"u8);
+        }
+
+        return removed;
+    }
+
+    private void Expire(int entry)
+    {
+        ReadOnlySpan<byte> key = _keys.KeyAt(entry);
+        RemoveEntry(entry);
+        ExpiredKeys++;
+        _watched?.Expired(key);
+        _databases.Observer?.Modified(key);
+        _databases.Observer?.Event(Number, EventClass.Expired, "expired"u8, key);
+    }
+
+    private void RemoveEntry(int entry)
+    {
+        if (_fieldExpiries.Count > 0)
+            _fieldExpiries.Remove(_keys.KeyAt(entry));
+        int last = _keys.Count - 1;
+        Changes(entry);
+        // Save the last key too: it moves to the removed key's index, which the snapshot may already have passed.
+        Changes(last);
+        if (_keys.EntryAt(entry).ExpirySlot != 0)
+            _expiries.Remove(entry);
+        _databases.Blocked.KeyGoes(Number, _keys.KeyAt(entry), _keys.ApartValueAt(entry));
+        Slots?.Removing(entry);
+        _keys.RemoveAt(entry);
+        if (entry != last && _keys.EntryAt(entry).ExpirySlot is > 0 and int slot)
+            _expiries.Renumber(slot, entry);
+    }
+
+    /// <summary>
+    /// Must precede any modification of a key. It saves the key to a snapshot in progress and marks the database as
+    /// modified by the current log entry.
+    /// </summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void Changes(int entry)
+    {
+        Changes();
+        if (_snapshot != null && _keys.EntryAt(entry).SnapshotEpoch != SnapshotEpoch)
+            _snapshot.Save(entry);
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void Changes()
+    {
+        if (_isChanging)
+            return;
+        _isChanging = true;
+        _databases.Changes(this);
+    }
+}

@@ -1,0 +1,41 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.Intrinsics.X86;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Asks the processor to load memory into its cache ahead of use. It is only a hint: if the garbage collector has moved
+/// the data, it does no harm, and some processors ignore it.
+/// </summary>
+internal static unsafe class Prefetch
+{
+    /// <summary>The most keys to prefetch at once: about as many as stay in the L1 cache.</summary>
+    public const int MostKeys = 32;
+
+    private const int CacheLine = 64;
+
+    public static bool IsSupported => Sse.IsSupported;
+
+    /// <summary>Prefetches the cache lines with the start and the end of a struct.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static void Struct<T>(ref T place)
+    {
+        if (!IsSupported)
+            return;
+        byte* start = (byte*)Unsafe.AsPointer(ref place);
+        Sse.Prefetch0(start);
+        Sse.Prefetch0(start + Unsafe.SizeOf<T>() - 1);
+    }
+
+    /// <summary>Prefetches 100 bytes from a location.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static void Bytes(ref byte place)
+    {
+        if (!IsSupported)
+            return;
+        byte* start = (byte*)Unsafe.AsPointer(ref place);
+        Sse.Prefetch0(start);
+        Sse.Prefetch0(start + CacheLine);
+        Sse.Prefetch0(start + 99);
+    }
+}

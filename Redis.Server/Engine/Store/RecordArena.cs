@@ -1,0 +1,331 @@
+using System.Numerics;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Allocates small records in large blocks, which saves 24 bytes per record and garbage collection time. Freed space is
+/// kept in free lists by size, and larger free ranges are split once there is much of it. The remaining fragmentation
+/// is removed by evacuating all blocks into new ones (<see cref="BeginToEmpty"/>).
+/// </summary>
+internal sealed class RecordArena
+{
+    /// <summary>The allocation unit in bytes. Record addresses ("places") and sizes count these units.</summary>
+    public const int Unit = 8;
+
+    /// <summary>The null address.</summary>
+    public const uint Nowhere = uint.MaxValue;
+
+    private const int BlockBits = 14;
+    private const int BlockUnits = 1 << BlockBits;
+    private const int FirstBlockUnits = 1 << 7;
+
+    // Free space up to this many units never triggers defragmentation.
+    private const long LittleUnits = 64 * 1024;
+
+    // The capacity that the list of freed records may keep after a log entry that freed many.
+    private const int MostKept = 16 * 1024;
+
+    private readonly int _mostBlocks;
+    private readonly uint[] _free = new uint[RecordHeader.MostUnits + 1]; // free list heads, by size in units
+    private readonly ulong[] _hasFree = new ulong[(RecordHeader.MostUnits / 64) + 1];
+    private readonly List<uint> _freed = new(8);
+    private readonly Queue<int> _leaving = new();
+    private readonly Stack<int> _vacant = new();
+    private byte[]?[] _blocks = [];
+    private bool[] _isLeaving = [];
+    private int _blockCount;
+    private uint _next;
+    private uint _end;
+    private uint _emptied;
+    private long _units;
+    private long _freeUnits;
+
+    /// <summary>Creates an empty arena.</summary>
+    /// <param name="mostBlocks">The maximum number of blocks. Addresses have 31 bits, which allows 16 GB.</param>
+    public RecordArena(int mostBlocks = 1 << (31 - BlockBits))
+    {
+        _mostBlocks = mostBlocks;
+        Array.Fill(_free, Nowhere);
+    }
+
+    /// <summary>Bytes of all records. Any thread.</summary>
+    public long UsedBytes { get; private set; }
+
+    /// <summary>Bytes of memory that hold no record. Any thread.</summary>
+    public long SpareBytes => (_units * Unit) - UsedBytes;
+
+    /// <summary>Whether the arena is fragmented enough to start an evacuation.</summary>
+    public bool IsSparse => _freeUnits > LittleUnits && _freeUnits > _units / 4 && !IsEmptying;
+
+    /// <summary>Whether an evacuation is in progress.</summary>
+    public bool IsEmptying => _leaving.Count > 0;
+
+    /// <summary>Returns the block that contains a record, with its header and the offset of its value.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public byte[] Open(uint place, out RecordHeader header, out int valueStart)
+    {
+        byte[] block = Locate(place, out int offset);
+        header = new RecordHeader(MemoryMarshal.Read<uint>(block.AsSpan(offset)));
+        valueStart = offset + RecordHeader.Size + header.NameLength;
+        return block;
+    }
+
+    public RecordHeader HeaderAt(uint place)
+    {
+        byte[] block = Locate(place, out int offset);
+        return new RecordHeader(MemoryMarshal.Read<uint>(block.AsSpan(offset)));
+    }
+
+    public void SetHeader(uint place, RecordHeader header)
+    {
+        byte[] block = Locate(place, out int offset);
+        MemoryMarshal.Write(block.AsSpan(offset), header.Bits);
+    }
+
+    /// <summary>The name in a record.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public ReadOnlySpan<byte> NameAt(uint place)
+    {
+        byte[] block = Open(place, out RecordHeader header, out int end);
+        return block.AsSpan(end - header.NameLength, header.NameLength);
+    }
+
+    /// <summary>The value in a record.</summary>
+    public Span<byte> ValueAt(uint place)
+    {
+        byte[] block = Open(place, out RecordHeader header, out int start);
+        return block.AsSpan(start, header.ValueLength);
+    }
+
+    /// <summary>Prefetches the start of a record.</summary>
+    public void PrefetchAt(uint place)
+    {
+        byte[] block = Locate(place, out int offset);
+        Prefetch.Bytes(ref block[offset]);
+    }
+
+    /// <summary>
+    /// Allocates a record with a header and a name; the caller writes the value. Returns <see cref="Nowhere"/> if the
+    /// arena is full.
+    /// </summary>
+    public uint Add(RecordHeader header, ReadOnlySpan<byte> name)
+    {
+        uint place = Allocate(header.Units);
+        if (place == Nowhere)
+            return Nowhere;
+        SetHeader(place, header);
+        byte[] block = Locate(place, out int offset);
+        name.CopyTo(block.AsSpan(offset + RecordHeader.Size));
+        return place;
+    }
+
+    /// <summary>Frees a record. It stays readable until <see cref="Recycle"/>.</summary>
+    public void Free(uint place)
+    {
+        UsedBytes -= HeaderAt(place).Units * Unit;
+        _freed.Add(place);
+    }
+
+    /// <summary>Makes the freed records available for reuse. No references to them may remain.</summary>
+    public void Recycle()
+    {
+        foreach (uint place in _freed)
+        {
+            int units = HeaderAt(place).Units;
+            SetHeader(place, RecordHeader.OfFree(units));
+            if (!_isLeaving[place >> BlockBits])
+                Link(place, units);
+        }
+
+        _freed.Clear();
+        if (_freed.Capacity > MostKept)
+            _freed.TrimExcess();
+    }
+
+    /// <summary>
+    /// Starts evacuating all existing blocks (see <see cref="TryTakeLeaving"/>). New records go to new blocks.
+    /// </summary>
+    public void BeginToEmpty()
+    {
+        CloseBlock(isFull: false);
+        for (int block = 0; block < _blockCount; block++)
+        {
+            if (_blocks[block] is not null)
+            {
+                _leaving.Enqueue(block);
+                _isLeaving[block] = true;
+            }
+        }
+
+        Array.Fill(_free, Nowhere);
+        Array.Clear(_hasFree);
+        _freeUnits = 0;
+        _emptied = 0;
+    }
+
+    /// <summary>
+    /// Finds the next live record to evacuate with <see cref="TryMove"/>, and releases emptied blocks. Returns false
+    /// when the evacuation is complete.
+    /// </summary>
+    public bool TryTakeLeaving(out uint place)
+    {
+        while (_leaving.TryPeek(out int block))
+        {
+            uint end = (uint)_blocks[block]!.Length / Unit;
+            while (_emptied < end)
+            {
+                place = (uint)block << BlockBits | _emptied;
+                RecordHeader header = HeaderAt(place);
+                _emptied += (uint)header.Units;
+                if (header.Kind != RecordKind.Free)
+                    return true;
+            }
+
+            _leaving.Dequeue();
+            _blocks[block] = null;
+            _isLeaving[block] = false;
+            _vacant.Push(block);
+            _units -= end;
+            _emptied = 0;
+        }
+
+        place = Nowhere;
+        return false;
+    }
+
+    /// <summary>
+    /// Copies the record that <see cref="TryTakeLeaving"/> returned. Returns false if the arena is full; the same
+    /// record is then returned again.
+    /// </summary>
+    public bool TryMove(uint place, out uint copy)
+    {
+        int units = HeaderAt(place).Units;
+        copy = Allocate(units);
+        if (copy == Nowhere)
+        {
+            _emptied -= (uint)units;
+            return false;
+        }
+
+        UsedBytes -= units * Unit;
+        byte[] from = Locate(place, out int start), to = Locate(copy, out int target);
+        from.AsSpan(start, units * Unit).CopyTo(to.AsSpan(target));
+        return true;
+    }
+
+    /// <summary>Resolves an address to its block and byte offset.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private byte[] Locate(uint place, out int offset)
+    {
+        offset = (int)(place & (BlockUnits - 1)) * Unit;
+        return _blocks[place >> BlockBits]!;
+    }
+
+    private uint Allocate(int units)
+    {
+        uint place = _free[units];
+        if (place != Nowhere)
+        {
+            Unlink(place, units);
+        }
+        else if (_next + units <= _end || TryOpenBlock(units, ref place))
+        {
+            place = _next;
+            _next += (uint)units;
+        }
+
+        if (place != Nowhere)
+            UsedBytes += units * Unit;
+        return place;
+    }
+
+    /// <summary>
+    /// Opens a new block unless free space should be split instead. If it returns false, <paramref name="place"/> is
+    /// the split allocation, or <see cref="Nowhere"/> if the arena is full.
+    /// </summary>
+    private bool TryOpenBlock(int units, ref uint place)
+    {
+        bool isFull = _blockCount == _mostBlocks && _vacant.Count == 0;
+        if ((isFull || _freeUnits > _units / 8) && TrySplit(units, out place))
+            return false;
+        if (isFull)
+            return false;
+        CloseBlock(isFull: true);
+        // Double the arena, up to the maximum block size, so that a small keyspace stays small.
+        int size = (int)Math.Clamp(BitOperations.RoundUpToPowerOf2((ulong)_units), FirstBlockUnits, BlockUnits);
+        size = Math.Max(size, (int)BitOperations.RoundUpToPowerOf2((uint)units));
+        if (!_vacant.TryPop(out int block))
+        {
+            block = _blockCount++;
+            if (block == _blocks.Length)
+            {
+                int length = Math.Max(4, block + (block / 2));
+                Array.Resize(ref _blocks, length);
+                Array.Resize(ref _isLeaving, length);
+            }
+        }
+
+        _blocks[block] = GC.AllocateUninitializedArray<byte>(size * Unit);
+        _units += size;
+        _next = (uint)block << BlockBits;
+        _end = _next + (uint)size;
+        return true;
+    }
+
+    /// <summary>Marks the unused end of the current block as free space.</summary>
+    private void CloseBlock(bool isFull)
+    {
+        int rest = (int)(_end - _next);
+        if (rest > 0)
+        {
+            SetHeader(_next, RecordHeader.OfFree(rest));
+            if (isFull)
+                Link(_next, rest);
+        }
+
+        _next = _end = 0;
+    }
+
+    /// <summary>Allocates from the smallest free range that is larger than the request.</summary>
+    private bool TrySplit(int units, out uint place)
+    {
+        int found = units + 1;
+        int word = found / 64;
+        ulong bits = word < _hasFree.Length ? _hasFree[word] & (ulong.MaxValue << (found & 63)) : 0;
+        while (bits == 0 && ++word < _hasFree.Length)
+            bits = _hasFree[word];
+        if (bits == 0)
+        {
+            place = Nowhere;
+            return false;
+        }
+
+        found = (word * 64) + BitOperations.TrailingZeroCount(bits);
+        place = _free[found];
+        Unlink(place, found);
+        uint rest = place + (uint)units;
+        SetHeader(rest, RecordHeader.OfFree(found - units));
+        Link(rest, found - units);
+        return true;
+    }
+
+    private void Link(uint place, int units)
+    {
+        byte[] block = Locate(place, out int offset);
+        MemoryMarshal.Write(block.AsSpan(offset + RecordHeader.Size), _free[units]);
+        _free[units] = place;
+        _hasFree[units / 64] |= 1UL << (units & 63);
+        _freeUnits += units;
+    }
+
+    private void Unlink(uint place, int units)
+    {
+        byte[] block = Locate(place, out int offset);
+        _free[units] = MemoryMarshal.Read<uint>(block.AsSpan(offset + RecordHeader.Size));
+        if (_free[units] == Nowhere)
+            _hasFree[units / 64] &= ~(1UL << (units & 63));
+        _freeUnits -= units;
+    }
+}

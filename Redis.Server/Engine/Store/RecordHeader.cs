@@ -1,0 +1,65 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The encoding of a record's value.</summary>
+internal enum RecordKind
+{
+    /// <summary>A key without a value (yet).</summary>
+    None,
+    Integer,
+    Text,
+    Hash,
+    SortedSet,
+    Integers,
+    Set,
+    List,
+
+    /// <summary>Free space rather than a record.</summary>
+    Free = 15,
+}
+
+/// <summary>
+/// The 4-byte header of a record in a <see cref="RecordArena"/>. The key's name and the value follow it, and the whole
+/// record is padded to a multiple of eight bytes.
+/// </summary>
+internal readonly struct RecordHeader
+{
+    public const int Size = 4;
+
+    /// <summary>
+    /// The maximum length of a name or a value. For longer ones, the overhead of a heap object is negligible.
+    /// </summary>
+    public const int MostBytes = 1023;
+
+    public const int MostUnits = (Size + MostBytes + MostBytes + RecordArena.Unit - 1) / RecordArena.Unit;
+
+    private const int TagShift = 4;
+    private const int ValueShift = 12;
+    private const int NameShift = 22;
+
+    public RecordHeader(uint bits) => Bits = bits;
+
+    public RecordHeader(RecordKind kind, byte tag, int nameLength, int valueLength) =>
+        Bits = (uint)kind | (uint)tag << TagShift | (uint)valueLength << ValueShift | (uint)nameLength << NameShift;
+
+    public uint Bits { get; }
+
+    public RecordKind Kind => (RecordKind)(Bits & 15);
+
+    /// <summary>Extra encoding information, whose meaning depends on the kind.</summary>
+    public byte Tag => (byte)(Bits >> TagShift);
+
+    public int NameLength => (int)(Bits >> NameShift);
+
+    public int ValueLength => (int)(Bits >> ValueShift) & MostBytes;
+
+    /// <summary>The size of the record, or of the free range, in arena units.</summary>
+    public int Units => Kind == RecordKind.Free ? (int)(Bits >> TagShift) : UnitsOf(NameLength, ValueLength);
+
+    /// <summary>The bytes available for the value, including the padding.</summary>
+    public int ValueRoom => (Units * RecordArena.Unit) - Size - NameLength;
+
+    public static int UnitsOf(int nameLength, int valueLength) =>
+        (Size + nameLength + valueLength + RecordArena.Unit - 1) / RecordArena.Unit;
+
+    public static RecordHeader OfFree(int units) => new((uint)RecordKind.Free | (uint)units << TagShift);
+}

@@ -1,0 +1,95 @@
+using System.Buffers.Binary;
+using System.Diagnostics.CodeAnalysis;
+using System.Security.Cryptography;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The 20-byte SHA-1 digest of DEBUG DIGEST and DIGEST-VALUE, equal to that of a Redis with the same data. Unlike
+/// <see cref="Digest"/>, it covers only whether a key expires, not when, and omits consumer groups.
+/// </summary>
+[SuppressMessage("Security", "CA5350", Justification = "Redis digests data by SHA-1.")]
+internal sealed class RedisDigest
+{
+    private const int Size = SHA1.HashSizeInBytes;
+
+    private readonly byte[] _bytes = new byte[Size];
+
+    /// <summary>Computes the digest of all databases.</summary>
+    public static RedisDigest Of(Databases databases)
+    {
+        RedisDigest all = new();
+        foreach (Keyspace keyspace in databases.Used)
+        {
+            if (keyspace.Count > 0)
+                all.Append(keyspace.Number);
+
+            for (int i = 0; i < keyspace.Count; i++)
+            {
+                RedisDigest one = new();
+                one.Append(keyspace.KeyAt(i));
+                one.Append(keyspace.ValueAt(i), keyspace.ExpiryAt(i) >= 0);
+                all.Add(one);
+            }
+        }
+
+        return all;
+    }
+
+    /// <summary>Computes the digest of one key's value; all zeros if the key is absent.</summary>
+    public static RedisDigest Of(Keyspace keyspace, ReadOnlySpan<byte> key)
+    {
+        RedisDigest digest = new();
+        RedisValue value = keyspace.Peek(key);
+        if (!value.IsNone)
+            digest.Append(value, keyspace.ExpiryOf(key) >= 0);
+
+        return digest;
+    }
+
+    public override string ToString() => Convert.ToHexStringLower(_bytes);
+
+    /// <summary>Mixes in a type or database number.</summary>
+    public void Append(int number)
+    {
+        Span<byte> bytes = stackalloc byte[sizeof(int)];
+        BinaryPrimitives.WriteInt32BigEndian(bytes, number);
+        Append(bytes);
+    }
+
+    /// <summary>Mixes in bytes so that the order of calls matters.</summary>
+    public void Append(ReadOnlySpan<byte> part)
+    {
+        Add(part);
+        SHA1.HashData(_bytes, _bytes);
+    }
+
+    /// <summary>XORs in the hash of the bytes, so that the order of calls does not matter.</summary>
+    public void Add(ReadOnlySpan<byte> part)
+    {
+        Span<byte> hash = stackalloc byte[Size];
+        SHA1.HashData(part, hash);
+        for (int i = 0; i < Size; i++)
+            _bytes[i] ^= hash[i];
+    }
+
+    /// <inheritdoc cref="Add(ReadOnlySpan{byte})"/>
+    public void Add(RedisDigest part) => Add(part._bytes);
+
+    private void Append(in RedisValue value, bool expires)
+    {
+        if (value.Object is { } collection)
+        {
+            collection.Forms.AddTo(collection, this);
+        }
+        else
+        {
+            Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+            Append(0);
+            Append(value.AsSpan(scratch));
+        }
+
+        if (expires)
+            Add("!!expire!!"u8);
+    }
+}

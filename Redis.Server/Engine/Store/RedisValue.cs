@@ -1,0 +1,240 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A key's value in 16 bytes: none, an integer, a string's bytes (possibly with spare capacity), or a
+/// <see cref="RedisObject"/>. Strings need no wrapper object, and integers no object at all. A small string is a view
+/// of the key's record (<see cref="KeyTable"/>), valid only while the current log entry is applied.
+/// </summary>
+internal readonly struct RedisValue
+{
+    // For a string, _bits holds the length, a flag for the raw encoding, and the offset in its array.
+    private const long RawFlag = 1L << 32;
+    private const int OffsetShift = 33;
+
+    private const byte RawTag = 1;
+
+    /// <summary>Longest string with encoding embstr.</summary>
+    private const int MaxEmbeddedLength = 44;
+
+    private static readonly object IntegerMark = new();
+
+    private readonly object? _data;
+    private readonly long _bits;
+
+    private RedisValue(object? data, long bits)
+    {
+        _data = data;
+        _bits = bits;
+    }
+
+    /// <summary>A list, hash, set or sorted set.</summary>
+    public RedisValue(RedisObject value)
+        : this(value, 0)
+    {
+    }
+
+    /// <summary>An integer-encoded string.</summary>
+    public static RedisValue FromInteger(long value) => new(IntegerMark, value);
+
+    /// <summary>
+    /// A string, integer-encoded if it is the canonical form of an integer (Redis's tryObjectEncoding).
+    /// </summary>
+    public static RedisValue FromString(ReadOnlySpan<byte> value) =>
+        Numbers.TryParseInteger(value, out long integer) ? FromInteger(integer) : FromBytes(value);
+
+    /// <summary>A string that is kept as bytes even if it looks like an integer (what INCRBYFLOAT leaves).</summary>
+    public static RedisValue FromBytes(ReadOnlySpan<byte> value) => new(value.ToArray(), (uint)value.Length);
+
+    /// <summary>
+    /// A string in <paramref name="buffer"/>, which the value owns from now on; encoding raw, as after APPEND and
+    /// SETRANGE.
+    /// </summary>
+    public static RedisValue FromBuffer(byte[] buffer, int length) => new(buffer, (uint)length | RawFlag);
+
+    /// <summary>Creates a string that takes ownership of an array, or an integer if it is one.</summary>
+    public static RedisValue FromArray(byte[] value) =>
+        Numbers.TryParseInteger(value, out long integer) ? FromInteger(integer) : new(value, (uint)value.Length);
+
+    /// <summary>Creates a view of a string in a record.</summary>
+    /// <param name="block">The arena block that contains the record.</param>
+    /// <param name="start">The offset of the string in the block.</param>
+    /// <param name="length">The string's length.</param>
+    /// <param name="tag">The tag that <see cref="Pack"/> returned.</param>
+    public static RedisValue InRecord(byte[] block, int start, int length, byte tag) =>
+        new(block, (long)start << OffsetShift | (uint)length | (tag == RawTag ? RawFlag : 0));
+
+    /// <summary>Creates a string from a copy of its packed form.</summary>
+    public static RedisValue FromForm(PackedForm form) =>
+        form.Kind == RecordKind.Integer ? FromInteger(PackedForm.ReadInteger(form.Bytes)) : FromBytes(form.Bytes);
+
+    /// <summary>Returns the value's encoding for a record.</summary>
+    /// <param name="scratch">A buffer for a packed integer.</param>
+    public PackedForm Pack(Span<byte> scratch) => _data switch
+    {
+        null => default,
+        byte[] => new PackedForm(RecordKind.Text, Bytes, (_bits & RawFlag) != 0 ? RawTag : (byte)0),
+        RedisObject value => value.Pack(),
+        _ => PackedForm.OfInteger(_bits, scratch),
+    };
+
+    /// <summary>Whether this is a string that lies in a record.</summary>
+    public bool IsInRecord => _data is byte[] && Offset > 0;
+
+    /// <summary>
+    /// Whether the value can be modified through this reference: a collection, or a raw string with its own buffer.
+    /// </summary>
+    public bool CanChange => _data is RedisObject || (_data is byte[] && (_bits & RawFlag) != 0 && Offset == 0);
+
+    private int Offset => (int)(_bits >>> OffsetShift);
+
+    /// <summary>Whether there is no value.</summary>
+    public bool IsNone => _data == null;
+
+    /// <summary>Whether this is a string.</summary>
+    public bool IsString => _data == (object)IntegerMark || _data is byte[];
+
+    /// <summary>Whether this is an integer-encoded string.</summary>
+    public bool IsInteger => _data == (object)IntegerMark;
+
+    /// <summary>The list, hash, set or sorted set; null for a string and none.</summary>
+    public RedisObject? Object => _data as RedisObject;
+
+    /// <summary>The value's type, or none.</summary>
+    public RedisType Type => _data switch
+    {
+        null => RedisType.None,
+        RedisObject value => value.Type,
+        _ => RedisType.String,
+    };
+
+    /// <summary>What TYPE says.</summary>
+    public ReadOnlySpan<byte> TypeName => Object is { } value ? value.Forms.Name : IsNone ? "none"u8 : "string"u8;
+
+    /// <summary>What OBJECT ENCODING says.</summary>
+    public string Encoding => _data switch
+    {
+        RedisObject value => value.Encoding,
+        byte[] => (_bits & RawFlag) != 0 || Length > MaxEmbeddedLength ? "raw" : "embstr",
+        _ => "int",
+    };
+
+    /// <summary>Length of the string in bytes.</summary>
+    public int Length => IsInteger ? DecimalLength(_bits) : (int)(uint)_bits;
+
+    /// <summary>The integer, if the string is integer-encoded or its bytes are an integer's canonical form.</summary>
+    public bool TryGetInteger(out long value)
+    {
+        value = _bits;
+        return IsInteger || Numbers.TryParseInteger(Bytes, out value);
+    }
+
+    /// <summary>
+    /// The string's bytes: a view of the value, or, of an integer, its digits written to <paramref name="scratch"/>
+    /// (at least <see cref="Numbers.MaxIntegerLength"/> bytes). Copy before the value may change.
+    /// </summary>
+    public ReadOnlySpan<byte> AsSpan(Span<byte> scratch) => IsInteger
+        ? scratch[..Numbers.FormatInteger(_bits, scratch)]
+        : Bytes;
+
+    /// <summary>A copy of the string's bytes.</summary>
+    public byte[] ToArray()
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        return AsSpan(scratch).ToArray();
+    }
+
+    /// <summary>
+    /// The string's buffer, including spare capacity; empty for an integer. To modify it, use
+    /// <see cref="Keyspace.BufferForChange"/>.
+    /// </summary>
+    public Span<byte> Buffer => _data is not byte[] bytes ? default : Offset > 0 ? bytes.AsSpan(Offset, Length) : bytes;
+
+    /// <summary>Returns a copy-on-write view of a long string for a snapshot; null for any other value.</summary>
+    public FrozenString? FreezeString() =>
+        _data is byte[] bytes && Length > FrozenString.MinLength ? new FrozenString(bytes, Length) : null;
+
+    /// <summary>Replies with the string.</summary>
+    public void WriteTo(RespWriter reply)
+    {
+        if (IsInteger)
+            reply.BulkInteger(_bits);
+        else
+            reply.BulkString(Bytes);
+    }
+
+    /// <summary>Whether another string fits in this one's buffer without wasting much of it.</summary>
+    public bool CanHold(PackedForm other) =>
+        other.Kind == RecordKind.Text && _data is byte[] { Length: <= FrozenString.MinLength } bytes && Offset == 0
+        && other.Bytes.Length is var length && length <= bytes.Length && bytes.Length <= length + (length / 4) + 8;
+
+    /// <summary>Overwrites the buffer with a string for which <see cref="CanHold"/> is true.</summary>
+    public RedisValue Overwrite(PackedForm other)
+    {
+        other.Bytes.CopyTo(Buffer);
+        return new RedisValue(_data, (uint)other.Bytes.Length);
+    }
+
+    /// <summary>
+    /// Returns this string resized, with the raw encoding. New bytes are zero, and a buffer that has to grow gets spare
+    /// capacity.
+    /// </summary>
+    public RedisValue Resize(int length)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        ReadOnlySpan<byte> old = AsSpan(scratch);
+        if (_data is byte[] bytes && length <= Buffer.Length)
+        {
+            if (length > old.Length)
+                Buffer[old.Length..length].Clear();
+            return new RedisValue(bytes, (_bits & (-1L << OffsetShift)) | (uint)length | RawFlag);
+        }
+
+        // Like Redis's sds, double up to 1 MiB and then add 1 MiB. A string that will be packed into a record needs no
+        // spare capacity.
+        const int MaxSpare = 1024 * 1024;
+        bool isExact = IsNone || length <= RecordHeader.MostBytes;
+        byte[] grown = new byte[isExact
+            ? length : (int)Math.Min((long)length + Math.Min(length, MaxSpare), Array.MaxLength)];
+        old[..Math.Min(old.Length, length)].CopyTo(grown);
+        return FromBuffer(grown, length);
+    }
+
+    /// <summary>A deep copy.</summary>
+    public RedisValue Clone() => _data switch
+    {
+        byte[] => new RedisValue(Bytes.ToArray(), _bits & ~(-1L << OffsetShift)),
+        RedisObject value => new RedisValue(value.Clone()),
+        _ => this,
+    };
+
+    /// <summary>Estimated bytes on the heap, or in the record.</summary>
+    public long MemoryBytes => _data switch
+    {
+        byte[] when Offset > 0 => Length,
+        byte[] bytes => HeapSize.Array(bytes.Length),
+        RedisObject value => value.MemoryBytes,
+        _ => 0,
+    };
+
+    /// <summary>Adds type and contents to a digest.</summary>
+    public void AddTo(ref Digest digest)
+    {
+        digest.Add((long)Type);
+        if (_data is RedisObject value)
+        {
+            value.AddTo(ref digest);
+            return;
+        }
+
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        digest.Add(AsSpan(scratch));
+    }
+
+    private ReadOnlySpan<byte> Bytes => ((byte[])_data!).AsSpan(Offset, Length);
+
+    private static int DecimalLength(long value)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        return Numbers.FormatInteger(value, scratch);
+    }
+}

@@ -1,0 +1,134 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// An index of keys by hash slot: one doubly linked list of key indexes per slot, at 8 bytes per key. It exists only
+/// when the slots are shared with other groups. It is built incrementally; keys at indexes from <see cref="_indexed"/>
+/// on are not yet linked.
+/// </summary>
+internal sealed class SlotIndex(KeyTable keys)
+{
+    private const int ChunkBits = 12;
+    private const int ChunkSize = 1 << ChunkBits;
+    private const int StepSize = 64;
+    private const int PrefetchedAhead = 8;
+
+    // As in Dict, links are numbers + 1, and 0 is none.
+    private readonly int[] _heads = new int[KeySlot.Count];
+    private readonly int[] _counts = new int[KeySlot.Count];
+    private readonly List<Links[]> _chunks = [];
+    private int _indexed;
+
+    private struct Links
+    {
+        public int Next;
+        public int Previous;
+    }
+
+    /// <summary>Whether all keys are indexed.</summary>
+    public bool IsComplete => _indexed == keys.Count;
+
+    /// <summary>The memory used by the index, in bytes.</summary>
+    public long MemoryBytes => (8L * KeySlot.Count) + (8L * ChunkSize * _chunks.Count);
+
+    /// <summary>
+    /// The number of keys in a slot once <see cref="IsComplete"/>, including expired ones not yet removed.
+    /// </summary>
+    public int CountOf(int slot) => _counts[slot];
+
+    /// <summary>Indexes some more of the existing keys.</summary>
+    public void Step(int most = StepSize)
+    {
+        for (; most > 0 && _indexed < keys.Count; most--)
+        {
+            if (Prefetch.IsSupported && _indexed + PrefetchedAhead < keys.Count)
+                keys.PrefetchValue(_indexed + PrefetchedAhead);
+            Link(_indexed++);
+        }
+    }
+
+    public void Complete() => Step(int.MaxValue);
+
+    /// <summary>
+    /// Indexes a key that was appended to the table, unless the incremental build will reach it later.
+    /// </summary>
+    /// <param name="entry">The key's index.</param>
+    /// <param name="key">The key's name.</param>
+    public void Added(int entry, ReadOnlySpan<byte> key)
+    {
+        if (entry == _indexed)
+            Link(_indexed++, KeySlot.Of(key));
+    }
+
+    /// <summary>Updates the index before a key is removed and the last key takes its place.</summary>
+    public void Removing(int entry)
+    {
+        int last = keys.Count - 1;
+        bool hadPlace = entry < _indexed;
+        if (hadPlace)
+            Unlink(entry);
+        if (last < _indexed)
+        {
+            if (entry != last)
+                Renumber(last, entry);
+            _indexed = last;
+        }
+        else if (hadPlace)
+        {
+            Link(entry, KeySlot.Of(keys.KeyAt(last)));
+        }
+    }
+
+    /// <summary>
+    /// Enumerates the oldest <paramref name="left"/> keys of a slot, newest first. Counting from the oldest lets an
+    /// iteration resume without skipping a key when others were added or removed.
+    /// </summary>
+    public IEnumerable<int> From(int slot, int left)
+    {
+        int link = _heads[slot];
+        for (int passed = _counts[slot] - left; passed > 0; passed--)
+            link = At(link - 1).Next;
+        for (; link != 0; link = At(link - 1).Next)
+            yield return link - 1;
+    }
+
+    /// <summary>All keys of a slot.</summary>
+    public IEnumerable<int> Of(int slot) => From(slot, _counts[slot]);
+
+    private void Link(int entry) => Link(entry, KeySlot.Of(keys.KeyAt(entry)));
+
+    private void Link(int entry, int slot)
+    {
+        if (entry >> ChunkBits == _chunks.Count)
+            _chunks.Add(new Links[ChunkSize]);
+        int head = _heads[slot];
+        At(entry) = new Links { Next = head };
+        if (head != 0)
+            At(head - 1).Previous = entry + 1;
+        _heads[slot] = entry + 1;
+        _counts[slot]++;
+    }
+
+    private void Unlink(int entry)
+    {
+        Links links = At(entry);
+        int slot = KeySlot.Of(keys.KeyAt(entry));
+        LinkTo(slot, links) = links.Next;
+        if (links.Next != 0)
+            At(links.Next - 1).Previous = links.Previous;
+        _counts[slot]--;
+    }
+
+    private void Renumber(int from, int to)
+    {
+        Links links = At(from);
+        At(to) = links;
+        LinkTo(KeySlot.Of(keys.KeyAt(from)), links) = to + 1;
+        if (links.Next != 0)
+            At(links.Next - 1).Previous = to + 1;
+    }
+
+    private ref int LinkTo(int slot, in Links links) =>
+        ref links.Previous == 0 ? ref _heads[slot] : ref At(links.Previous - 1).Next;
+
+    private ref Links At(int entry) => ref _chunks[entry >> ChunkBits][entry & (ChunkSize - 1)];
+}

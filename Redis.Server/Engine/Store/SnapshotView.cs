@@ -1,0 +1,333 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A point-in-time snapshot of all databases, written incrementally between log entries without a fork.
+/// </summary>
+/// <remarks>
+/// It walks the keys of each database by index. A key that is about to be modified, removed or moved before the walk
+/// reaches it is saved first (copy-on-write). A large value is frozen instead, which is cheap, and written in parts
+/// later, so that no step delays the apply thread for long.
+/// <para>
+/// It is used only on the apply thread; only the <see cref="ISnapshotSink"/> is shared.
+/// </para>
+/// </remarks>
+internal sealed class SnapshotView : IDisposable
+{
+    private const int ChunkSize = 256 * 1024;
+
+    // The budget, in bytes, charged for skipping a key that is already saved.
+    private const int SkipCost = 8;
+
+    // A collection of more bytes than this is frozen and written in parts.
+    private const int LargeValue = 64 * 1024;
+
+    private readonly Databases _databases;
+    private readonly List<SnapshotSection> _sections = [];
+    private readonly ISnapshotSink _sink;
+    private readonly RdbOutput _output;
+    private readonly RdbOutput _early;
+    private readonly RdbValueWriter _walked;
+    private readonly RdbValueWriter _hurried;
+    private readonly FieldTimes? _fieldTimes;
+    private readonly Queue<FrozenKey> _frozen = new();
+    private readonly FrozenStrings _strings = new();
+    private readonly Queue<ReadOnlyMemory<byte>> _answers;
+    private int _section;
+
+    // The database last selected in the file. The content of _early comes after that of _output.
+    private SnapshotSection? _latest;
+    private bool _isEnded;
+    private bool _refusesOldVersions;
+
+    // The long string that is being written in pieces.
+    private FrozenString? _string;
+
+    private SnapshotView(Databases databases, ISnapshotSink sink, bool compress, bool isForOldVersions)
+    {
+        _walked = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
+        _hurried = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
+        _fieldTimes = isForOldVersions ? null : new FieldTimes();
+        _databases = databases;
+        _answers = databases.Answers.Blocks();
+        _sink = sink;
+        _output = new RdbOutput(compress, sink, ChunkSize);
+        _early = new RdbOutput(compress);
+    }
+
+    /// <summary>Whether everything is in the sink.</summary>
+    public bool IsFinished { get; private set; }
+
+    /// <summary>Keys saved so far.</summary>
+    public int KeysSaved { get; private set; }
+
+    /// <summary>Bytes written so far.</summary>
+    public long BytesWritten => _output.Count;
+
+    /// <summary>Begins a snapshot of the databases' current state. Only one may be in progress.</summary>
+    /// <param name="databases">The databases to save.</param>
+    /// <param name="extras">What the file holds besides keys.</param>
+    /// <param name="sink">Receives the file's bytes.</param>
+    /// <param name="compress">rdbcompression: whether long strings are compressed.</param>
+    /// <param name="isForOldVersions">
+    /// Whether nodes of peer protocol 1 must be able to load it. Hashes with expiring fields then use a format that
+    /// redis-server 7.0 rejects.
+    /// </param>
+    public static SnapshotView Begin(
+        Databases databases, RdbExtras extras, ISnapshotSink sink, bool compress, bool isForOldVersions = false)
+    {
+        SnapshotView view = new(databases, sink, compress, isForOldVersions);
+        RdbFile.WriteHeader(view._output, extras, databases.Now, databases.UsedMemory);
+        databases.BeginSnapshot(view._strings);
+        foreach (Keyspace keyspace in databases.Used)
+        {
+            if (keyspace.Count == 0)
+                continue;
+            SnapshotSection section = new(keyspace.Number, view.SaveEarly);
+            view._sections.Add(section);
+            keyspace.BeginSnapshot(section);
+        }
+
+        return view;
+    }
+
+    /// <summary>Writes about <paramref name="budget"/> more bytes, or nothing while the sink is full.</summary>
+    /// <returns>True once the snapshot is finished or aborted (see <see cref="ISnapshotSink.IsAborted"/>).</returns>
+    public bool Step(int budget)
+    {
+        if (_isEnded || _sink.IsAborted)
+        {
+            End();
+            return true;
+        }
+
+        if (_sink.IsFull)
+            return false;
+        long limit = _output.Count + budget;
+        while (_output.Count < limit)
+        {
+            if (IsAmidLarge)
+            {
+                ContinueLarge(limit);
+            }
+            else if (_frozen.TryDequeue(out FrozenKey? frozen))
+            {
+                BeginFrozen(frozen);
+            }
+            else if (_section == _sections.Count && _answers.TryDequeue(out ReadOnlyMemory<byte> answers))
+            {
+                RdbFile.WriteRandomField(_output, OnceAnswersPart.Field, answers.Span);
+            }
+            else if (_section == _sections.Count)
+            {
+                Finish();
+                return true;
+            }
+            else
+            {
+                limit -= Walk(_sections[_section]);
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Aborts the snapshot and notifies the sink.</summary>
+    public void Abort()
+    {
+        _sink.Abort();
+        End();
+    }
+
+    /// <summary>Aborts the snapshot unless it has ended.</summary>
+    public void Dispose()
+    {
+        if (!_isEnded)
+            Abort();
+    }
+
+    /// <summary>Saves the next key of a database, and returns its cost in addition to the bytes written.</summary>
+    private int Walk(SnapshotSection section)
+    {
+        int index = section.Next++;
+        if (index >= section.Keys.Count)
+        {
+            _section++;
+        }
+        else if (section.IsSaved(index))
+        {
+            return SkipCost;
+        }
+        else if (Freeze(section, index, isWalked: true) is { } large)
+        {
+            BeginFrozen(large);
+        }
+        else
+        {
+            Turn(section, _output);
+            WriteKey(section, index, _walked, _output);
+        }
+
+        return 0;
+    }
+
+    private void SaveEarly(SnapshotSection section, int index)
+    {
+        if (Freeze(section, index, isWalked: false) is { } frozen)
+        {
+            _frozen.Enqueue(frozen);
+            return;
+        }
+
+        // A key cannot be written in the middle of a large value, so it is buffered until that is finished.
+        RdbOutput output = IsAmidLarge ? _early : _output;
+        Turn(section, output);
+        section.NoteOutOfOrder(index, output);
+        WriteKey(section, index, _hurried, output);
+    }
+
+    /// <summary>Selects a database in the file, unless it is already selected.</summary>
+    private void Turn(SnapshotSection section, RdbOutput output)
+    {
+        if (_latest == section)
+            return;
+        RdbFile.WriteDatabase(output, section.Number);
+        if (!section.IsBegun)
+            RdbFile.WriteSize(output, section.Size.All, section.Size.Expiring);
+        section.IsBegun = true;
+        _latest = section;
+    }
+
+    private bool IsAmidLarge => _walked.IsUnfinished || _string != null;
+
+    private void ContinueLarge(long limit)
+    {
+        if (_string is { } text)
+        {
+            while (!text.IsFinished && _output.Count < limit)
+                _output.Raw(text.Take());
+            if (!text.IsFinished)
+                return;
+            _strings.Remove(text);
+            _string = null;
+        }
+        else
+        {
+            _walked.Continue(_output, limit);
+            if (_walked.IsUnfinished)
+                return;
+        }
+
+        _output.Raw(_early.Written);
+        _early.Clear();
+    }
+
+    /// <summary>Freezes a large value and marks its key as saved. Returns null if the value is not large.</summary>
+    private FrozenKey? Freeze(SnapshotSection section, int index, bool isWalked)
+    {
+        RedisValue value = section.Keys.ApartValueAt(index);
+        FrozenString? text = value.FreezeString();
+        if (text is not null)
+            _strings.Add(text);
+        else if (value.Object is not { } large || large.MemoryBytes <= LargeValue)
+            return null;
+        section.MarkSaved(index);
+        RedisValue frozen = value.Object is { } collection ? new RedisValue(collection.Freeze()) : default;
+        return new FrozenKey(
+            section, isWalked ? -1 : index, section.Keys.KeyAt(index).ToArray(), frozen, text, section.ExpiryOf(index));
+    }
+
+    private void BeginFrozen(FrozenKey key)
+    {
+        Turn(key.Section, _output);
+        if (key.Number >= 0)
+            key.Section.NoteOutOfOrder(key.Number, _output);
+        if (key.Text is { } text)
+        {
+            RdbFile.WriteKey(_output, key.Name, RdbType.String, key.Expiry);
+            _output.Length((ulong)text.Length);
+            _string = text;
+            Count(key.Section);
+            return;
+        }
+
+        BeginKey(key.Section, key.Name, key.Value, key.Expiry, _walked, _output);
+    }
+
+    /// <summary>Writes a key whose value is not large.</summary>
+    private void WriteKey(SnapshotSection section, int index, RdbValueWriter writer, RdbOutput output)
+    {
+        BeginKey(
+            section, section.Keys.KeyAt(index), section.Keys.ValueAt(index), section.ExpiryOf(index), writer, output);
+        writer.Continue(output, long.MaxValue);
+        section.MarkSaved(index);
+    }
+
+    private void BeginKey(
+        SnapshotSection section, ReadOnlySpan<byte> name, in RedisValue value, long expiry,
+        RdbValueWriter writer, RdbOutput output)
+    {
+        if (_fieldTimes is not null && value.Object is HashValue { Expiry: { } times })
+        {
+            if (!_refusesOldVersions)
+                RdbFile.WriteField(output, RdbFile.OrderField, RdbFile.RefusalOfOldVersions);
+            _refusesOldVersions = true;
+            _fieldTimes.Write(times, output);
+        }
+
+        if (value.Object is StreamValue stream)
+        {
+            StreamSupplement.Write(stream, output);
+            ActiveTimes.Write(stream, output);
+        }
+
+        if (_fieldTimes is not null && value.Object is SetValue set)
+            SetForm.Write(set, output);
+        RdbFile.WriteKey(output, name, writer.TypeOf(value), expiry);
+        writer.Begin(value, output);
+        Count(section);
+    }
+
+    private void Count(SnapshotSection section)
+    {
+        section.Saved++;
+        KeysSaved++;
+    }
+
+    private void Finish()
+    {
+        foreach (SnapshotSection section in _sections)
+        {
+            if (!section.HasOrder)
+                continue;
+            Turn(section, _output);
+            section.FlushOrder(_output);
+        }
+
+        _output.Byte((byte)RdbOpcode.Eof);
+        _output.Flush();
+        _sink.Complete();
+        IsFinished = true;
+        End();
+    }
+
+    private void End()
+    {
+        if (_isEnded)
+            return;
+        _isEnded = true;
+        _strings.Clear();
+        _databases.EndSnapshot(_strings);
+        _output.Dispose();
+        _early.Dispose();
+    }
+
+    /// <summary>A key with a large value that is frozen and waits to be written.</summary>
+    /// <param name="Section">The key's database.</param>
+    /// <param name="Number">The key's original index, or -1 if the walk reached it and it is written in order.</param>
+    /// <param name="Name">The key's name.</param>
+    /// <param name="Value">The frozen collection, or none for a string.</param>
+    /// <param name="Text">The frozen string, or null for a collection.</param>
+    /// <param name="Expiry">The expiry time, or -1 for none.</param>
+    private sealed record FrozenKey(
+        SnapshotSection Section, int Number, byte[] Name, RedisValue Value, FrozenString? Text, long Expiry);
+}

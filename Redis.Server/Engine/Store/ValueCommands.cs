@@ -1,0 +1,68 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Writes a value as the commands that recreate it, like Redis's AOF rewrite, in pieces of bounded size.
+/// </summary>
+internal static class ValueCommands
+{
+    /// <summary>The target size of a piece, which the last member may exceed.</summary>
+    public const int PieceBytes = 64 * 1024;
+
+    /// <summary>
+    /// Returns an enumeration whose steps each write one piece. What is written after the last step is the final piece,
+    /// which may be empty. Returns null if the value cannot be expressed as commands.
+    /// </summary>
+    public static IEnumerable<bool>? Write(byte[] key, in RedisValue value, RespWriter output) =>
+        value.Object is { } collection ? collection.Forms.WriteCommands(collection, key, output)
+        : value.IsString && value.Length > 0 ? WriteString(key, value.ToArray(), output)
+        : null;
+
+    /// <summary>Whether a piece is the first of a value, which starts by deleting the key.</summary>
+    public static bool IsBeginning(ReadOnlySpan<byte> piece) => piece.StartsWith("*2\r\n$3\r\nDEL\r\n"u8);
+
+    /// <summary>Writes the DEL command with which every value starts.</summary>
+    public static void Delete(byte[] key, RespWriter output)
+    {
+        output.ArrayHeader(2);
+        output.BulkString("DEL"u8);
+        output.BulkString(key);
+    }
+
+    /// <summary>Writes commands that add a collection's members, as many per command as fit in a piece.</summary>
+    /// <param name="key">The collection's key.</param>
+    /// <param name="command">The command that adds members.</param>
+    /// <param name="count">The number of members.</param>
+    /// <param name="words">The number of arguments per member.</param>
+    /// <param name="write">Writes the arguments of the member at an index.</param>
+    /// <param name="output">Receives the commands.</param>
+    public static IEnumerable<bool> WriteMembers(
+        byte[] key, string command, int count, int words, Action<int> write, RespWriter output)
+    {
+        Delete(key, output);
+        for (int next = 0; next < count;)
+        {
+            int place = output.BeginDeferred();
+            output.BulkString(command);
+            output.BulkString(key);
+            int first = next;
+            for (; next < count && output.Length < PieceBytes; next++)
+                write(next);
+
+            output.EndDeferred(place, '*', 2 + ((next - first) * words));
+            yield return true;
+        }
+    }
+
+    private static IEnumerable<bool> WriteString(byte[] key, byte[] text, RespWriter output)
+    {
+        Delete(key, output);
+        for (int next = 0; next < text.Length; next += PieceBytes)
+        {
+            output.ArrayHeader(3);
+            output.BulkString("APPEND"u8);
+            output.BulkString(key);
+            output.BulkString(text.AsSpan(next, Math.Min(PieceBytes, text.Length - next)));
+            yield return true;
+        }
+    }
+}

@@ -1,0 +1,121 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The keys that one client watches, and whether any of them has changed since.</summary>
+/// <remarks>
+/// The apply thread fills it, dirties it and empties it. The client's network thread reads it when it submits EXEC; no
+/// WATCH of that client is under way then.
+/// </remarks>
+/// <param name="onChange">Set for one of the <see cref="ReplicatedWatches"/>: called at each change of a key.</param>
+internal sealed class WatchSet(Action? onChange = null)
+{
+    private readonly List<WatchedKeys> _databases = [];
+    private volatile bool _isDirty;
+    private volatile int _unconfirmed;
+
+    /// <summary>Whether it belongs to a client, and not to the replicated state.</summary>
+    public bool IsOfClient => onChange is null;
+
+    /// <summary>Number of keys.</summary>
+    public int Count { get; private set; }
+
+    /// <summary>The keys by database.</summary>
+    public IReadOnlyList<WatchedKeys> Databases => _databases;
+
+    /// <summary>Whether a watched key has changed, by an entry that is applied.</summary>
+    public bool IsDirty => _isDirty;
+
+    /// <summary>Whether a WATCH is unconfirmed, so that changes to its keys may have been missed.</summary>
+    public bool HasFailed => _unconfirmed > 0;
+
+    /// <summary>Whether EXEC must reply with null, judging by the entries that this node has applied.</summary>
+    public bool AbortsExec => _isDirty || HasFailed;
+
+    /// <summary>The earliest expiry of a watched key or hash field, which counts as a modification.</summary>
+    public long EarliestExpiry { get; private set; } = long.MaxValue;
+
+    /// <summary>A watched key has changed.</summary>
+    public void MakeDirty()
+    {
+        _isDirty = true;
+        onChange?.Invoke();
+    }
+
+    /// <summary>The client has sent a WATCH. It counts as failed until <see cref="OnWatchConfirmed"/>.</summary>
+    public void OnWatchSent() => _unconfirmed++;
+
+    /// <summary>The client's latest WATCH has succeeded.</summary>
+    public void OnWatchConfirmed() => _unconfirmed = Math.Max(_unconfirmed - 1, 0);
+
+    /// <summary>For each key: database (4 bytes), whether it existed (1 byte), length (4 bytes), name.</summary>
+    public byte[] EncodeKeys()
+    {
+        using MemoryStream bytes = new();
+        using BinaryWriter writer = new(bytes);
+        foreach (WatchedKeys keys in _databases)
+        {
+            for (int i = 0; i < keys.Keys.Count; i++)
+            {
+                writer.Write(keys.Database);
+                writer.Write(keys.Keys.ValueAt(i));
+                writer.Write(keys.Keys.KeyAt(i).Length);
+                writer.Write(keys.Keys.KeyAt(i));
+            }
+        }
+
+        writer.Flush();
+        return bytes.ToArray();
+    }
+
+    /// <summary>Begins to watch the keys that <see cref="EncodeKeys"/> has written.</summary>
+    /// <exception cref="FormatException">The bytes are damaged.</exception>
+    public void AddEncodedKeys(ReadOnlySpan<byte> encoded, Databases databases)
+    {
+        PayloadReader reader = new(encoded, 0);
+        while (!reader.IsAtEnd)
+        {
+            int database = reader.Int();
+            if (database < 0)
+                throw new FormatException($"a watched key is in database {database}");
+
+            bool exists = reader.Byte() != 0;
+            databases[database].Watch(reader.Take(reader.Int()), this, exists, long.MaxValue);
+        }
+    }
+
+    /// <summary>The keys of this database, or null.</summary>
+    public WatchedKeys? In(int database)
+    {
+        foreach (WatchedKeys keys in _databases)
+        {
+            if (keys.Database == database)
+                return keys;
+        }
+
+        return null;
+    }
+
+    /// <summary>Adds a key; false when it is watched already.</summary>
+    public bool Add(int database, ReadOnlySpan<byte> key, bool exists, long expiry)
+    {
+        if (In(database) is not { } keys)
+            _databases.Add(keys = new WatchedKeys(database));
+        ref bool existed = ref keys.Keys.GetOrAdd(key, out bool isWatched);
+        if (isWatched)
+            return false;
+        existed = exists;
+        keys.SawAny |= exists;
+        Count++;
+        EarliestExpiry = Math.Min(EarliestExpiry, expiry);
+        return true;
+    }
+
+    /// <summary>Removes all watches and resets the flags.</summary>
+    public void Clear()
+    {
+        _databases.Clear();
+        Count = 0;
+        _isDirty = false;
+        _unconfirmed = 0;
+        EarliestExpiry = long.MaxValue;
+    }
+}

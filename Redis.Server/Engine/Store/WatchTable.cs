@@ -1,0 +1,94 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Maps the keys of a database to their watchers: this node's clients and the <see cref="ReplicatedWatches"/>.
+/// </summary>
+internal sealed class WatchTable(int database)
+{
+    private readonly Dict<List<WatchSet>> _watchers = new();
+
+    public bool IsEmpty => _watchers.Count == 0;
+
+    /// <summary>Keys that a client of this node watches.</summary>
+    public int Count { get; private set; }
+
+    public void Add(ReadOnlySpan<byte> key, WatchSet watches)
+    {
+        ref List<WatchSet> watchers = ref _watchers.GetOrAdd(key, out bool existed);
+        if (!existed)
+            watchers = [];
+        Count += IsOnlyClient(watches, watchers) ? 1 : 0;
+        watchers.Add(watches);
+    }
+
+    public void Remove(WatchedKeys keys, WatchSet watches)
+    {
+        for (int i = 0; i < keys.Keys.Count; i++)
+        {
+            int index = _watchers.IndexOf(keys.Keys.KeyAt(i));
+            if (index < 0 || !_watchers.ValueAt(index).Remove(watches))
+                continue;
+            Count -= IsOnlyClient(watches, _watchers.ValueAt(index)) ? 1 : 0;
+            if (_watchers.ValueAt(index).Count == 0)
+                _watchers.RemoveAt(index);
+        }
+    }
+
+    /// <summary>Marks all watches dirty.</summary>
+    public void Invalidate()
+    {
+        for (int index = 0; index < _watchers.Count; index++)
+            Modified(_watchers.KeyAt(index));
+    }
+
+    /// <summary>Marks the watches of a modified, created or deleted key dirty.</summary>
+    public void Modified(ReadOnlySpan<byte> key)
+    {
+        int index = _watchers.IndexOf(key);
+        if (index < 0)
+            return;
+        foreach (WatchSet watches in _watchers.ValueAt(index))
+            watches.MakeDirty();
+    }
+
+    /// <summary>
+    /// Marks the watches of an expired key dirty, except those that began after it had already expired.
+    /// </summary>
+    public void Expired(ReadOnlySpan<byte> key)
+    {
+        int index = _watchers.IndexOf(key);
+        if (index < 0)
+            return;
+        foreach (WatchSet watches in _watchers.ValueAt(index))
+        {
+            if (watches.In(database)!.Keys.Find(key))
+                watches.MakeDirty();
+        }
+    }
+
+    /// <summary>Handles a flush: marks dirty the watches of keys that existed at WATCH.</summary>
+    public void Flushed()
+    {
+        for (int index = 0; index < _watchers.Count; index++)
+            Expired(_watchers.KeyAt(index));
+    }
+
+    /// <summary>
+    /// Handles a replacement of the database's content: marks dirty the watches of keys that existed at WATCH or exist
+    /// in <paramref name="next"/>.
+    /// </summary>
+    public void KeysChange(Keyspace next)
+    {
+        for (int index = 0; index < _watchers.Count; index++)
+        {
+            ReadOnlySpan<byte> key = _watchers.KeyAt(index);
+            if (next.Peek(key).IsNone)
+                Expired(key);
+            else
+                Modified(key);
+        }
+    }
+
+    private static bool IsOnlyClient(WatchSet watches, List<WatchSet> others) =>
+        watches.IsOfClient && !others.Exists(static other => other.IsOfClient);
+}

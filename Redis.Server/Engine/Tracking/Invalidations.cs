@@ -1,0 +1,264 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The tracking table for client-side caching. It records which of this node's clients have read which keys, and sends
+/// an invalidation when a key changes, expires or is deleted.
+/// </summary>
+/// <remarks>
+/// The table is node-local, not replicated. It is used only on the apply thread, which orders reads and writes, so no
+/// change is missed. See https://redis.io/docs/latest/develop/reference/client-side-caching/
+/// </remarks>
+internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
+{
+    private readonly Dict<HashSet<TrackingSession>> _readers = new();
+    private readonly BroadcastPrefixes _prefixes = new();
+    private readonly HashSet<TrackingSession> _sessions = [];
+    private readonly List<KeyPosition> _positions = [];
+    private readonly List<(TrackingSession Session, byte[]? Key)> _ownChanges = [];
+    private long _maxKeys;
+
+    /// <summary>The reusable buffer for outgoing messages.</summary>
+    private RespWriter Message { get; } = new();
+
+    /// <summary>Looks up a REDIRECT target by client id; null if the client is gone.</summary>
+    public Func<long, ISubscriber?> Find { get; set; } = static _ => null;
+
+    /// <summary>
+    /// The client whose command is executing. Invalidations for its own changes are deferred, so that they are not
+    /// written into the middle of its reply.
+    /// </summary>
+    public ISubscriber? Running
+    {
+        get => Served ?? field;
+        set;
+    }
+
+    /// <summary>The blocked client that is being served while another client's entry is applied.</summary>
+    public ISubscriber? Served { get; set; }
+
+    /// <summary>The number of clients with tracking enabled.</summary>
+    public int Clients => _sessions.Count;
+
+    /// <summary>Whether any client has tracking on.</summary>
+    public bool IsActive => _sessions.Count > 0;
+
+    /// <summary>The number of tracked keys.</summary>
+    public int Keys => _readers.Count;
+
+    /// <summary>The number of tracked (key, client) pairs.</summary>
+    public long Items { get; private set; }
+
+    /// <summary>The number of BCAST prefixes.</summary>
+    public int Prefixes => _prefixes.Count;
+
+    /// <summary>Whether <see cref="TellOfOwnChanges"/> or <see cref="Broadcast"/> has invalidations to send.</summary>
+    public bool HasUntold => _ownChanges.Count > 0 || _prefixes.HasChanged;
+
+    public void Enable(TrackingSession session, IReadOnlyList<byte[]> prefixes)
+    {
+        if (_sessions.Add(session) && _sessions.Count == 1)
+            databases.Observe(this);
+
+        if (session.Has(TrackingModes.Broadcast))
+        {
+            foreach (byte[] prefix in prefixes.Count == 0 ? [[]] : prefixes)
+                _prefixes.Add(session, prefix);
+        }
+    }
+
+    public void Disable(TrackingSession session)
+    {
+        session.IsOn = false;
+        _prefixes.Remove(session);
+        if (_sessions.Remove(session) && _sessions.Count == 0)
+        {
+            databases.Ignore(this);
+            ForgetKeys();
+        }
+    }
+
+    /// <summary>Records that a client has read the keys of a command.</summary>
+    public void Remember(TrackingSession session, Command command, CommandArgs args)
+    {
+        if (!session.RemembersReads || command.Has(CommandFlags.PubSub))
+            return;
+
+        _positions.Clear();
+        KeyFinder.TryFind(command, args, _positions);
+        foreach (KeyPosition position in _positions)
+        {
+            ref HashSet<TrackingSession> readers = ref _readers.GetOrAdd(args[position.Position], out bool existed);
+            if (!existed)
+                readers = [];
+
+            Items += readers.Add(session) ? 1 : 0;
+        }
+
+        KeepWithin(_maxKeys);
+    }
+
+    /// <summary>
+    /// Another group has run a client's command. This node will not see the keys change, so what the command may have
+    /// read is invalidated right after its reply.
+    /// </summary>
+    public void OnRemoteCommand(TrackingSession session, Command command, CommandArgs args)
+    {
+        _positions.Clear();
+        KeyFinder.TryFind(command, args, _positions);
+        foreach (KeyPosition position in _positions)
+            _ownChanges.Add((session, args[position.Position].ToArray()));
+    }
+
+    /// <summary>
+    /// Sets tracking-table-max-keys (0 means no limit) and evicts the excess. An evicted key is invalidated, because
+    /// its next change could not be reported.
+    /// </summary>
+    public void KeepWithin(long maxKeys)
+    {
+        _maxKeys = maxKeys;
+        while (maxKeys > 0 && _readers.Count > maxKeys)
+            Invalidate(_readers.KeyAt(_readers.Count - 1));
+    }
+
+    public void Modified(ReadOnlySpan<byte> key)
+    {
+        if (_prefixes.Count > 0)
+            _prefixes.Changed(key, Running);
+
+        if (_readers.Count > 0)
+            Invalidate(key);
+    }
+
+    public void Flushed() => InvalidateAll();
+
+    public void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    {
+    }
+
+    /// <summary>
+    /// Invalidates every client's whole cache. Used when the data was replaced, or when this node lost leadership and
+    /// may learn of changes late.
+    /// </summary>
+    public void InvalidateAll()
+    {
+        foreach (TrackingSession session in _sessions)
+            Tell(session, null);
+
+        ForgetKeys();
+    }
+
+    /// <summary>
+    /// Sends the deferred invalidations of the running client: after its reply, or before it if
+    /// <paramref name="isAhead"/> is set.
+    /// </summary>
+    public void TellOfOwnChanges(bool isAhead = false)
+    {
+        foreach ((TrackingSession session, byte[]? key) in _ownChanges)
+            Send(session, key is null ? null : [key], isAhead);
+
+        _ownChanges.Clear();
+    }
+
+    /// <summary>Sends the batched BCAST invalidations.</summary>
+    public void Broadcast()
+    {
+        if (_prefixes.HasChanged)
+            _prefixes.Tell((session, keys) => Send(session, keys));
+    }
+
+    private void Invalidate(ReadOnlySpan<byte> key)
+    {
+        int index = _readers.IndexOf(key);
+        if (index < 0)
+            return;
+
+        HashSet<TrackingSession> readers = _readers.ValueAt(index);
+        byte[] name = _readers.KeyArrayAt(index);
+        _readers.RemoveAt(index);
+        Items -= readers.Count;
+        foreach (TrackingSession session in readers)
+        {
+            if (session.IsOn && !(session.Has(TrackingModes.NoLoop) && session.Client == Running))
+                Tell(session, name);
+        }
+    }
+
+    private void Tell(TrackingSession session, byte[]? key)
+    {
+        if (session.Client == Running)
+            _ownChanges.Add((session, key));
+        else
+            Send(session, key is null ? null : [key]);
+    }
+
+    /// <summary>Sends an invalidation to the client or its REDIRECT target. Null keys invalidate everything.</summary>
+    private void Send(TrackingSession session, IReadOnlyList<byte[]>? keys, bool isAhead = false)
+    {
+        ISubscriber receiver = session.Client;
+        if (session.Redirect != 0)
+        {
+            if (Find(session.Redirect) is not { } redirected)
+            {
+                session.IsRedirectBroken = true;
+                TellOfBrokenRedirect(session);
+                return;
+            }
+
+            receiver = redirected;
+        }
+
+        Message.Clear();
+        Message.Version = receiver.ProtocolVersion;
+        if (receiver.ProtocolVersion == 3)
+        {
+            Message.PushHeader(2);
+            Message.BulkString("invalidate"u8);
+        }
+        else if (session.Redirect != 0 && receiver.Subscriptions.Total > 0)
+        {
+            Message.PushHeader(3);
+            Message.BulkString("message"u8);
+            Message.BulkString("__redis__:invalidate"u8);
+        }
+        else
+        {
+            return; // RESP2 has no push messages
+        }
+
+        WriteKeys(keys, session.Client.ProtocolVersion);
+        receiver.Push(Message.Written, isAhead);
+    }
+
+    private void WriteKeys(IReadOnlyList<byte[]>? keys, int versionOfNull)
+    {
+        if (keys is null)
+        {
+            Message.Version = versionOfNull; // as in Redis, use the tracking client's version
+            Message.Null();
+            return;
+        }
+
+        Message.ArrayHeader(keys.Count);
+        foreach (byte[] key in keys)
+            Message.BulkString(key);
+    }
+
+    private void TellOfBrokenRedirect(TrackingSession session)
+    {
+        if (session.Client.ProtocolVersion == 3)
+        {
+            Message.Clear();
+            Message.Version = 3;
+            Message.PushHeader(2);
+            Message.BulkString("tracking-redir-broken"u8);
+            Message.Integer(session.Redirect);
+            session.Client.Push(Message.Written);
+        }
+    }
+
+    private void ForgetKeys()
+    {
+        _readers.Clear();
+        Items = 0;
+    }
+}

@@ -1,0 +1,55 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The options of CLIENT TRACKING.</summary>
+[Flags]
+internal enum TrackingModes
+{
+    None = 0,
+
+    /// <summary>BCAST: track every key that matches the prefixes, whether or not the client read it.</summary>
+    Broadcast = 1,
+
+    /// <summary>OPTIN: track only the command that follows CLIENT CACHING YES.</summary>
+    OptIn = 2,
+
+    /// <summary>OPTOUT: track every command except the one that follows CLIENT CACHING NO.</summary>
+    OptOut = 4,
+
+    /// <summary>NOLOOP: send no invalidations for the client's own changes.</summary>
+    NoLoop = 8,
+}
+
+/// <summary>The tracking state of one client. Apply thread only.</summary>
+internal sealed class TrackingSession(ISubscriber client)
+{
+    public ISubscriber Client => client;
+
+    public TrackingModes Modes { get; set; }
+
+    /// <summary>The id of the client that receives the invalidations instead (REDIRECT); 0 if none.</summary>
+    public long Redirect { get; set; }
+
+    /// <summary>Whether the REDIRECT target was gone when an invalidation was sent.</summary>
+    public bool IsRedirectBroken { get; set; }
+
+    /// <summary>CLIENT CACHING was called for the next command.</summary>
+    public bool IsCachingGiven { get; set; }
+
+    /// <summary>
+    /// Whether tracking is still enabled. Disabled sessions are removed from the tracking table lazily.
+    /// </summary>
+    public bool IsOn { get; set; } = true;
+
+    /// <summary>The key prefixes registered with BCAST.</summary>
+    public SortedSet<byte[]> Prefixes { get; } = new(ByteOrder.Instance);
+
+    /// <summary>The approximate memory used by the prefixes. Readable from any thread.</summary>
+    public long PrefixBytes { get; set; }
+
+    public bool Has(TrackingModes modes) => (Modes & modes) == modes;
+
+    /// <summary>Whether the keys of the client's current command must be tracked.</summary>
+    public bool RemembersReads => !Has(TrackingModes.Broadcast)
+        && !(Has(TrackingModes.OptIn) && !IsCachingGiven)
+        && !(Has(TrackingModes.OptOut) && IsCachingGiven);
+}

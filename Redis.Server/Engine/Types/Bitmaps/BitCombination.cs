@@ -1,0 +1,91 @@
+using System.Text;
+
+namespace Redis.Server.Engine;
+
+/// <summary>Computes the result of BITOP. Shorter sources are padded with zeros to the longest.</summary>
+internal static class BitCombination
+{
+    // The index of the first source key, after the destination.
+    private const int FirstSource = 3;
+
+    /// <summary>Parses an operation's name. Returns false if it is unknown at this group version.</summary>
+    public static bool TryParse(ReadOnlySpan<byte> name, int groupVersion, out BitOperation operation)
+    {
+        (operation, int since) =
+            Ascii.EqualsIgnoreCase(name, "and"u8) ? (BitOperation.And, GroupVersion.Oldest)
+            : Ascii.EqualsIgnoreCase(name, "or"u8) ? (BitOperation.Or, GroupVersion.Oldest)
+            : Ascii.EqualsIgnoreCase(name, "xor"u8) ? (BitOperation.Xor, GroupVersion.Oldest)
+            : Ascii.EqualsIgnoreCase(name, "not"u8) ? (BitOperation.Not, GroupVersion.Oldest)
+            : Ascii.EqualsIgnoreCase(name, "diff"u8) ? (BitOperation.Diff, GroupVersion.Redis88)
+            : Ascii.EqualsIgnoreCase(name, "diff1"u8) ? (BitOperation.Diff1, GroupVersion.Redis88)
+            : Ascii.EqualsIgnoreCase(name, "andor"u8) ? (BitOperation.AndOr, GroupVersion.Redis88)
+            : Ascii.EqualsIgnoreCase(name, "one"u8) ? (BitOperation.One, GroupVersion.Redis88)
+            : (default, int.MaxValue);
+        return since <= groupVersion;
+    }
+
+    /// <summary>Combines the sources, which must be strings or absent, into <paramref name="length"/> bytes.</summary>
+    public static byte[] Of(CommandContext context, CommandArgs args, BitOperation operation, int length)
+    {
+        switch (operation)
+        {
+            case BitOperation.One:
+                return InExactlyOne(context, args, length);
+            case BitOperation.Diff or BitOperation.Diff1 or BitOperation.AndOr:
+                byte[] others = Fold(context, args, BitOperation.Or, FirstSource + 1, length);
+                byte[] first = Fold(context, args, BitOperation.Or, FirstSource, length, count: 1);
+                if (operation == BitOperation.Diff1)
+                    (first, others) = (others, first);
+                Bitmap.Combine(operation == BitOperation.AndOr ? BitOperation.And : BitOperation.Diff, first, others);
+                return first;
+            case BitOperation.Not:
+                byte[] inverted = Fold(context, args, BitOperation.Or, FirstSource, length);
+                Bitmap.Invert(inverted);
+                return inverted;
+            default:
+                return Fold(context, args, operation, FirstSource, length);
+        }
+    }
+
+    private static byte[] Fold(CommandContext context, CommandArgs args, BitOperation operation, int from, int length,
+        int count = int.MaxValue)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        byte[] result = new byte[length];
+        for (int i = from; i < args.Count && i - from < count; i++)
+        {
+            ReadOnlySpan<byte> source = Source(context, args[i], scratch);
+            if (i == from)
+                source.CopyTo(result);
+            else
+                Bitmap.Combine(operation, result, source);
+            if (operation == BitOperation.And)
+                result.AsSpan(source.Length).Clear();
+        }
+
+        return result;
+    }
+
+    private static byte[] InExactlyOne(CommandContext context, CommandArgs args, int length)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        byte[] seen = new byte[length], seenTwice = new byte[length], both = new byte[length];
+        for (int i = FirstSource; i < args.Count; i++)
+        {
+            ReadOnlySpan<byte> source = Source(context, args[i], scratch);
+            seen.AsSpan(0, source.Length).CopyTo(both);
+            Bitmap.Combine(BitOperation.And, both, source);
+            Bitmap.Combine(BitOperation.Or, seenTwice, both.AsSpan(0, source.Length));
+            Bitmap.Combine(BitOperation.Or, seen, source);
+        }
+
+        Bitmap.Combine(BitOperation.Diff, seen, seenTwice);
+        return seen;
+    }
+
+    private static ReadOnlySpan<byte> Source(CommandContext context, ReadOnlySpan<byte> key, Span<byte> scratch)
+    {
+        RedisValue value = context.Keyspace.Peek(key);
+        return value.IsNone ? default : value.AsSpan(scratch);
+    }
+}

@@ -1,0 +1,62 @@
+namespace Redis.Server.Engine;
+
+/// <summary>What BITFIELD does when a result does not fit its type.</summary>
+internal enum BitFieldOverflow
+{
+    Wrap,
+    Saturate,
+    Fail,
+}
+
+/// <summary>A BITFIELD type such as i16 or u8, and its arithmetic.</summary>
+internal readonly record struct BitField(bool IsSigned, int Width)
+{
+    private ulong Mask => ulong.MaxValue >> (64 - Width);
+
+    private long Max => (long)(IsSigned ? Mask >> 1 : Mask);
+
+    private long Min => IsSigned ? ~Max : 0;
+
+    /// <summary>The value at a bit.</summary>
+    public long Get(ReadOnlySpan<byte> bytes, long bit) => Narrow(Bitmap.GetField(bytes, bit, Width));
+
+    public void Set(Span<byte> bytes, long bit, long value) => Bitmap.SetField(bytes, bit, Width, (ulong)value);
+
+    /// <summary>
+    /// Adds with the given overflow behaviour, and returns false on overflow with FAIL. <paramref name="value"/> itself
+    /// may be out of range, because BITFIELD SET adds 0. Overflow is detected with Redis's arithmetic, which wraps
+    /// around near the minimum value.
+    /// </summary>
+    public bool TryAdd(long value, long increment, BitFieldOverflow overflow, out long result)
+    {
+        bool isOver = IsSigned ? IsOver(value, increment)
+            : (ulong)value > (ulong)Max || (increment > 0 && increment > Max - value);
+        bool isUnder = !isOver && (IsSigned ? IsUnder(value, increment) : increment < 0 && increment < -value);
+        long sum = unchecked(value + increment);
+        if (!isOver && !isUnder)
+            result = sum;
+        else if (overflow == BitFieldOverflow.Saturate)
+            result = isOver ? Max : Min;
+        else
+            result = Narrow((ulong)sum);
+        return (!isOver && !isUnder) || overflow != BitFieldOverflow.Fail;
+    }
+
+    private bool IsOver(long value, long increment)
+    {
+        long room = unchecked(Max - value);
+        return value > Max || (Width != 64 && increment > room) || (value >= 0 && increment > 0 && increment > room);
+    }
+
+    private bool IsUnder(long value, long increment)
+    {
+        long room = unchecked(Min - value);
+        return value < Min || (Width != 64 && increment < room) || (value < 0 && increment < 0 && increment < room);
+    }
+
+    private long Narrow(ulong bits)
+    {
+        int unused = 64 - Width;
+        return IsSigned ? (long)(bits << unused) >> unused : (long)((bits << unused) >> unused);
+    }
+}

@@ -1,0 +1,184 @@
+using System.Buffers.Binary;
+using System.Numerics;
+using System.Runtime.InteropServices;
+using System.Runtime.Intrinsics;
+
+namespace Redis.Server.Engine;
+
+/// <summary>Operations on the bits of a string. Bit 0 is the most significant bit of the first byte.</summary>
+internal static class Bitmap
+{
+    public static bool Get(ReadOnlySpan<byte> bytes, long bit)
+    {
+        long at = bit >> 3;
+        return at < bytes.Length && (bytes[(int)at] >> (int)(7 - (bit & 7)) & 1) != 0;
+    }
+
+    /// <summary>Sets or clears a bit, which must be within the string.</summary>
+    public static void Set(Span<byte> bytes, long bit, bool value)
+    {
+        ref byte target = ref bytes[(int)(bit >> 3)];
+        int mask = 1 << (int)(7 - (bit & 7));
+        target = (byte)(value ? target | mask : target & ~mask);
+    }
+
+    /// <summary>
+    /// Counts the set bits from <paramref name="first"/> to <paramref name="last"/>, inclusive. Both must be within the
+    /// string.
+    /// </summary>
+    public static long Count(ReadOnlySpan<byte> bytes, long first, long last)
+    {
+        int start = (int)(first >> 3);
+        int end = (int)(last >> 3);
+        long count = Count(bytes[start..(end + 1)]);
+        count -= BitOperations.PopCount((uint)(bytes[start] & ~(0xFF >> (int)(first & 7))));
+        count -= BitOperations.PopCount((uint)(bytes[end] & (0x7F >> (int)(last & 7))));
+        return count;
+    }
+
+    /// <summary>Counts the set bits.</summary>
+    public static long Count(ReadOnlySpan<byte> bytes)
+    {
+        // Four independent sums hide the three-cycle latency of popcount.
+        ReadOnlySpan<ulong> words = MemoryMarshal.Cast<byte, ulong>(bytes);
+        long a = 0, b = 0, c = 0, d = 0;
+        int i = 0;
+        for (; i + 4 <= words.Length; i += 4)
+        {
+            a += BitOperations.PopCount(words[i]);
+            b += BitOperations.PopCount(words[i + 1]);
+            c += BitOperations.PopCount(words[i + 2]);
+            d += BitOperations.PopCount(words[i + 3]);
+        }
+
+        for (; i < words.Length; i++)
+            a += BitOperations.PopCount(words[i]);
+
+        foreach (byte rest in bytes[(words.Length * sizeof(ulong))..])
+            a += BitOperations.PopCount(rest);
+
+        return a + b + c + d;
+    }
+
+    /// <summary>
+    /// Finds the first bit with a value from <paramref name="first"/> to <paramref name="last"/>, inclusive, or returns
+    /// -1. Both must be within the string.
+    /// </summary>
+    public static long Find(ReadOnlySpan<byte> bytes, bool value, long first, long last)
+    {
+        byte other = value ? (byte)0 : (byte)0xFF;
+        int start = (int)(first >> 3);
+        int end = (int)(last >> 3);
+
+        // Mask the bits before the range in the first byte so that they cannot match.
+        int before = 0xFF & ~(0xFF >> (int)(first & 7));
+        int head = value ? bytes[start] & ~before : bytes[start] | before;
+        long found;
+        if ((byte)head != other)
+        {
+            found = ((long)start << 3) + FirstInByte((byte)head, value);
+        }
+        else
+        {
+            int skipped = bytes[(start + 1)..(end + 1)].IndexOfAnyExcept(other);
+            if (skipped < 0)
+                return -1;
+
+            int at = start + 1 + skipped;
+            found = ((long)at << 3) + FirstInByte(bytes[at], value);
+        }
+
+        return found <= last ? found : -1;
+    }
+
+    /// <summary>destination = destination op source, over the length of the shorter.</summary>
+    public static void Combine(BitOperation operation, Span<byte> destination, ReadOnlySpan<byte> source)
+    {
+        int length = Math.Min(destination.Length, source.Length);
+        int i = 0;
+        for (; i + Vector256<byte>.Count <= length; i += Vector256<byte>.Count)
+        {
+            Vector256<byte> left = Vector256.Create<byte>(destination[i..]);
+            Vector256<byte> right = Vector256.Create(source[i..]);
+            Vector256<byte> result = operation switch
+            {
+                BitOperation.And => left & right,
+                BitOperation.Or => left | right,
+                BitOperation.Diff => left & ~right,
+                _ => left ^ right,
+            };
+            result.CopyTo(destination[i..]);
+        }
+
+        for (; i < length; i++)
+        {
+            destination[i] = (byte)(operation switch
+            {
+                BitOperation.And => destination[i] & source[i],
+                BitOperation.Or => destination[i] | source[i],
+                BitOperation.Diff => destination[i] & ~source[i],
+                _ => destination[i] ^ source[i],
+            });
+        }
+    }
+
+    /// <summary>Inverts every bit.</summary>
+    public static void Invert(Span<byte> bytes)
+    {
+        int i = 0;
+        for (; i + Vector256<byte>.Count <= bytes.Length; i += Vector256<byte>.Count)
+            (~Vector256.Create<byte>(bytes[i..])).CopyTo(bytes[i..]);
+
+        for (; i < bytes.Length; i++)
+            bytes[i] = (byte)~bytes[i];
+    }
+
+    /// <summary>An unsigned integer of up to 64 bits at any bit; bits after the end are zeros.</summary>
+    public static ulong GetField(ReadOnlySpan<byte> bytes, long bit, int width)
+    {
+        Span<byte> window = stackalloc byte[9];
+        window.Clear();
+        long at = bit >> 3;
+        if (at < bytes.Length)
+        {
+            ReadOnlySpan<byte> rest = bytes[(int)at..];
+            rest[..Math.Min(rest.Length, window.Length)].CopyTo(window);
+        }
+
+        UInt128 bits = ((UInt128)BinaryPrimitives.ReadUInt64BigEndian(window) << 8) | window[8];
+        return (ulong)(bits >> (72 - (int)(bit & 7) - width)) & Mask(width);
+    }
+
+    /// <summary>Writes an unsigned integer of up to 64 bits at a bit offset. It must fit within the string.</summary>
+    public static void SetField(Span<byte> bytes, long bit, int width, ulong value)
+    {
+        for (int i = 0; i < width; i++)
+            Set(bytes, bit + i, (value >> (width - 1 - i) & 1) != 0);
+    }
+
+    private static ulong Mask(int width) => ulong.MaxValue >> (64 - width);
+
+    private static int FirstInByte(byte b, bool value) =>
+        BitOperations.LeadingZeroCount((uint)(value ? b : (byte)~b)) - 24;
+}
+
+/// <summary>How BITOP combines strings.</summary>
+internal enum BitOperation
+{
+    And,
+    Or,
+    Xor,
+    Not,
+
+    /// <summary>Bits set in the first source and in no other.</summary>
+    Diff,
+
+    /// <summary>Bits set in another source but not in the first.</summary>
+    Diff1,
+
+    /// <summary>Bits set in the first source and in at least one other.</summary>
+    AndOr,
+
+    /// <summary>Bits set in exactly one source.</summary>
+    One,
+}

@@ -1,0 +1,42 @@
+using System.Globalization;
+
+namespace Redis.Server.Engine;
+
+/// <summary>The common part of HSCAN, SSCAN and ZSCAN: a step over a table, of about COUNT elements.</summary>
+internal static class CollectionScan
+{
+    /// <summary>Scans one bucket: appends the indexes of its elements and returns the next cursor.</summary>
+    internal delegate ulong Step(ulong cursor, List<int> found);
+
+    /// <summary>
+    /// Scans until COUNT elements are found or, as in Redis, ten times that many buckets were visited.
+    /// </summary>
+    public static List<int> Collect(in ScanOptions options, Step step, out ulong cursor)
+    {
+        List<int> found = [];
+        long steps = options.Count > long.MaxValue / 10 ? long.MaxValue : options.Count * 10;
+        cursor = options.Cursor;
+        do
+        {
+            cursor = step(cursor, found);
+        }
+        while (cursor != 0 && steps-- > 0 && found.Count < options.Count);
+        return found;
+    }
+
+    /// <summary>
+    /// Writes the start of the reply: an array of two, and the cursor. The caller writes the elements.
+    /// </summary>
+    public static void ReplyCursor(CommandContext context, ulong cursor)
+    {
+        context.Reply.ArrayHeader(2);
+        context.Reply.BulkString(cursor.ToString(CultureInfo.InvariantCulture));
+    }
+
+    /// <summary>The reply for a key that is absent.</summary>
+    public static void ReplyEmpty(CommandContext context)
+    {
+        ReplyCursor(context, 0);
+        context.Reply.EmptyArray();
+    }
+}

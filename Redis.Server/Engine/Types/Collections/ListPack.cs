@@ -1,0 +1,379 @@
+using System.Buffers.Binary;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Redis 7's listpack: small elements stored contiguously, byte for byte as in RDB files and DUMP payloads. A position
+/// is the byte offset of an entry, and <see cref="None"/> is past either end. A change invalidates the positions after
+/// it. This is a mutable struct over an array or a slice of one, to save an object per collection; copy it only to
+/// transfer ownership.
+/// </summary>
+internal struct ListPack
+{
+    public const int None = -1;
+    public const int HeaderSize = 6;
+    private const int EmptySize = HeaderSize + 1;
+    private const int CountUnknown = ushort.MaxValue;
+
+    private byte[] _array;
+    private int _start;
+    private int _room;
+
+    private ListPack(byte[] array)
+        : this(array, 0, array.Length)
+    {
+    }
+
+    /// <summary>
+    /// Wraps a listpack in a slice of a shared array. It moves to its own array when it outgrows
+    /// <paramref name="room"/>.
+    /// </summary>
+    public ListPack(byte[] array, int start, int room)
+    {
+        _array = array;
+        _start = start;
+        _room = room;
+    }
+
+    /// <summary>Bytes in use, header and terminator included.</summary>
+    public readonly int Size => BinaryPrimitives.ReadInt32LittleEndian(Room);
+
+    /// <summary>The pack as Redis stores it.</summary>
+    public readonly ReadOnlySpan<byte> Bytes => _array.AsSpan(_start, Size);
+
+    /// <summary>The bytes allocated for the listpack.</summary>
+    public readonly int Capacity => _room;
+
+    public readonly bool IsEmpty => Size == EmptySize;
+
+    /// <summary>The backing array.</summary>
+    public readonly byte[] Holder => _array;
+
+    /// <summary>Whether the listpack is a slice of a shared array.</summary>
+    public readonly bool IsPart => _start > 0;
+
+    /// <summary>Number of elements: O(1) up to 65,534, else counted.</summary>
+    public readonly int Count
+    {
+        get
+        {
+            int count = HeaderCount;
+            return count != CountUnknown ? count : CountFrom(First);
+        }
+    }
+
+    public readonly int First => Room[HeaderSize] == ListPackCodec.End ? None : HeaderSize;
+
+    public readonly int Last => Before(Size - 1);
+
+    private readonly int HeaderCount => BinaryPrimitives.ReadUInt16LittleEndian(Room[4..]);
+
+    private readonly Span<byte> Room => _array.AsSpan(_start, _room);
+
+    public static ListPack Create(int capacity = 16)
+    {
+        byte[] array = GC.AllocateUninitializedArray<byte>(Math.Max(capacity, EmptySize));
+        return CreateIn(array, 0, array.Length);
+    }
+
+    /// <summary>Creates an empty listpack in a slice of a shared array.</summary>
+    public static ListPack CreateIn(byte[] array, int start, int room)
+    {
+        ListPack pack = new(array, start, room);
+        pack.Clear();
+        return pack;
+    }
+
+    /// <summary>
+    /// Validates an untrusted listpack and takes ownership of its array. Returns false if it is malformed.
+    /// </summary>
+    public static bool TryLoad(byte[] array, out ListPack pack)
+    {
+        ReadOnlySpan<byte> bytes = array;
+        pack = default;
+        if (bytes.Length < EmptySize || BinaryPrimitives.ReadUInt32LittleEndian(bytes) != bytes.Length)
+            return false;
+        int count = 0;
+        int position = HeaderSize;
+        int end = bytes.Length - 1;
+        while (position < end)
+        {
+            if (end - position < 5 && !FitsShort(bytes[position..end]))
+                return false;
+            int size = ListPackCodec.SizeAt(bytes[position..]);
+            if (size <= 0 || size > end - position)
+                return false;
+            int next = position + size + ListPackCodec.BackLengthSize(size);
+            if (next > end || ListPackCodec.ReadBackLength(bytes, next) != size)
+                return false;
+            position = next;
+            count++;
+        }
+        int stated = BinaryPrimitives.ReadUInt16LittleEndian(bytes[4..]);
+        if (bytes[end] != ListPackCodec.End || (stated != CountUnknown && stated != count))
+            return false;
+        pack = new ListPack(array);
+        return true;
+    }
+
+    public readonly ListPack Clone() => new(Bytes.ToArray());
+
+    public readonly PackedElement this[int position] => ListPackCodec.Read(Room[position..]);
+
+    /// <summary>Reads an element that is known to be an integer.</summary>
+    public readonly long IntegerAt(int position) =>
+        Room[position] is var first && first < ListPackCodec.Text6 ? first : this[position].Integer;
+
+    public readonly int Next(int position)
+    {
+        int next = position + EntrySize(position);
+        return Room[next] == ListPackCodec.End ? None : next;
+    }
+
+    public readonly int Previous(int position) => Before(position);
+
+    /// <summary>Position of the element at <paramref name="index"/>, from the end when negative.</summary>
+    public readonly int Seek(int index)
+    {
+        int count = HeaderCount;
+        if (count != CountUnknown)
+        {
+            if (index < 0)
+                index += count;
+            if (index < 0 || index >= count)
+                return None;
+            if (index > count / 2)
+                index -= count;
+        }
+        int position;
+        if (index >= 0)
+        {
+            for (position = First; index > 0 && position != None; index--)
+                position = Next(position);
+            return position;
+        }
+        for (position = Last; index < -1 && position != None; index++)
+            position = Previous(position);
+        return position;
+    }
+
+    /// <summary>
+    /// Returns the position of the first match at or after <paramref name="from"/>, skipping <paramref name="skip"/>
+    /// elements after each comparison.
+    /// </summary>
+    public readonly int Find(PackedElement element, int from, int skip = 0)
+    {
+        if (from == None)
+            return None;
+        ReadOnlySpan<byte> bytes = Room;
+        int position = from;
+        int skipped = 0;
+        while (bytes[position] != ListPackCodec.End)
+        {
+            int size = ListPackCodec.SizeAt(bytes[position..]);
+            if (skipped == 0)
+            {
+                if (ListPackCodec.Read(bytes[position..]).Equals(element))
+                    return position;
+                skipped = skip;
+            }
+            else
+            {
+                skipped--;
+            }
+            position += size + ListPackCodec.BackLengthSize(size);
+        }
+        return None;
+    }
+
+    public void Append(in PackedElement element) => Splice(Size - 1, 0, element);
+
+    public void Prepend(in PackedElement element) => Splice(HeaderSize, 0, element);
+
+    /// <summary>
+    /// Inserts an element at a position, shifting the rest, or appends it if the position is <see cref="None"/>.
+    /// </summary>
+    public void InsertBefore(int position, in PackedElement element) =>
+        Splice(position == None ? Size - 1 : position, 0, element);
+
+    public void InsertAfter(int position, in PackedElement element) =>
+        Splice(position + EntrySize(position), 0, element);
+
+    public void Replace(int position, in PackedElement element) =>
+        Splice(position, EntrySize(position), element, isReplacement: true);
+
+    /// <summary>Removes the element at a position, and returns the position of its successor.</summary>
+    public int Remove(int position) => RemoveRange(position, 1);
+
+    /// <summary>
+    /// Removes up to <paramref name="count"/> elements from a position on, and returns the position of the next one.
+    /// </summary>
+    public int RemoveRange(int position, int count)
+    {
+        if (position == None || count <= 0)
+            return position;
+        int end = position;
+        int removed = 0;
+        for (; removed < count && Room[end] != ListPackCodec.End; removed++)
+            end += EntrySize(end);
+        int stated = HeaderCount;
+        Resize(position, end - position, 0);
+        if (stated != CountUnknown)
+            SetHeaderCount(stated - removed);
+        return Room[position] == ListPackCodec.End ? None : position;
+    }
+
+    /// <summary>Adds all elements of <paramref name="other"/> at the end.</summary>
+    public void AppendAll(in ListPack other)
+    {
+        int count = Math.Min(Count + other.Count, CountUnknown);
+        int at = Size - 1;
+        ReadOnlySpan<byte> entries = other.Bytes[HeaderSize..^1];
+        Resize(at, 0, entries.Length);
+        entries.CopyTo(Room[at..]);
+        SetHeaderCount(count);
+    }
+
+    /// <summary>Returns the encoded size of an element with this text.</summary>
+    public static int SizeOf(ReadOnlySpan<byte> text)
+    {
+        if (Numbers.TryParseInteger(text, out long integer))
+            return SizeOf(integer);
+        int size = ListPackCodec.SizeOfBytes(text.Length);
+        return size + ListPackCodec.BackLengthSize(size);
+    }
+
+    /// <summary>Returns the encoded size of an integer, including its one-byte back length.</summary>
+    public static int SizeOf(long integer) => ListPackCodec.SizeOf(integer) + 1;
+
+    /// <summary>Reserves capacity for more bytes of elements, to avoid repeated reallocation.</summary>
+    public void Reserve(int bytes)
+    {
+        int needed = checked(Size + bytes);
+        if (needed > _room)
+            MoveTo(IsEmpty ? needed : CapacityFor(needed));
+    }
+
+    /// <summary>
+    /// Appends space for encoded elements, which the caller must fill. If the array has to grow, it gets at least
+    /// <paramref name="capacity"/> bytes.
+    /// </summary>
+    public Span<byte> Extend(int elements, int bytes, int capacity)
+    {
+        int at = Size - 1;
+        int size = checked(Size + bytes);
+        if (size > _room)
+            MoveTo(Math.Max(CapacityFor(size), capacity));
+        BinaryPrimitives.WriteInt32LittleEndian(Room, size);
+        SetHeaderCount(Math.Min(HeaderCount + elements, CountUnknown));
+        Room[size - 1] = ListPackCodec.End;
+        return Room.Slice(at, bytes);
+    }
+
+    /// <summary>Moves the listpack from a shared array to its own.</summary>
+    public void LeaveArray()
+    {
+        if (_start > 0)
+            MoveTo(Size);
+    }
+
+    /// <summary>Releases unused capacity.</summary>
+    public void Trim()
+    {
+        if (_room - Size >= 8)
+            MoveTo(Size);
+    }
+
+    /// <summary>
+    /// Shrinks the slice to the bytes in use, and returns the offset of the freed space in the array.
+    /// </summary>
+    public int GiveBackRoom()
+    {
+        _room = Math.Min((Size + 7) & ~7, _room);
+        return _start + _room;
+    }
+
+    private readonly int EntrySize(int position)
+    {
+        ReadOnlySpan<byte> entry = Room[position..];
+        if (entry[0] < ListPackCodec.Text6)
+            return 2; // most integers
+        int size = ListPackCodec.SizeAt(entry);
+        return size + ListPackCodec.BackLengthSize(size);
+    }
+
+    private readonly int Before(int position)
+    {
+        if (position == HeaderSize)
+            return None;
+        int size = ListPackCodec.ReadBackLength(Room, position);
+        return position - size - ListPackCodec.BackLengthSize(size);
+    }
+
+    private readonly int CountFrom(int position)
+    {
+        int count = 0;
+        for (; position != None; position = Next(position))
+            count++;
+        return count;
+    }
+
+    private readonly void Clear()
+    {
+        BinaryPrimitives.WriteInt32LittleEndian(Room, EmptySize);
+        SetHeaderCount(0);
+        Room[HeaderSize] = ListPackCodec.End;
+    }
+
+    private readonly void SetHeaderCount(int count) =>
+        BinaryPrimitives.WriteUInt16LittleEndian(Room[4..], (ushort)count);
+
+    private void MoveTo(int capacity)
+    {
+        byte[] own = GC.AllocateUninitializedArray<byte>(capacity);
+        Bytes.CopyTo(own);
+        this = new ListPack(own);
+    }
+
+    private void Splice(int position, int removed, in PackedElement element, bool isReplacement = false)
+    {
+        int size = ListPackCodec.SizeOf(element);
+        int added = size + ListPackCodec.BackLengthSize(size);
+        if (added != removed)
+            Resize(position, removed, added);
+        ListPackCodec.Write(Room[position..], element, size);
+        int stated = HeaderCount;
+        if (!isReplacement && stated != CountUnknown)
+            SetHeaderCount(stated + 1);
+    }
+
+    /// <summary>
+    /// Replaces <paramref name="removed"/> bytes at a position with space for <paramref name="added"/> bytes.
+    /// </summary>
+    private void Resize(int position, int removed, int added)
+    {
+        int oldSize = Size;
+        int newSize = checked(oldSize + added - removed);
+        Span<byte> old = Room;
+        if (newSize > _room || newSize + 64 + newSize / 2 < _room)
+        {
+            this = new ListPack(GC.AllocateUninitializedArray<byte>(CapacityFor(newSize)));
+            old[..position].CopyTo(Room);
+        }
+
+        old[(position + removed)..oldSize].CopyTo(Room[(position + added)..]);
+        BinaryPrimitives.WriteInt32LittleEndian(Room, newSize);
+    }
+
+    /// <summary>
+    /// Adds an eighth of spare capacity, which amortizes growth at little memory cost, and rounds up to the heap's
+    /// 8-byte alignment.
+    /// </summary>
+    private static int CapacityFor(int size) => (int)Math.Min(((long)size + size / 8 + 7) & ~7L, Array.MaxLength);
+
+    private static bool FitsShort(ReadOnlySpan<byte> rest)
+    {
+        byte encoding = rest[0];
+        return encoding < 0xC0 || (encoding < 0xF0 ? rest.Length >= 2 : encoding != 0xF0);
+    }
+}

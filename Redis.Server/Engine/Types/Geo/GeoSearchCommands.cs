@@ -1,0 +1,188 @@
+using System.Runtime.InteropServices;
+
+namespace Redis.Server.Engine;
+
+/// <summary>GEOSEARCH, GEOSEARCHSTORE and the GEORADIUS commands they replace.</summary>
+internal static class GeoSearchCommands
+{
+    private const KeyFlags Reads = KeyFlags.ReadOnly | KeyFlags.Access;
+    private const KeyFlags Stores = KeyFlags.Overwrite | KeyFlags.Update;
+    private const CommandFlags MayStore = CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.MovableKeys;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("geosearch", -7, CommandFlags.ReadOnly, AclCategories.Geo, GeoSearch, Keys.At(1, Reads)),
+        new("geosearchstore", -8, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Geo, GeoSearchStore,
+            Keys.At(1, Stores), Keys.At(2, Reads)),
+        new("georadius", -6, MayStore, AclCategories.Geo, GeoRadius,
+            Keys.At(1, Reads), Keys.Behind("STORE", 6, Stores), Keys.Behind("STOREDIST", 6, Stores))
+        { ParsesKeys = static (args, keys) => ParseKeys(args, firstOption: 6, keys) },
+        new("georadius_ro", -6, CommandFlags.ReadOnly, AclCategories.Geo, GeoRadiusReadOnly, Keys.At(1, Reads)),
+        new("georadiusbymember", -5, MayStore, AclCategories.Geo, GeoRadiusByMember,
+            Keys.At(1, Reads), Keys.Behind("STORE", 5, Stores), Keys.Behind("STOREDIST", 5, Stores))
+        { ParsesKeys = static (args, keys) => ParseKeys(args, firstOption: 5, keys) },
+        new("georadiusbymember_ro", -5, CommandFlags.ReadOnly, AclCategories.Geo, GeoRadiusByMemberReadOnly,
+            Keys.At(1, Reads)),
+    ];
+
+    public static void GeoSearch(CommandContext context, CommandArgs args) => Run(context, args, GeoQueryKind.Search);
+
+    public static void GeoSearchStore(CommandContext context, CommandArgs args) =>
+        Run(context, args, GeoQueryKind.SearchStore);
+
+    public static void GeoRadius(CommandContext context, CommandArgs args) => Run(context, args, GeoQueryKind.Radius);
+
+    public static void GeoRadiusReadOnly(CommandContext context, CommandArgs args) =>
+        Run(context, args, GeoQueryKind.RadiusReadOnly);
+
+    public static void GeoRadiusByMember(CommandContext context, CommandArgs args) =>
+        Run(context, args, GeoQueryKind.RadiusByMember);
+
+    public static void GeoRadiusByMemberReadOnly(CommandContext context, CommandArgs args)
+        => Run(context, args, GeoQueryKind.RadiusByMemberReadOnly);
+
+    /// <summary>The source, and the operands of the last STORE and the last STOREDIST: the later is written.</summary>
+    private static bool ParseKeys(CommandArgs args, int firstOption, List<KeyPosition> keys)
+    {
+        int store = 0, storeDistance = 0;
+        for (int i = firstOption; i + 1 < args.Count; i++)
+        {
+            if (args.Is(i, "store"u8))
+                store = ++i;
+            else if (args.Is(i, "storedist"u8))
+                storeDistance = ++i;
+        }
+
+        keys.Add(new KeyPosition(1, Reads));
+        if (store > 0)
+            keys.Add(new KeyPosition(store, Stores));
+        if (storeDistance > 0)
+            keys.Add(new KeyPosition(storeDistance, Stores));
+        return true;
+    }
+
+    private static void Run(CommandContext context, CommandArgs args, GeoQueryKind kind)
+    {
+        if (!context.TryRead(args[kind == GeoQueryKind.SearchStore ? 2 : 1], out SortedSetValue? source)
+            || !GeoQuery.TryRead(context, args, kind, source, out GeoQuery query))
+        {
+            return;
+        }
+
+        List<GeoMatch> matches = source == null ? [] : Search(source, query, context.Version);
+        int count = (int)Math.Min(matches.Count, query.Count == 0 ? int.MaxValue : query.Count);
+        if (query.Order != 0)
+            Sort(matches, query.Order, count, context.Version);
+        ReadOnlySpan<GeoMatch> wanted = CollectionsMarshal.AsSpan(matches)[..count];
+        if (query.StoreAt == 0)
+            Reply(context, query, wanted);
+        else
+            Store(context, args[query.StoreAt], query, wanted, kind);
+    }
+
+    private static List<GeoMatch> Search(SortedSetValue source, GeoQuery query, int groupVersion)
+    {
+        GeoShape shape = query.Shape with { Trigonometry = new GeoTrigonometry(groupVersion) };
+        List<GeoMatch> matches = [];
+        GeoHash last = default;
+        foreach (GeoHash cell in shape.Cells())
+        {
+            // For a huge shape, neighbouring cells wrap around the world and coincide.
+            if (cell.IsNone || cell == last)
+                continue;
+            if (query.TakesAny && matches.Count >= query.Count)
+                break;
+            SearchCell(source, cell, shape, query.TakesAny ? query.Count : long.MaxValue, matches);
+            last = cell;
+        }
+
+        return matches;
+    }
+
+    private static void SearchCell(SortedSetValue source, GeoHash cell, GeoShape shape, long limit,
+        List<GeoMatch> matches)
+    {
+        RankRange ranks = source.Within(
+            new ScoreRange(cell.FirstScore, IsMinExcluded: false, cell.EndScore, IsMaxExcluded: true));
+        if (ranks.Count == 0)
+            return;
+        SortedSetCursor at = source.Seek(ranks.First);
+        for (int left = ranks.Count; left > 0 && matches.Count < limit; left--)
+        {
+            double score = at.Score;
+            GeoPoint point = GeoHash.PointOf(score);
+            if (shape.Contains(point, out double distance))
+                matches.Add(new GeoMatch(at.Member.ToArray(), score, point, distance));
+            if (left > 1)
+                at.MoveNext();
+        }
+    }
+
+    /// <summary>
+    /// Sorts by distance. Ties keep the order found, or get Redis's order if only some results are wanted.
+    /// </summary>
+    private static void Sort(List<GeoMatch> matches, int order, int wanted, int groupVersion)
+    {
+        Span<GeoMatch> unsorted = CollectionsMarshal.AsSpan(matches);
+        for (int i = 0; i < unsorted.Length; i++)
+            unsorted[i] = unsorted[i] with { Found = i };
+        if (wanted < matches.Count && groupVersion >= GroupVersion.StoredTies)
+            new PartialSort<GeoMatch>(unsorted, Compare, Settle).Run(0, wanted - 1);
+        else
+            matches.Sort(Settle);
+
+        int Compare(GeoMatch a, GeoMatch b) => order * a.Distance.CompareTo(b.Distance);
+
+        int Settle(GeoMatch a, GeoMatch b) => Compare(a, b) is not 0 and int difference ? difference : a.Found - b.Found;
+    }
+
+    private static void Reply(CommandContext context, GeoQuery query, ReadOnlySpan<GeoMatch> matches)
+    {
+        RespWriter reply = context.Reply;
+        int extras = (query.WithDistance ? 1 : 0) + (query.WithHash ? 1 : 0) + (query.WithPoint ? 1 : 0);
+        reply.ArrayHeader(matches.Length);
+        foreach (ref readonly GeoMatch match in matches)
+        {
+            if (extras > 0)
+                reply.ArrayHeader(extras + 1);
+            reply.BulkString(match.Member);
+            if (query.WithDistance)
+                GeoArguments.ReplyDistance(reply, match.Distance / query.Unit);
+            if (query.WithHash)
+                reply.Integer((long)match.Score);
+            if (query.WithPoint)
+                GeoArguments.ReplyPoint(context, match.Point);
+        }
+    }
+
+    private static void Store(
+        CommandContext context, ReadOnlySpan<byte> key, GeoQuery query, ReadOnlySpan<GeoMatch> matches,
+        GeoQueryKind kind)
+    {
+        if (matches.Length > 0)
+        {
+            int longest = 0;
+            foreach (ref readonly GeoMatch match in matches)
+                longest = Math.Max(longest, match.Member.Length);
+            SortedSetValue set = SortedSetValue.Create(context.Options, matches.Length, longest);
+            foreach (ref readonly GeoMatch match in matches)
+            {
+                set.Set(match.Member, query.StoresDistance ? match.Distance / query.Unit : match.Score,
+                    context.Options);
+            }
+
+            context.Keyspace.Set(key, new RedisValue(set));
+            context.Keyspace.Modified(
+                key, EventClass.SortedSet, kind == GeoQueryKind.SearchStore ? "geosearchstore"u8 : "georadiusstore"u8);
+        }
+        else if (context.Keyspace.Remove(key))
+        {
+            context.Keyspace.Modified(key, EventClass.Generic, "del"u8);
+        }
+
+        context.Reply.Integer(matches.Length);
+    }
+
+    private readonly record struct GeoMatch(byte[] Member, double Score, GeoPoint Point, double Distance,
+        int Found = 0);
+}

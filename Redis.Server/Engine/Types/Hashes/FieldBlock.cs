@@ -1,0 +1,56 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// "FIELDS count field …" of HEXPIRE, HGETEX, HSETEX and their relatives. Redis 8.8 also takes options after the block,
+/// and sends them to its replicas that way. The handlers expect the block last.
+/// </summary>
+internal static class FieldBlock
+{
+    /// <summary>Wraps a handler so that it gets the options before the block.</summary>
+    /// <param name="handler">The command.</param>
+    /// <param name="wordsPerField">1, or 2 where each field has a value.</param>
+    public static CommandHandler MovedToEnd(CommandHandler handler, int wordsPerField) => (context, args) =>
+    {
+        if (context.Version < GroupVersion.Redis88Details || !TryFind(args, wordsPerField, out int start, out int end)
+            || end == args.Count || !IsOption(args, end))
+        {
+            handler(context, args);
+            return;
+        }
+
+        using RespWriter frame = new();
+        frame.ArrayHeader(args.Count);
+        foreach ((int from, int to) in (ReadOnlySpan<(int, int)>)[(0, start), (end, args.Count), (start, end)])
+        {
+            for (int i = from; i < to; i++)
+                frame.BulkString(args[i]);
+        }
+
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        parser.Parse(frame.Written, out _);
+        handler(context, parser.Args(frame.Written));
+    };
+
+    /// <summary>Finds the word FIELDS and the end of its block; false if there is no complete one.</summary>
+    public static bool TryFind(CommandArgs args, int wordsPerField, out int start, out int end)
+    {
+        (start, end) = (2, 0);
+        while (start < args.Count && !args.Is(start, "fields"u8))
+            start++;
+
+        if (start + 1 >= args.Count || !Numbers.TryParseInteger(args[start + 1], out long count) || count < 1
+            || count > (args.Count - start - 2) / wordsPerField)
+        {
+            return false;
+        }
+
+        end = start + 2 + ((int)count * wordsPerField);
+        return true;
+    }
+
+    /// <summary>Whether an argument is an option. Any other word after the block is an excess field.</summary>
+    private static bool IsOption(CommandArgs args, int at) =>
+        args.Is(at, "nx"u8) || args.Is(at, "xx"u8) || args.Is(at, "gt"u8) || args.Is(at, "lt"u8)
+        || args.Is(at, "ex"u8) || args.Is(at, "px"u8) || args.Is(at, "exat"u8) || args.Is(at, "pxat"u8)
+        || args.Is(at, "fnx"u8) || args.Is(at, "fxx"u8) || args.Is(at, "persist"u8) || args.Is(at, "keepttl"u8);
+}

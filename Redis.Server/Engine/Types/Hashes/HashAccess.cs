@@ -1,0 +1,78 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Looks up hashes, taking field expiry into account. A hash whose fields have all expired is absent. A write first
+/// removes a bounded number of expired fields plus those that it names; active expiry removes the rest.
+/// </summary>
+internal static class HashAccess
+{
+    /// <summary>The most expired fields that a write removes besides those that it names.</summary>
+    public const int ExpiriesPerWrite = 256;
+
+    /// <summary>
+    /// The hash at <paramref name="key"/> for reading, null when absent. False after a WRONGTYPE reply.
+    /// </summary>
+    public static bool TryRead(CommandContext context, ReadOnlySpan<byte> key, out HashValue? hash)
+    {
+        if (!context.TryRead(key, out hash))
+            return false;
+        if (hash?.Expiry != null && hash.CountAt(context.Horizon) == 0)
+            hash = null;
+        return true;
+    }
+
+    /// <summary>As <see cref="TryRead"/>, for changing the key of a command in place.</summary>
+    public static bool TryWrite(CommandContext context, CommandArgs args, out HashValue? hash)
+    {
+        ReadOnlySpan<byte> key = args[1];
+        if (!context.TryWrite(key, out hash))
+            return false;
+        int budget = context.Version >= GroupVersion.BoundedFieldExpiry ? ExpiriesPerWrite : int.MaxValue;
+        if (hash?.Expiry == null || hash.RemoveDue(context.Horizon, budget, context.Keyspace, key) == 0)
+            return true;
+
+        // Handlers assume that no field they name has expired. Matching other arguments as well is harmless.
+        for (int index = 2; index < args.Count && hash.EarliestExpiry < context.Horizon; index++)
+        {
+            if (hash.IsDue(args[index], context.Horizon))
+            {
+                context.Keyspace.FieldExpires(key, args[index]);
+                hash.Remove(args[index]);
+            }
+        }
+
+        Removed(context, key, hash, "hexpired"u8);
+        if (hash.Count == 0)
+            hash = null;
+        return true;
+    }
+
+    /// <summary>Publishes the event for modified fields and reschedules their expiry.</summary>
+    public static void Changed(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, ReadOnlySpan<byte> name)
+    {
+        context.Keyspace.WatchFields(key, hash);
+        context.Keyspace.Modified(key, EventClass.Hash, name);
+    }
+
+    /// <summary>As <see cref="TryWrite"/>; an absent hash is created. False after a WRONGTYPE reply.</summary>
+    public static bool TryWriteOrCreate(CommandContext context, CommandArgs args, out HashValue hash)
+    {
+        hash = null!;
+        if (!TryWrite(context, args, out HashValue? found))
+            return false;
+        hash = found ?? new HashValue();
+        if (found == null)
+            context.Keyspace.Set(args[1], new RedisValue(hash));
+        return true;
+    }
+
+    /// <summary>Publishes the events for removed fields, and deletes the key if the hash is empty.</summary>
+    public static void Removed(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, ReadOnlySpan<byte> name)
+    {
+        Changed(context, key, hash, name);
+        if (hash.Count > 0)
+            return;
+        context.Keyspace.Remove(key);
+        context.Keyspace.Notify(EventClass.Generic, "del"u8, key);
+    }
+}

@@ -1,0 +1,213 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// HEXPIRE, HTTL and the other commands of Redis 7.4 about the expiry of single fields, by cluster time.
+/// </summary>
+internal static class HashExpiryCommands
+{
+    /// <summary>The latest time a field may expire, in milliseconds (Redis's HFE_MAX_ABS_TIME_MSEC).</summary>
+    public const long LatestTime = 0xFFFF_FFFF_FFFE >> 2;
+
+    private const long NoField = -2;
+    private const long NoExpiry = -1;
+    private const long Refused = 0;
+    private const long Done = 1;
+    private const long Deleted = 2;
+
+    private const CommandFlags ReadFlags = CommandFlags.ReadOnly | CommandFlags.Fast;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        ExpireRow("hexpire", HExpire),
+        ExpireRow("hpexpire", HPExpire),
+        ExpireRow("hexpireat", HExpireAt),
+        ExpireRow("hpexpireat", HPExpireAt),
+        new("hpersist", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, HPersist,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)),
+        new("httl", -5, ReadFlags, AclCategories.Hash, HTtl, Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
+        new("hpttl", -5, ReadFlags, AclCategories.Hash, HPTtl, Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
+        new("hexpiretime", -5, ReadFlags, AclCategories.Hash, HExpireTime,
+            Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
+        new("hpexpiretime", -5, ReadFlags, AclCategories.Hash, HPExpireTime,
+            Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
+    ];
+
+    private enum Condition
+    {
+        None,
+        NoExpiryYet,
+        HasExpiry,
+        Later,
+        Sooner,
+    }
+
+    private static Command ExpireRow(string name, CommandHandler handler) =>
+        new(name, -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, FieldBlock.MovedToEnd(handler, 1),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
+        { DeniesOomBefore = GroupVersion.Redis88Details };
+
+    private static void HExpire(CommandContext context, CommandArgs args) => Expire(context, args, context.Now, 1000);
+
+    private static void HPExpire(CommandContext context, CommandArgs args) => Expire(context, args, context.Now, 1);
+
+    private static void HExpireAt(CommandContext context, CommandArgs args) => Expire(context, args, 0, 1000);
+
+    private static void HPExpireAt(CommandContext context, CommandArgs args) => Expire(context, args, 0, 1);
+
+    private static void HTtl(CommandContext context, CommandArgs args) =>
+        ReplyTimes(context, args, context.TimeOfDay, 1000);
+
+    private static void HPTtl(CommandContext context, CommandArgs args) =>
+        ReplyTimes(context, args, context.TimeOfDay, 1);
+
+    private static void HExpireTime(CommandContext context, CommandArgs args) => ReplyTimes(context, args, 0, 1000);
+
+    private static void HPExpireTime(CommandContext context, CommandArgs args) => ReplyTimes(context, args, 0, 1);
+
+    private static void HPersist(CommandContext context, CommandArgs args)
+    {
+        if (!HashAccess.TryWrite(context, args, out HashValue? hash)
+            || !TryFields(context, args, 2))
+        {
+            return;
+        }
+
+        bool isChanged = false;
+        context.Reply.ArrayHeader(args.Count - 4);
+        for (int index = 4; index < args.Count; index++)
+        {
+            bool exists = hash != null && hash.Contains(args[index], context.Horizon);
+            bool isCleared = exists && hash!.ClearExpiry(args[index]);
+            isChanged |= context.Keyspace.NoteField(args[index], isCleared);
+            context.Reply.Integer(!exists ? NoField : isCleared ? Done : NoExpiry);
+        }
+        if (isChanged)
+            HashAccess.Changed(context, args[1], hash!, "hpersist"u8);
+    }
+
+    private static void Expire(CommandContext context, CommandArgs args, long from, long unit)
+    {
+        if (!HashAccess.TryWrite(context, args, out HashValue? hash)
+            || !TryTime(context, args, 2, from, unit, out long time))
+        {
+            return;
+        }
+
+        Condition condition = ConditionOf(args);
+        int fields = condition == Condition.None ? 3 : 4;
+        if (!TryFields(context, args, fields, "ERR Parameter `numFields` should be greater than 0"u8))
+            return;
+        bool isSet = false, isDeleted = false;
+        context.Reply.ArrayHeader(args.Count - fields - 2);
+        for (int index = fields + 2; index < args.Count; index++)
+        {
+            long outcome = hash == null ? NoField : ExpireField(context, hash, args[index], time, condition);
+            context.Keyspace.NoteField(args[index], outcome is Done or Deleted);
+            isSet |= outcome == Done;
+            isDeleted |= outcome == Deleted;
+            context.Reply.Integer(outcome);
+        }
+        if (isSet)
+            HashAccess.Changed(context, args[1], hash!, "hexpire"u8);
+        if (isDeleted)
+            HashAccess.Removed(context, args[1], hash!, "hdel"u8);
+    }
+
+    private static long ExpireField(CommandContext context, HashValue hash, ReadOnlySpan<byte> field, long time,
+        Condition condition)
+    {
+        if (!hash.Contains(field, context.Horizon))
+            return NoField;
+        long current = hash.Expiry?.TimeOf(field) ?? -1;
+        // A field without an expiry compares as expiring later than any time.
+        bool isMet = condition switch
+        {
+            Condition.NoExpiryYet => current < 0,
+            Condition.HasExpiry => current >= 0,
+            Condition.Later => current >= 0 && time > current,
+            Condition.Sooner => current < 0 || time < current,
+            _ => true,
+        };
+        if (!isMet)
+            return Refused;
+        if (time <= context.Horizon)
+        {
+            hash.Remove(field);
+            return Deleted;
+        }
+        hash.SetExpiry(field, time);
+        return Done;
+    }
+
+    private static void ReplyTimes(CommandContext context, CommandArgs args, long from, long unit)
+    {
+        if (!HashAccess.TryRead(context, args[1], out HashValue? hash)
+            || !TryFields(context, args, 2))
+        {
+            return;
+        }
+
+        context.Reply.ArrayHeader(args.Count - 4);
+        for (int index = 4; index < args.Count; index++)
+        {
+            if (hash == null || !hash.Contains(args[index], context.Horizon))
+            {
+                context.Reply.Integer(NoField);
+                continue;
+            }
+            long time = hash.Expiry?.TimeOf(args[index]) ?? -1;
+            context.Reply.Integer(time < 0 ? NoExpiry : (Math.Max(time - from, 0) + unit - 1) / unit);
+        }
+    }
+
+    /// <summary>
+    /// Parses argument <paramref name="at"/> as an offset from <paramref name="from"/> in the given unit, and yields
+    /// the absolute time. Returns false after replying with an error.
+    /// </summary>
+    public static bool TryTime(CommandContext context, CommandArgs args, int at, long from, long unit, out long time)
+    {
+        if (!context.TryInteger(args[at], out time))
+            return false;
+        if (time < 0)
+        {
+            context.Reply.Error("ERR invalid expire time, must be >= 0"u8);
+            return false;
+        }
+        if (time > LatestTime / unit || time * unit > LatestTime - from)
+        {
+            string name = System.Text.Encoding.ASCII.GetString(args[0]).ToLowerInvariant();
+            context.Reply.Error($"ERR invalid expire time in '{name}' command");
+            return false;
+        }
+        time = time * unit + from;
+        return true;
+    }
+
+    private static Condition ConditionOf(CommandArgs args) =>
+        args.Is(3, "nx"u8) ? Condition.NoExpiryYet
+        : args.Is(3, "xx"u8) ? Condition.HasExpiry
+        : args.Is(3, "gt"u8) ? Condition.Later
+        : args.Is(3, "lt"u8) ? Condition.Sooner
+        : Condition.None;
+
+    /// <summary>
+    /// "FIELDS numfields field …" from argument <paramref name="at"/> to the end; false after an error reply.
+    /// </summary>
+    public static bool TryFields(CommandContext context, CommandArgs args, int at) =>
+        TryFields(context, args, at, "ERR Number of fields must be a positive integer"u8);
+
+    private static bool TryFields(CommandContext context, CommandArgs args, int at, ReadOnlySpan<byte> countError)
+    {
+        if (at + 1 >= args.Count || !args.Is(at, "fields"u8))
+        {
+            context.Reply.Error("ERR Mandatory argument FIELDS is missing or not at the right position"u8);
+            return false;
+        }
+        if (!context.TryInteger(args[at + 1], 1, long.MaxValue, out long count, countError))
+            return false;
+        if (count == args.Count - at - 2)
+            return true;
+        context.Reply.Error("ERR The `numfields` parameter must match the number of arguments"u8);
+        return false;
+    }
+}

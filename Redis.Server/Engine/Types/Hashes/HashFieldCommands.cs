@@ -1,0 +1,211 @@
+namespace Redis.Server.Engine;
+
+/// <summary>HGETDEL, HGETEX and HSETEX of Redis 8: fields' values together with their deletion or expiry.</summary>
+internal static class HashFieldCommands
+{
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("hgetdel", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, HGetDel,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete)) { Since = GroupVersion.Streams },
+        new("hgetex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, FieldBlock.MovedToEnd(HGetEx, 1),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)) { Since = GroupVersion.Streams },
+        new("hsetex", -6, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Hash,
+            FieldBlock.MovedToEnd(HSetEx, 2),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
+    ];
+
+    private static ReadOnlySpan<byte> WrongArity => "ERR wrong number of arguments for 'hsetex' command"u8;
+
+    private enum Condition
+    {
+        None,
+        NoneExists,
+        AllExist,
+    }
+
+    private static void HGetDel(CommandContext context, CommandArgs args)
+    {
+        if (!HashAccess.TryWrite(context, args, out HashValue? hash)
+            || !HashExpiryCommands.TryFields(context, args, 2))
+        {
+            return;
+        }
+
+        bool isDeleted = false;
+        context.Reply.ArrayHeader(args.Count - 4);
+        for (int index = 4; index < args.Count; index++)
+        {
+            HashCommands.ReplyField(context, hash, args[index]);
+            isDeleted |= context.Keyspace.NoteField(args[index], hash is { Count: > 0 } && hash.Remove(args[index]));
+        }
+
+        if (isDeleted)
+            HashAccess.Removed(context, args[1], hash!, "hdel"u8);
+    }
+
+    private static void HGetEx(CommandContext context, CommandArgs args)
+    {
+        if (!HashAccess.TryWrite(context, args, out HashValue? hash))
+            return;
+        bool persists = args.Is(2, "persist"u8);
+        bool expires = IsExpiry(context, args, 2, out long from, out long unit);
+        long time = 0;
+        if (expires && !HashExpiryCommands.TryTime(context, args, 3, from, unit, out time))
+            return;
+        int fields = expires ? 4 : persists ? 3 : 2;
+        if (!HashExpiryCommands.TryFields(context, args, fields))
+            return;
+        bool isChanged = false;
+        context.Reply.ArrayHeader(args.Count - fields - 2);
+        for (int index = fields + 2; index < args.Count; index++)
+        {
+            HashCommands.ReplyField(context, hash, args[index]);
+            if (hash is { Count: > 0 } && hash.Contains(args[index], context.Horizon))
+            {
+                isChanged |= persists ? context.Keyspace.NoteField(args[index], hash.ClearExpiry(args[index]))
+                    : expires && Expire(context, hash, args[index], time);
+            }
+        }
+
+        if (isChanged && persists)
+            HashAccess.Changed(context, args[1], hash!, "hpersist"u8);
+        else if (isChanged)
+            TellExpiry(context, args[1], hash!, time);
+    }
+
+    private static void HSetEx(CommandContext context, CommandArgs args)
+    {
+        if (!TryOptions(context, args, out SetOptions options)
+            || !HashAccess.TryWrite(context, args, out HashValue? found))
+        {
+            return;
+        }
+
+        if (!IsMet(context, found, args, options))
+        {
+            context.Reply.Integer(0);
+            return;
+        }
+
+        HashAccess.TryWriteOrCreate(context, args, out HashValue hash);
+        HashCommands.SetPairs(context, hash, args, options.First, options.KeepsExpiry);
+        HashAccess.Changed(context, args[1], hash, "hset"u8);
+        if (options.Time is { } time)
+        {
+            for (int index = options.First; index < args.Count; index += 2)
+                Expire(context, hash, args[index], time);
+            TellExpiry(context, args[1], hash, time);
+        }
+
+        context.Reply.Integer(1);
+    }
+
+    /// <summary>Sets a field's expiry, or deletes the field if that time has passed.</summary>
+    private static bool Expire(CommandContext context, HashValue hash, ReadOnlySpan<byte> field, long time)
+    {
+        if (time > context.Horizon)
+            hash.SetExpiry(field, time);
+        else if (hash.Count > 0)
+            hash.Remove(field);
+        return context.Keyspace.NoteField(field);
+    }
+
+    private static void TellExpiry(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, long time)
+    {
+        if (time > context.Horizon)
+            HashAccess.Changed(context, key, hash, "hexpire"u8);
+        else
+            HashAccess.Removed(context, key, hash, "hdel"u8);
+    }
+
+    private static bool IsMet(CommandContext context, HashValue? hash, CommandArgs args, SetOptions options)
+    {
+        for (int index = options.First; options.Condition != Condition.None && index < args.Count; index += 2)
+        {
+            bool exists = hash != null && hash.Contains(args[index], context.Horizon);
+            if (exists != (options.Condition == Condition.AllExist))
+                return false;
+        }
+
+        return true;
+    }
+
+    /// <summary>
+    /// Whether argument <paramref name="at"/> is EX, PX, EXAT or PXAT, with the base time and unit that it implies.
+    /// </summary>
+    private static bool IsExpiry(CommandContext context, CommandArgs args, int at, out long from, out long unit)
+    {
+        bool isAbsolute = args.Is(at, "exat"u8) || args.Is(at, "pxat"u8);
+        from = isAbsolute ? 0 : context.Now;
+        unit = args.Is(at, "ex"u8) || args.Is(at, "exat"u8) ? 1000 : 1;
+        return isAbsolute || unit > 1 || args.Is(at, "px"u8);
+    }
+
+    /// <summary>
+    /// Parses HSETEX's options and finds its first field. Returns false after replying with an error.
+    /// </summary>
+    private static bool TryOptions(CommandContext context, CommandArgs args, out SetOptions options)
+    {
+        options = default;
+        for (int index = 2; index < args.Count; index++)
+        {
+            if (args.Is(index, "fields"u8))
+            {
+                options = options with { First = index + 2 };
+                return HasPairs(context, args, index + 1);
+            }
+
+            bool isExpiry = IsExpiry(context, args, index, out long from, out long unit);
+            if (args.Is(index, "fnx"u8) || args.Is(index, "fxx"u8))
+            {
+                if (options.Condition != Condition.None)
+                    return Fail(context, "ERR Only one of FXX or FNX arguments can be specified"u8);
+                options = options
+                    with
+                { Condition = args.Is(index, "fnx"u8) ? Condition.NoneExists : Condition.AllExist };
+            }
+            else if (!isExpiry && !args.Is(index, "keepttl"u8))
+            {
+                context.Reply.Error("ERR unknown argument: "u8, args[index], default);
+                return false;
+            }
+            else if (options.Time != null || options.KeepsExpiry)
+            {
+                return Fail(context, "ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified"u8);
+            }
+            else if (!isExpiry)
+            {
+                options = options with { KeepsExpiry = true };
+            }
+            else if (++index == args.Count)
+            {
+                return Fail(context, "ERR missing expire time"u8);
+            }
+            else
+            {
+                if (!HashExpiryCommands.TryTime(context, args, index, from, unit, out long time))
+                    return false;
+                options = options with { Time = time };
+            }
+        }
+
+        return Fail(context, Errors.Syntax);
+    }
+
+    /// <summary>Whether there are as many fields with values as argument <paramref name="count"/> says.</summary>
+    private static bool HasPairs(CommandContext context, CommandArgs args, int count)
+    {
+        if (count + 2 >= args.Count)
+            return Fail(context, WrongArity);
+        return context.TryInteger(args[count], 1, int.MaxValue, out long pairs, "ERR invalid number of fields"u8)
+            && (pairs * 2 == args.Count - count - 1 || Fail(context, WrongArity));
+    }
+
+    private static bool Fail(CommandContext context, ReadOnlySpan<byte> error)
+    {
+        context.Reply.Error(error);
+        return false;
+    }
+
+    private readonly record struct SetOptions(Condition Condition, bool KeepsExpiry, long? Time, int First);
+}

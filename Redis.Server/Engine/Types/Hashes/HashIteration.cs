@@ -1,0 +1,211 @@
+namespace Redis.Server.Engine;
+
+/// <summary>HRANDFIELD and HSCAN: some fields of a hash.</summary>
+internal static class HashIteration
+{
+    public static void HRandField(CommandContext context, CommandArgs args)
+    {
+        if (args.Count == 2)
+        {
+            if (!HashAccess.TryRead(context, args[1], out HashValue? whole))
+                return;
+            int firstLive = 0;
+            if (whole == null)
+                context.Reply.Null();
+            else
+                context.Reply.BulkString(RandomField(context, whole, context.Random, ref firstLive).Name);
+            return;
+        }
+        if (!TryCount(context, args, "withvalues"u8, out long count, out bool hasValues)
+            || !HashAccess.TryRead(context, args[1], out HashValue? hash))
+        {
+            return;
+        }
+
+        if (hash == null || count == 0)
+            context.Reply.EmptyArray();
+        else if (count < 0)
+            ReplyWithRepeats(context, hash, -count, hasValues);
+        else
+            ReplyDistinct(context, hash, count, hasValues);
+    }
+
+    public static void HScan(CommandContext context, CommandArgs args)
+    {
+        if (!ScanOptions.TryParseCursor(context, args[2], out ulong cursor)
+            || !HashAccess.TryRead(context, args[1], out HashValue? hash))
+        {
+            return;
+        }
+
+        if (hash == null)
+        {
+            CollectionScan.ReplyEmpty(context);
+            return;
+        }
+        if (!ScanOptions.TryParseOptions(context, args, 3, RedisType.Hash, cursor, out ScanOptions options))
+            return;
+        if (hash.Packed != null)
+            ScanPacked(context, hash, options);
+        else
+            ScanTable(context, hash, options);
+    }
+
+    /// <summary>
+    /// Parses "count [WITHVALUES]", or ZRANDMEMBER's "count [WITHSCORES]". Returns false after replying with an error.
+    /// </summary>
+    public static bool TryCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> with, out long count,
+        out bool isWith)
+    {
+        isWith = args.Count == 4 && args.Is(3, with);
+        if (!context.TryInteger(args[2], out count))
+            return false;
+        if (count == long.MinValue)
+        {
+            context.Reply.Error(
+                "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807"u8);
+            return false;
+        }
+        if (args.Count > 4 || (args.Count == 4 && !isWith))
+        {
+            context.Reply.Error(Errors.Syntax);
+            return false;
+        }
+        if (isWith && count is < -long.MaxValue / 2 or > long.MaxValue / 2)
+        {
+            context.Reply.Error(Errors.OutOfRange);
+            return false;
+        }
+        return true;
+    }
+
+    private static void ReplyWithRepeats(CommandContext context, HashValue hash, long count, bool hasValues)
+    {
+        ReplyHeader(context.Reply, count, hasValues);
+        DeterministicRandom random = context.RandomOfReply;
+        for (int firstLive = 0; count > 0 && !context.Reply.IsMuted; count--)
+            ReplyField(context.Reply, RandomField(context, hash, random, ref firstLive), hasValues);
+    }
+
+    private static void ReplyDistinct(CommandContext context, HashValue hash, long count, bool hasValues)
+    {
+        int size = hash.CountAt(context.Horizon);
+        ReplyHeader(context.Reply, Math.Min(count, size), hasValues);
+        if (count >= size)
+        {
+            for (HashCursor at = hash.Walk(context.Horizon); at.MoveNext();)
+                ReplyField(context.Reply, new HashField(at.Field, at.Value), hasValues);
+            return;
+        }
+        // Older members walk every hash with field expiry, and so draw other fields in another order.
+        bool drawsByIndex = hash.Packed == null
+            && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
+        if (drawsByIndex && size < hash.Count && size - count >= hash.Count / 8)
+        {
+            ReplySkippingDue(context, hash, (int)count, hasValues);
+            return;
+        }
+        IReadOnlySet<int> picked = Sample.Distinct(context.Random, (int)count, size);
+        if (drawsByIndex && size == hash.Count)
+        {
+            foreach (int index in picked)
+                ReplyField(context.Reply, hash.FieldAt(index), hasValues);
+            return;
+        }
+        HashCursor next = hash.Walk(context.Horizon);
+        for (int index = 0; next.MoveNext(); index++)
+        {
+            if (picked.Contains(index))
+                ReplyField(context.Reply, new HashField(next.Field, next.Value), hasValues);
+        }
+    }
+
+    /// <summary>
+    /// Samples until it has enough distinct unexpired fields. About one draw in eight succeeds at worst.
+    /// </summary>
+    private static void ReplySkippingDue(CommandContext context, HashValue hash, int count, bool hasValues)
+    {
+        HashSet<int> picked = new(count);
+        while (picked.Count < count)
+        {
+            int index = context.Random.Next(hash.Count);
+            HashField field = hash.FieldAt(index);
+            if (!hash.IsDue(field.Name.Text, context.Horizon) && picked.Add(index))
+                ReplyField(context.Reply, field, hasValues);
+        }
+    }
+
+    /// <summary>Picks a random unexpired field.</summary>
+    /// <param name="context">The command's context.</param>
+    /// <param name="hash">A hash with at least one unexpired field.</param>
+    /// <param name="random">The source of draws.</param>
+    /// <param name="firstLive">No field before this index is live; kept from draw to draw.</param>
+    private static HashField RandomField(
+        CommandContext context, HashValue hash, DeterministicRandom random, ref int firstLive)
+    {
+        // Expired fields must not be returned. If nearly all have expired, fall back to the first live one.
+        const int MaxTries = 100;
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        for (int tries = 0; tries < MaxTries; tries++)
+        {
+            HashField field = hash.FieldAt(random.Next(hash.Count));
+            if (!hash.IsDue(field.Name.AsText(scratch), context.Horizon))
+                return field;
+        }
+        while (hash.IsDue(hash.FieldAt(firstLive).Name.AsText(scratch), context.Horizon))
+            firstLive++;
+        return hash.FieldAt(firstLive);
+    }
+
+    /// <summary>A small hash is returned as a whole, whatever COUNT says.</summary>
+    private static void ScanPacked(CommandContext context, HashValue hash, ScanOptions options)
+    {
+        CollectionScan.ReplyCursor(context, 0);
+        int place = context.Reply.BeginDeferred();
+        int count = 0;
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        for (HashCursor at = hash.Walk(context.Horizon); at.MoveNext();)
+        {
+            ReadOnlySpan<byte> name = at.Field.AsText(scratch);
+            if (!options.Matches(name))
+                continue;
+            context.Reply.BulkString(name);
+            if (!options.OmitsValues)
+                context.Reply.BulkString(at.Value);
+            count += options.OmitsValues ? 1 : 2;
+        }
+        context.Reply.EndDeferred(place, '*', count);
+    }
+
+    private static void ScanTable(CommandContext context, HashValue hash, ScanOptions options)
+    {
+        List<int> found = CollectionScan.Collect(options, context.Reply.Speaks70 ? hash.ScanBuckets : hash.Scan,
+            out ulong cursor);
+        CollectionScan.ReplyCursor(context, cursor);
+        int place = context.Reply.BeginDeferred();
+        int count = 0;
+        foreach (int index in found)
+        {
+            HashField pair = hash.FieldAt(index);
+            if (!options.Matches(pair.Name.Text) || hash.IsDue(pair.Name.Text, context.Horizon))
+                continue;
+            context.Reply.BulkString(pair.Name);
+            if (!options.OmitsValues)
+                context.Reply.BulkString(pair.Value);
+            count += options.OmitsValues ? 1 : 2;
+        }
+        context.Reply.EndDeferred(place, '*', count);
+    }
+
+    private static void ReplyHeader(RespWriter reply, long count, bool hasValues) =>
+        reply.ArrayHeader((int)Math.Min(hasValues && reply.Version == 2 ? count * 2 : count, int.MaxValue));
+
+    private static void ReplyField(RespWriter reply, HashField field, bool hasValue)
+    {
+        if (hasValue && reply.Version == 3)
+            reply.ArrayHeader(2);
+        reply.BulkString(field.Name);
+        if (hasValue)
+            reply.BulkString(field.Value);
+    }
+}

@@ -1,0 +1,119 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Reads a hash in any of its RDB encodings.</summary>
+internal sealed class HashRdbReader(DataOptions options)
+{
+    // A length that exceeds every listpack limit.
+    private const int Endless = int.MaxValue;
+
+    private readonly ListPackReader _listPack = new();
+    private readonly ZipListReader _zipList = new();
+    private readonly ZipMapReader _zipMap = new();
+
+    public HashValue Read(RdbInput input, RdbType type, RdbOrigin origin) => type switch
+    {
+        RdbType.Hash => ReadHash(input, origin),
+        RdbType.HashListPack => ReadHashListPack(input, origin),
+        RdbType.HashZipList => ReadPackedHash(input, _zipList, expires: false),
+        RdbType.HashZipMap => ReadPackedHash(input, _zipMap, expires: false),
+        RdbType.HashListPackExpiry => ReadPackedHash(input, _listPack, expires: true),
+        RdbType.HashMetadata => ReadHashWithExpiry(input),
+        _ => ReadOfValkey(input),
+    };
+
+    private HashValue CreateHash(int count)
+    {
+        HashValue hash = new();
+        if (count > options.HashMaxListpackEntries)
+            hash.Expect(Endless, 0, options);
+        return hash;
+    }
+
+    /// <summary>Reads a field and its value into the hash, and returns the field.</summary>
+    private byte[] ReadField(RdbInput input, HashValue hash)
+    {
+        byte[] field = input.ReadString();
+        return hash.Set(field, input.ReadString(), options) ? field : throw input.Damaged("A hash has a field twice");
+    }
+
+    private HashValue ReadHash(RdbInput input, RdbOrigin origin)
+    {
+        int count = input.ReadCount();
+        HashValue hash = CreateHash(origin == RdbOrigin.Snapshot ? Endless : count);
+        for (int left = count; left > 0; left--)
+            ReadField(input, hash);
+
+        return hash;
+    }
+
+    private HashValue ReadHashListPack(RdbInput input, RdbOrigin origin)
+    {
+        byte[] bytes = input.ReadString();
+        ListPack pack = input.LoadPack(bytes);
+        if (pack.Count % 2 != 0)
+            throw input.Damaged("A hash has a field without value");
+        bool isKept = origin == RdbOrigin.Snapshot
+            || (origin == RdbOrigin.Redis && pack.Count / 2 <= options.HashMaxListpackEntries);
+        return isKept ? HashValue.FromPack(pack) : UnpackHash(input, bytes, _listPack, expires: false);
+    }
+
+    private HashValue ReadPackedHash(RdbInput input, PackedReader reader, bool expires)
+    {
+        if (expires)
+            _ = input.ReadInt64LittleEndian();
+        return UnpackHash(input, input.ReadString(), reader, expires);
+    }
+
+    /// <summary>Adds field by field; <paramref name="expires"/>: each with its expiry, 0 for none.</summary>
+    private HashValue UnpackHash(RdbInput input, byte[] bytes, PackedReader reader, bool expires)
+    {
+        HashValue hash = new();
+        reader.Reset(bytes);
+        // As in Redis, check value lengths only for a zipmap, which was written without a limit.
+        DataOptions limits = reader is ZipMapReader ? options : new DataOptions
+        {
+            HashMaxListpackEntries = options.HashMaxListpackEntries,
+            HashMaxListpackValue = Endless,
+        };
+        while (reader.TryNext(out ReadOnlySpan<byte> next))
+        {
+            byte[] field = next.ToArray();
+            if (!hash.Set(field, reader.Next(), limits))
+                throw input.Damaged("A hash has a field twice");
+            if (expires && Protocol.Numbers.TryParseInteger(reader.Next(), out long time) && time > 0)
+                hash.SetExpiry(field, time);
+        }
+
+        return hash;
+    }
+
+    private HashValue ReadHashWithExpiry(RdbInput input)
+    {
+        long earliest = input.ReadInt64LittleEndian();
+        int count = input.ReadCount();
+        HashValue hash = CreateHash(count);
+        for (int left = count; left > 0; left--)
+        {
+            ulong later = input.ReadLength();
+            byte[] field = ReadField(input, hash);
+            if (later > 0)
+                hash.SetExpiry(field, unchecked(earliest + (long)later - 1));
+        }
+
+        return hash;
+    }
+
+    private HashValue ReadOfValkey(RdbInput input)
+    {
+        int count = input.ReadCount();
+        HashValue hash = CreateHash(count);
+        for (int left = count; left > 0; left--)
+        {
+            byte[] field = ReadField(input, hash);
+            if (input.ReadInt64LittleEndian() is >= 0 and long time)
+                hash.SetExpiry(field, time);
+        }
+
+        return hash;
+    }
+}

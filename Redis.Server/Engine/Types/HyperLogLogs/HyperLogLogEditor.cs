@@ -1,0 +1,65 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Raises the registers of one HyperLogLog, in place if its length stays the same and otherwise in a copy that replaces
+/// it.
+/// </summary>
+internal ref struct HyperLogLogEditor
+{
+    private readonly int _maxSparse;
+    private Span<byte> _value;
+    private byte[]? _copy;
+
+    /// <param name="value">A valid HyperLogLog, changed in place if dense.</param>
+    /// <param name="maxSparse">hll-sparse-max-bytes</param>
+    public HyperLogLogEditor(Span<byte> value, int maxSparse)
+    {
+        _value = value;
+        _maxSparse = maxSparse;
+    }
+
+    /// <summary>The bytes as they are now.</summary>
+    public readonly Span<byte> Value => _value;
+
+    /// <summary>The new array if the value had to be copied; otherwise null.</summary>
+    public readonly byte[]? Replacement => _copy;
+
+    public HllChange Raise(int register, byte count)
+    {
+        if (!HyperLogLog.IsSparse(_value))
+            return RaiseDense(register, count);
+        Reserve(HllSparse.MaxGrowth);
+        int end = _value.Length;
+        HllChange change = HllSparse.Raise(_copy!, HyperLogLog.HeaderLength, ref end, register, count, _maxSparse);
+        if (change == HllChange.NeedsDense)
+            return TryMakeDense() ? RaiseDense(register, count) : HllChange.Damaged;
+        _value = _copy.AsSpan(0, end);
+        if (change == HllChange.Raised)
+            HyperLogLog.Invalidate(_value);
+        return change;
+    }
+
+    /// <summary>Converts to the dense encoding. Returns false if the sparse registers are corrupt.</summary>
+    public bool TryMakeDense()
+    {
+        if (!HyperLogLog.IsSparse(_value))
+            return true;
+        if (HyperLogLog.ToDense(_value) is not { } dense)
+            return false;
+        _copy = dense;
+        _value = dense;
+        return true;
+    }
+
+    private readonly HllChange RaiseDense(int register, byte count)
+        => HllDense.Raise(_value[HyperLogLog.HeaderLength..], register, count) ? HllChange.Raised : HllChange.None;
+
+    private void Reserve(int room)
+    {
+        if (_copy != null && _copy.Length - _value.Length >= room)
+            return;
+        _copy = new byte[_value.Length + room + (_value.Length / 2)];
+        _value.CopyTo(_copy);
+        _value = _copy.AsSpan(0, _value.Length);
+    }
+}

@@ -1,0 +1,83 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A node of a <see cref="QuickList"/>: a size-limited listpack, or a single large ("plain") element.
+/// </summary>
+internal sealed class QuickListNode
+{
+    /// <summary>The overhead that Redis assumes for an entry.</summary>
+    private const int EntryOverhead = 8;
+
+    /// <summary>A node limited by elements still may not exceed this many bytes.</summary>
+    private const int SafeSize = 8192;
+
+    private ListPack _pack;
+    private bool _isShared;
+
+    public QuickListNode(ListPack pack, int count)
+    {
+        _pack = pack;
+        Count = count;
+    }
+
+    /// <summary>
+    /// Whether it holds one large element and takes no others. Redis's dumps contain that element without a listpack
+    /// around it.
+    /// </summary>
+    public bool IsPlain { get; init; }
+
+    /// <summary>Bytes as Redis counts them.</summary>
+    public long Size => IsPlain ? _pack[_pack.First].AsText(stackalloc byte[Numbers.MaxIntegerLength]).Length
+        : _pack.Size;
+
+    /// <summary>The node's elements. If a frozen copy shares them, they are copied first.</summary>
+    public ref ListPack Pack
+    {
+        get
+        {
+            if (_isShared)
+            {
+                _pack = _pack.Clone();
+                _isShared = false;
+            }
+
+            return ref _pack;
+        }
+    }
+
+    public int Count { get; set; }
+
+    /// <summary>The capacity currently included in the list's memory total.</summary>
+    public int AccountedCapacity { get; set; }
+
+    public QuickListNode? Previous { get; set; }
+
+    public QuickListNode? Next { get; set; }
+
+    /// <summary>Returns the elements for a frozen copy, and makes this node copy-on-write.</summary>
+    public ListPack Share()
+    {
+        _isShared = true;
+        return _pack;
+    }
+
+    /// <summary>
+    /// Whether an element of <paramref name="length"/> bytes may be added to <paramref name="node"/>
+    /// (_quicklistNodeAllowInsert).
+    /// </summary>
+    public static bool AllowsInsert(QuickListNode? node, int fill, int length) =>
+        node is { IsPlain: false } && Allows(fill, (long)node._pack.Size + length + EntryOverhead, node.Count + 1);
+
+    /// <summary>Whether two neighbours may become one (_quicklistNodeAllowMerge).</summary>
+    public static bool AllowsMerge(QuickListNode? first, QuickListNode? second, int fill) =>
+        first is { IsPlain: false } && second is { IsPlain: false }
+        && Allows(fill, (long)first._pack.Size + second._pack.Size - ListPack.HeaderSize - 1,
+            first.Count + second.Count);
+
+    /// <summary>Whether this is a packed node within the size limit.</summary>
+    public bool IsWithin(int fill) => !IsPlain && Allows(fill, _pack.Size, Count);
+
+    private static bool Allows(int fill, long size, int count) => fill < 0
+        ? size <= 2048L << Math.Min(-fill, 5)
+        : size <= SafeSize && count <= fill;
+}

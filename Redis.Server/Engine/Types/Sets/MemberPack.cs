@@ -1,0 +1,82 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The members of a small set in a listpack, which for three members takes a tenth of a hash table's memory. They are
+/// ordered like the entries of a <see cref="HashTable{TItem}"/>, so that replicas pick the same random members in
+/// either encoding.
+/// </summary>
+internal struct MemberPack
+{
+    // Members up to this length are moved through a stack buffer.
+    private const int ShortMember = 64;
+
+    private ListPack _pack;
+
+    // Caches the last lookup, because members are usually accessed in order.
+    private int _index;
+    private int _position;
+
+    public MemberPack(ListPack pack)
+    {
+        _pack = pack;
+        _position = ListPack.None;
+    }
+
+    public readonly ListPack Pack => _pack;
+
+    public readonly int Count => _pack.Count;
+
+    public PackedElement this[int index] => _pack[Seek(index)];
+
+    public void LeaveArray() => _pack.LeaveArray();
+
+    public readonly bool Contains(ReadOnlySpan<byte> member) => Find(member) != ListPack.None;
+
+    /// <summary>Appends a member that is not yet in the set.</summary>
+    public void Append(ReadOnlySpan<byte> member)
+    {
+        _pack.Append(PackedElement.Of(member));
+        _position = ListPack.None;
+    }
+
+    public bool Remove(ReadOnlySpan<byte> member)
+    {
+        int position = Find(member);
+        if (position == ListPack.None)
+            return false;
+        RemovePosition(position);
+        return true;
+    }
+
+    public void RemoveAt(int index) => RemovePosition(Seek(index));
+
+    private readonly int Find(ReadOnlySpan<byte> member) => _pack.Find(PackedElement.Of(member), _pack.First);
+
+    /// <summary>Removes a member by moving the last one into its place.</summary>
+    private void RemovePosition(int position)
+    {
+        int last = _pack.Last;
+        if (position != last)
+        {
+            PackedElement moved = _pack[last];
+            Span<byte> text = moved.Text.Length <= ShortMember
+                ? stackalloc byte[ShortMember] : new byte[moved.Text.Length];
+            moved.Text.CopyTo(text);
+            _pack.Replace(position, moved.IsInteger
+                ? new PackedElement(moved.Integer) : PackedElement.OfBytes(text[..moved.Text.Length]));
+        }
+
+        _pack.Remove(_pack.Last);
+        _position = ListPack.None;
+    }
+
+    private int Seek(int index)
+    {
+        if (_position != ListPack.None && index == _index + 1)
+            _position = _pack.Next(_position);
+        else if (_position == ListPack.None || index != _index)
+            _position = _pack.Seek(index);
+        _index = index;
+        return _position;
+    }
+}

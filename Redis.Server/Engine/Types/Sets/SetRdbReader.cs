@@ -1,0 +1,58 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Reads a set in any of its RDB encodings.</summary>
+internal sealed class SetRdbReader(DataOptions options)
+{
+    private readonly ListPackReader _listPack = new();
+
+    public SetValue? Read(RdbInput input, RdbType type, RdbOrigin origin) => type switch
+    {
+        RdbType.Set => ReadSet(input, origin),
+        RdbType.SetIntSet => ReadIntSet(input, origin),
+        _ => ReadPackedSet(input),
+    };
+
+    private SetValue ReadSet(RdbInput input, RdbOrigin origin)
+    {
+        int count = input.ReadCount();
+        bool isOurs = origin == RdbOrigin.Snapshot;
+        DataOptions limits = isOurs ? SetForm.Usual : options;
+        SetValue set = count > (isOurs ? limits.SetMaxListpackEntries : limits.SetMaxIntsetEntries)
+            ? SetValue.CreateTable()
+            : isOurs ? SetValue.FromMembers(ListPack.Create()) : SetValue.CreateIntegers();
+        for (int left = count; left > 0; left--)
+        {
+            if (!set.Add(input.ReadString(), limits))
+                throw input.Damaged("A set has a member twice");
+        }
+
+        return set;
+    }
+
+    private SetValue ReadIntSet(RdbInput input, RdbOrigin origin)
+    {
+        if (!IntSet.TryLoad(input.ReadString(), out IntSet integers))
+            throw input.Damaged("Damaged intset");
+        SetValue set = SetValue.FromIntegers(integers);
+        if (origin == RdbOrigin.Snapshot || set.Count <= options.SetMaxIntsetEntries)
+            return set;
+        SetValue table = SetValue.CreateTable();
+        for (int i = 0; i < set.Count; i++)
+            table.Add(set[i], options);
+        return table;
+    }
+
+    private SetValue? ReadPackedSet(RdbInput input)
+    {
+        _listPack.Reset(input.ReadString());
+        SetValue? set = null;
+        while (_listPack.TryNext(out ReadOnlySpan<byte> member))
+        {
+            set ??= SetValue.CreateFor(member, options);
+            if (!set.Add(member, options))
+                throw input.Damaged("A set has a member twice");
+        }
+
+        return set;
+    }
+}

@@ -1,0 +1,286 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A set: an intset while it is small and holds only integers, a listpack while it is small, and permanently a hash
+/// table after that. Members have a deterministic index order, which is the same for a listpack and a table.
+/// </summary>
+internal sealed class SetValue : RedisObject
+{
+    private const int MostIntegers = 1 << 30;
+
+    private bool _isPacked;
+    private IntSet _integers;
+    private MemberPack _members;
+    private Dict<ValueTuple>? _table;
+    private long _memberBytes;
+
+    /// <summary>An empty set with the encoding that its first members need (Redis's setTypeCreate).</summary>
+    /// <param name="first">The first member to be added.</param>
+    /// <param name="options">The encoding thresholds.</param>
+    /// <param name="members">The number of members about to be added, or 0 if they are added one by one.</param>
+    public static SetValue CreateFor(ReadOnlySpan<byte> first, DataOptions options, int members = 1) =>
+        Numbers.TryParseInteger(first, out _) && members <= options.SetMaxIntsetEntries ? CreateIntegers()
+        : members <= options.SetMaxListpackEntries ? FromMembers(ListPack.Create())
+        : CreateTable();
+
+    /// <summary>An empty table.</summary>
+    public static SetValue CreateTable() => new() { _table = new Dict<ValueTuple>() };
+
+    /// <summary>An empty set of integers.</summary>
+    public static SetValue CreateIntegers() => new() { _integers = IntSet.Create() };
+
+    /// <summary>A set in the intset of an RDB payload, which has been checked.</summary>
+    public static SetValue FromIntegers(IntSet integers) => new() { _integers = integers };
+
+    /// <summary>A set of the members in a listpack, which has been checked.</summary>
+    public static SetValue FromMembers(ListPack pack) => new() { _members = new MemberPack(pack), _isPacked = true };
+
+    public override RedisType Type => RedisType.Set;
+
+    public override ValueForms Forms => SetForms.Instance;
+
+    public override string Encoding => HasIntegers ? "intset" : IsPacked ? "listpack" : "hashtable";
+
+    public override int Count => _table?.Count ?? (_isPacked ? _members.Count : _integers.Count);
+
+    public override long MemoryBytes => 96 + (_table == null
+        ? HeapSize.Array(_isPacked ? _members.Pack.Capacity : _integers.Capacity)
+        : _table.TableBytes + _memberBytes);
+
+    /// <summary>The integers of a small set, for RDB; null once it is a table.</summary>
+    public IntSet? Integers => HasIntegers ? _integers : null;
+
+    private bool HasIntegers => _table == null && !_isPacked;
+
+    /// <summary>Whether the members are in a pack.</summary>
+    public bool IsPacked => _table == null && _isPacked;
+
+    /// <summary>
+    /// The member numbered <paramref name="index"/>. Numbers change when a member is added or removed.
+    /// </summary>
+    public PackedElement this[int index] =>
+        _table != null ? PackedElement.OfBytes(_table.KeyArrayAt(index))
+        : _isPacked ? _members[index]
+        : new PackedElement(_integers[index]);
+
+    public bool Contains(ReadOnlySpan<byte> member) =>
+        _table != null ? _table.Contains(member)
+        : _isPacked ? _members.Contains(member)
+        : Numbers.TryParseInteger(member, out long integer) && _integers.Contains(integer);
+
+    /// <summary>Whether the set has a member of another set.</summary>
+    public bool Contains(PackedElement member)
+    {
+        if (HasIntegers && member.IsInteger)
+            return _integers.Contains(member.Integer);
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        return Contains(member.AsText(scratch));
+    }
+
+    /// <summary>Adds a member; false when it is there.</summary>
+    public bool Add(ReadOnlySpan<byte> member, DataOptions options)
+    {
+        if (HasIntegers)
+        {
+            if (Numbers.TryParseInteger(member, out long integer))
+                return AddInteger(integer, options);
+            PackIntegers(options);
+        }
+
+        return _table == null ? AddToPack(member, options) : AddToTable(member);
+    }
+
+    /// <summary>
+    /// Converts to a hash table in advance if this many new members exceed the threshold, as Redis does.
+    /// </summary>
+    public void Expect(int members, DataOptions options)
+    {
+        if (_table == null && members > (_isPacked ? options.SetMaxListpackEntries : options.SetMaxIntsetEntries))
+            ConvertToTable();
+    }
+
+    /// <summary>Switches between the listpack and hash table encodings.</summary>
+    public void ChangeForm()
+    {
+        if (_table is not { } table)
+        {
+            ConvertToTable();
+            return;
+        }
+
+        (_table, _memberBytes, _isPacked) = (null, 0, true);
+        _members = new MemberPack(ListPack.Create());
+        for (int index = 0; index < table.Count; index++)
+            _members.Append(table.KeyAt(index));
+    }
+
+    /// <summary>Adds a member of another set.</summary>
+    public bool Add(PackedElement member, DataOptions options)
+    {
+        if (HasIntegers && member.IsInteger)
+            return AddInteger(member.Integer, options);
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        return Add(member.AsText(scratch), options);
+    }
+
+    /// <summary>Removes a member; false when it is not there.</summary>
+    public bool Remove(ReadOnlySpan<byte> member)
+    {
+        if (HasIntegers)
+            return Numbers.TryParseInteger(member, out long integer) && _integers.Remove(integer);
+        if (_table == null)
+            return _members.Remove(member);
+        int index = _table.IndexOf(member);
+        if (index < 0)
+            return false;
+        RemoveFromTable(index);
+        return true;
+    }
+
+    /// <summary>Removes a member of another set.</summary>
+    public bool Remove(PackedElement member)
+    {
+        if (HasIntegers && member.IsInteger)
+            return _integers.Remove(member.Integer);
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        return Remove(member.AsText(scratch));
+    }
+
+    /// <summary>Removes the member numbered <paramref name="index"/>.</summary>
+    public void RemoveAt(int index)
+    {
+        if (_table != null)
+            RemoveFromTable(index);
+        else if (_isPacked)
+            _members.RemoveAt(index);
+        else
+            _integers.Remove(_integers[index]);
+    }
+
+    /// <summary>One step of SSCAN. An intset or listpack is returned whole.</summary>
+    public ulong Scan(ulong cursor, List<int> found)
+    {
+        if (_table != null)
+            return _table.Scan(cursor, found);
+        for (int index = 0; index < Count; index++)
+            found.Add(index);
+        return 0;
+    }
+
+    /// <summary>One step of SSCAN as in release 0.1.0, where every set but an intset is a hash table.</summary>
+    public ulong ScanBuckets(ulong cursor, List<int> found)
+    {
+        if (HasIntegers)
+            return Scan(cursor, found);
+        if (_table != null)
+            return _table.ScanBuckets(cursor, found);
+        SetValue copy = (SetValue)Clone();
+        copy.ConvertToTable();
+        return copy._table!.ScanBuckets(cursor, found);
+    }
+
+    public override RedisObject Clone()
+    {
+        if (_table == null)
+            return _isPacked ? FromMembers(_members.Pack.Clone()) : FromIntegers(_integers.Clone());
+        SetValue clone = new() { _table = new Dict<ValueTuple>() };
+        for (int index = 0; index < _table.Count; index++)
+            clone._table.GetOrAddIndex(_table.KeyAt(index), out _);
+        clone._memberBytes = _memberBytes;
+        return clone;
+    }
+
+    public override RedisObject Freeze() => _table == null ? Clone() : new SetValue { _table = _table.Freeze() };
+
+    public override PackedForm Pack() =>
+        _table != null ? default
+        : _isPacked ? new PackedForm(RecordKind.Set, _members.Pack.Bytes)
+        : new PackedForm(RecordKind.Integers, _integers.Bytes);
+
+    public override void LeaveRecord()
+    {
+        _members.LeaveArray();
+        _integers.LeaveArray();
+    }
+
+    public override void AddTo(ref Digest digest)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        for (int index = 0; index < Count; index++)
+        {
+            Digest member = default;
+            member.Add(this[index].AsText(scratch));
+            digest.AddUnordered(member);
+        }
+    }
+
+    private bool AddInteger(long integer, DataOptions options)
+    {
+        if (!_integers.Add(integer))
+            return false;
+        if (_integers.Count > Math.Min(options.SetMaxIntsetEntries, MostIntegers))
+            ConvertToTable();
+        return true;
+    }
+
+    private bool AddToPack(ReadOnlySpan<byte> member, DataOptions options)
+    {
+        if (_members.Contains(member))
+            return false;
+        if (_members.Count >= options.SetMaxListpackEntries || member.Length > options.SetMaxListpackValue)
+        {
+            ConvertToTable();
+            return AddToTable(member);
+        }
+
+        _members.Append(member);
+        return true;
+    }
+
+    private bool AddToTable(ReadOnlySpan<byte> member)
+    {
+        _table!.GetOrAddIndex(member, out bool existed);
+        _memberBytes += existed ? 0 : HeapSize.Array(member.Length);
+        return !existed;
+    }
+
+    private void RemoveFromTable(int index)
+    {
+        _memberBytes -= HeapSize.Array(_table!.KeyAt(index).Length);
+        _table.RemoveAt(index);
+    }
+
+    /// <summary>Converts an intset to a listpack or hash table before the first non-integer is added.</summary>
+    private void PackIntegers(DataOptions options)
+    {
+        int count = _integers.Count;
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        int longest = count == 0 ? 0 : Math.Max(
+            Numbers.FormatInteger(_integers[0], scratch), Numbers.FormatInteger(_integers[count - 1], scratch));
+        if (count > options.SetMaxListpackEntries || longest > options.SetMaxListpackValue)
+        {
+            ConvertToTable();
+            return;
+        }
+
+        _members = new MemberPack(ListPack.Create());
+        for (int index = 0; index < count; index++)
+            _members.Append(scratch[..Numbers.FormatInteger(_integers[index], scratch)]);
+        _integers = default;
+        _isPacked = true;
+    }
+
+    private void ConvertToTable()
+    {
+        Dict<ValueTuple> table = new();
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        for (int index = 0; index < Count; index++)
+        {
+            ReadOnlySpan<byte> member = this[index].AsText(scratch);
+            table.GetOrAddIndex(member, out _);
+            _memberBytes += HeapSize.Array(member.Length);
+        }
+
+        (_table, _members, _integers, _isPacked) = (table, default, default, false);
+    }
+}

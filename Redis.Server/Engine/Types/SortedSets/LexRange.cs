@@ -1,0 +1,60 @@
+namespace Redis.Server.Engine;
+
+/// <summary>A range of members by their bytes, for sorted sets whose members all have one score.</summary>
+internal readonly ref struct LexRange
+{
+    public LexRange(LexBound start, LexBound end)
+    {
+        Start = start;
+        End = end;
+    }
+
+    /// <summary>Where the range begins.</summary>
+    public LexBound Start { get; }
+
+    /// <summary>Where the range ends.</summary>
+    public LexBound End { get; }
+
+    public bool IsEmpty => Start.IsAfter(End);
+}
+
+/// <summary>A lexicographic bound: just before a member, just after it, or at either infinity.</summary>
+internal readonly ref struct LexBound : IScoreBound
+{
+    private readonly ReadOnlySpan<byte> _member;
+    private readonly bool _isBehind;
+
+    /// <summary>-1 for minus infinity, 1 for plus infinity, 0 for a bound at the member.</summary>
+    private readonly int _infinity;
+
+    private LexBound(int infinity) => _infinity = infinity;
+
+    public LexBound(ReadOnlySpan<byte> member, bool isBehind)
+    {
+        _member = member;
+        _isBehind = isBehind;
+    }
+
+    public static LexBound Lowest => new(-1);
+
+    public static LexBound Highest => new(1);
+
+    public bool IsAbove(double score, scoped ReadOnlySpan<byte> member)
+    {
+        if (_infinity != 0)
+            return _infinity > 0;
+        int order = member.SequenceCompareTo(_member);
+        return order < 0 || (_isBehind && order == 0);
+    }
+
+    /// <summary>Whether this start bound is after <paramref name="end"/>, so that the range is empty.</summary>
+    public bool IsAfter(LexBound end)
+    {
+        if (_infinity > 0 || end._infinity < 0)
+            return true;
+        if (_infinity < 0 || end._infinity > 0)
+            return false;
+        int order = _member.SequenceCompareTo(end._member);
+        return order > 0 || (order == 0 && (_isBehind || !end._isBehind));
+    }
+}

@@ -1,0 +1,86 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A leaf or branch of a <see cref="ScoreTree"/>. Between operations, every leaf but the root is non-empty and every
+/// branch but the root has at least two children.
+/// </summary>
+internal abstract class ScoreTreeNode
+{
+    /// <summary>Entries under this node.</summary>
+    public abstract int Size { get; }
+
+    /// <summary>Entries of a leaf, children of a branch.</summary>
+    public int Count { get; protected set; }
+
+    /// <summary>
+    /// A lower bound of everything here, above everything to the left; not defined for the leftmost branch of a level.
+    /// </summary>
+    public abstract ScoreEntry Lowest { get; set; }
+
+    /// <summary>Whether it has so few items that it should be merged with a sibling.</summary>
+    public bool IsSparse => Count < Capacity / 4;
+
+    protected abstract int Capacity { get; }
+
+    /// <summary>Adds an entry. Returns the new right sibling if the node was split.</summary>
+    public abstract ScoreTreeNode? Insert(in ScoreEntry entry);
+
+    /// <summary>
+    /// Removes up to <paramref name="count"/> entries of one leaf from <paramref name="rank"/> on, and returns their
+    /// number.
+    /// </summary>
+    public abstract int RemoveAt(int rank, int count);
+
+    public abstract int CountBelow<TBound>(TBound bound) where TBound : IScoreBound, allows ref struct;
+
+    /// <summary>
+    /// Merges the right sibling into this node if there is ample space, or else evens the two out. Returns true if the
+    /// sibling is now empty and must be removed.
+    /// </summary>
+    public bool Balance(ScoreTreeNode right)
+    {
+        int total = Count + right.Count;
+        if (total <= Capacity * 3 / 4)
+        {
+            TakeFront(right, right.Count);
+            return true;
+        }
+        if (Count > total / 2)
+            GiveTail(right, Count - total / 2);
+        else
+            TakeFront(right, total / 2 - Count);
+        return false;
+    }
+
+    /// <summary>Moves its last <paramref name="count"/> items to the front of its right sibling.</summary>
+    protected abstract void GiveTail(ScoreTreeNode right, int count);
+
+    /// <summary>Moves the first <paramref name="count"/> items of its right sibling to its end.</summary>
+    protected abstract void TakeFront(ScoreTreeNode right, int count);
+
+    protected static void GiveTail<T>(T[] from, int fromCount, T[] to, int toCount, int moved)
+    {
+        Array.Copy(to, 0, to, moved, toCount);
+        Array.Copy(from, fromCount - moved, to, 0, moved);
+        Array.Clear(from, fromCount - moved, moved);
+    }
+
+    protected static void TakeFront<T>(T[] to, int toCount, T[] from, int fromCount, int moved)
+    {
+        Array.Copy(from, 0, to, toCount, moved);
+        Array.Copy(from, moved, from, 0, fromCount - moved);
+        Array.Clear(from, fromCount - moved, moved);
+    }
+
+    protected static void InsertAt<T>(T[] items, int count, int index, in T item)
+    {
+        Array.Copy(items, index, items, index + 1, count - index);
+        items[index] = item;
+    }
+
+    protected static void RemoveAt<T>(T[] items, int count, int index, int removed)
+    {
+        Array.Copy(items, index + removed, items, index, count - index - removed);
+        Array.Clear(items, count - removed, removed);
+    }
+}

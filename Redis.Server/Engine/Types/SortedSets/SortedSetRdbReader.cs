@@ -1,0 +1,62 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Reads a sorted set in any of its RDB encodings.</summary>
+internal sealed class SortedSetRdbReader(DataOptions options)
+{
+    // Thresholds that prevent conversion to a listpack.
+    private static readonly DataOptions Tables = new() { ZsetMaxListpackEntries = 0 };
+
+    private readonly ListPackReader _listPack = new();
+    private readonly ZipListReader _zipList = new();
+
+    public SortedSetValue? Read(RdbInput input, RdbType type, RdbOrigin origin) => type switch
+    {
+        RdbType.SortedSetZipList => UnpackSortedSet(input, input.ReadString(), _zipList),
+        RdbType.SortedSetListPack => ReadSortedSetListPack(input, origin),
+        _ => ReadSortedSet(input, type, origin),
+    };
+
+    private SortedSetValue? ReadSortedSet(RdbInput input, RdbType type, RdbOrigin origin)
+    {
+        SortedSetTable table = new();
+        for (int left = input.ReadCount(); left > 0; left--)
+        {
+            byte[] member = input.ReadString();
+            double score = type == RdbType.SortedSet2 ? input.ReadDouble() : input.ReadTextDouble();
+            if (double.IsNaN(score))
+                throw input.Damaged("A sorted set has a score that is not a number");
+            if (!table.Set(member, score))
+                throw input.Damaged("A sorted set has a member twice");
+        }
+
+        return table.Count == 0 ? null
+            : SortedSetValue.FromTable(table, origin == RdbOrigin.Snapshot ? Tables : options);
+    }
+
+    private SortedSetValue ReadSortedSetListPack(RdbInput input, RdbOrigin origin)
+    {
+        byte[] bytes = input.ReadString();
+        ListPack pack = input.LoadPack(bytes);
+        if (pack.Count % 2 != 0)
+            throw input.Damaged("A sorted set has a member without score");
+        bool isKept = origin == RdbOrigin.Snapshot
+            || (origin == RdbOrigin.Redis && pack.Count / 2 <= options.ZsetMaxListpackEntries);
+        return isKept ? SortedSetValue.FromPack(pack) : UnpackSortedSet(input, bytes, _listPack);
+    }
+
+    private SortedSetValue UnpackSortedSet(RdbInput input, byte[] bytes, PackedReader reader)
+    {
+        SortedSetValue set = SortedSetValue.Create(options, 0, 0);
+        reader.Reset(bytes);
+        while (reader.TryNext(out ReadOnlySpan<byte> next))
+        {
+            byte[] member = next.ToArray();
+            if (!Protocol.Numbers.TryParseDouble(reader.Next(), out double score))
+                throw input.Damaged("A sorted set has a score that is not a number");
+            if (!set.Set(member, score, options))
+                throw input.Damaged("A sorted set has a member twice");
+        }
+
+        return set;
+    }
+}

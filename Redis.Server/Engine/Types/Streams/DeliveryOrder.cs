@@ -1,0 +1,31 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// An index of a group's pending entries by delivery time and then id. It is derived data, built on the first claim
+/// that needs it.
+/// </summary>
+internal sealed class DeliveryOrder(MemoryTally tally)
+{
+    // The size of one tree node.
+    private const int BytesAnEntry = 72;
+
+    private readonly SortedSet<(long Time, StreamId Id)> _entries = [];
+
+    /// <summary>The ids, oldest delivery first. The index must not change during enumeration.</summary>
+    public IEnumerable<StreamId> Ids => _entries.Select(static entry => entry.Id);
+
+    public void Add(long time, StreamId id)
+    {
+        if (_entries.Add((time, id)))
+            tally.Bytes += BytesAnEntry;
+    }
+
+    public void Remove(long time, StreamId id)
+    {
+        if (_entries.Remove((time, id)))
+            tally.Bytes -= BytesAnEntry;
+    }
+
+    /// <summary>Subtracts the index's memory from the tally when its group is deleted.</summary>
+    public void Release() => tally.Bytes -= (long)BytesAnEntry * _entries.Count;
+}

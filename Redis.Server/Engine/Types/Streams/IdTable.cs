@@ -1,0 +1,352 @@
+using System.Runtime.CompilerServices;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The position of an entry in an <see cref="IdTable{T}"/>. It is valid until an entry is added or removed.
+/// </summary>
+internal readonly record struct IdPlace(int Page, int Index);
+
+/// <summary>
+/// A map sorted by stream id, in pages of up to 128 entries, so that lookups, inserts and removals are fast anywhere in
+/// it. Copying takes only the list of pages, which are then copy-on-write on both sides.
+/// </summary>
+internal sealed class IdTable<T>
+    where T : struct
+{
+    private const int PageSize = 128;
+    private const int SmallestPage = 4;
+
+    private readonly MemoryTally _tally;
+    private Page[] _pages = [];
+
+    // The index of the first live page. Removing from the front advances it instead of shifting the others.
+    private int _first;
+    private int _end;
+
+    private long _bytes;
+
+    public IdTable(MemoryTally tally) => _tally = tally;
+
+    public int Count { get; private set; }
+
+    /// <summary>Whether a position is past either end of the table.</summary>
+    public bool IsNone(IdPlace place) => place.Page < _first || place.Page >= _end;
+
+    public IdPlace First => new(_first, 0);
+
+    public IdPlace Last => _end == _first ? new IdPlace(_end, 0) : new IdPlace(_end - 1, _pages[_end - 1].Count - 1);
+
+    /// <summary>The copy-on-write generation. Data marked with an earlier one may be shared with a copy.</summary>
+    public int Edition { get; private set; }
+
+    /// <summary>Returns an independent copy-on-write copy.</summary>
+    public IdTable<T> Share(MemoryTally tally)
+    {
+        Edition++;
+        IdTable<T> copy = new(tally)
+        {
+            _pages = _pages[_first.._end],
+            _end = _end - _first,
+            Count = Count,
+            Edition = Edition
+        };
+        copy.Weigh(_bytes);
+        return copy;
+    }
+
+    /// <summary>Subtracts the table's memory from the tally when it is discarded.</summary>
+    public void Release() => Weigh(-_bytes);
+
+    public StreamId IdAt(IdPlace place) => _pages[place.Page].IdAt(place.Index);
+
+    public ref readonly T ValueAt(IdPlace place) => ref _pages[place.Page].ValueAt(place.Index);
+
+    /// <summary>Returns a value for modification, copying its page first if that is shared.</summary>
+    public ref T ForChange(IdPlace place) => ref OwnPage(place.Page).ValueAt(place.Index);
+
+    /// <summary>Whether a saved position still holds the given id.</summary>
+    public bool IsAt(IdPlace place, StreamId id) =>
+        !IsNone(place) && place.Index < _pages[place.Page].Count && _pages[place.Page].IdAt(place.Index) == id;
+
+    /// <summary>The first entry from <paramref name="id"/> on; none when all are before it.</summary>
+    public IdPlace Seek(StreamId id)
+    {
+        int page = LastPageFrom(id);
+        int index = page < _first ? 0 : _pages[page].Find(id);
+        return page < _first ? First : index < _pages[page].Count ? new IdPlace(page, index) : new IdPlace(page + 1, 0);
+    }
+
+    /// <summary>Finds the last entry at or before <paramref name="id"/>; none if all are after it.</summary>
+    public IdPlace SeekBack(StreamId id)
+    {
+        IdPlace place = Seek(id);
+        return !IsNone(place) && IdAt(place) == id ? place : Previous(place);
+    }
+
+    public IdPlace Next(IdPlace place) =>
+        place.Index + 1 < _pages[place.Page].Count
+            ? place with { Index = place.Index + 1 } : new IdPlace(place.Page + 1, 0);
+
+    public IdPlace Previous(IdPlace place) =>
+        place.Index > 0 ? place with { Index = place.Index - 1 }
+        : place.Page > _first ? new IdPlace(place.Page - 1, _pages[place.Page - 1].Count - 1)
+        : new IdPlace(_first - 1, 0);
+
+    public bool TryFind(StreamId id, out IdPlace place)
+    {
+        place = Seek(id);
+        return !IsNone(place) && IdAt(place) == id;
+    }
+
+    /// <summary>Adds a value; false when the id has one.</summary>
+    public bool TryAdd(StreamId id, in T value)
+    {
+        int page = LastPageFrom(id);
+        if (page < _first)
+        {
+            if (_end == _first)
+                InsertPage(_first, new Page(SmallestPage) { Edition = Edition });
+            page = _first;
+        }
+
+        int index = _pages[page].Find(id);
+        if (index < _pages[page].Count && _pages[page].IdAt(index) == id)
+            return false;
+        if (_pages[page].IsFull)
+            (page, index) = MakeRoom(page, index);
+        Page target = OwnPage(page);
+        long before = target.MemoryBytes;
+        target.Insert(index, id, value);
+        Weigh(target.MemoryBytes - before);
+        Count++;
+        return true;
+    }
+
+    public void RemoveAt(IdPlace place)
+    {
+        Page page = OwnPage(place.Page);
+        page.Remove(place.Index);
+        Count--;
+        if (page.Count == 0)
+            RemovePage(place.Page);
+        else if (place.Page > _first && _pages[place.Page - 1].Count + page.Count <= PageSize / 2)
+            Merge(place.Page - 1);
+        else if (place.Page + 1 < _end && _pages[place.Page + 1].Count + page.Count <= PageSize / 2)
+            Merge(place.Page);
+    }
+
+    /// <summary>
+    /// Finds the last page that starts at or before the id, or one before the first page if there is none.
+    /// </summary>
+    private int LastPageFrom(StreamId id)
+    {
+        if (_end > _first && _pages[_end - 1].IdAt(0) <= id)
+            return _end - 1; // most come at the end
+        int low = _first;
+        int high = _end - 1;
+        while (low < high)
+        {
+            int middle = (low + high) >>> 1;
+            if (_pages[middle].IdAt(0) <= id)
+                low = middle + 1;
+            else
+                high = middle;
+        }
+
+        return low - 1;
+    }
+
+    /// <summary>
+    /// Makes space in a full page and returns the position to insert at. Appending starts a new page; any other insert
+    /// splits the page in half.
+    /// </summary>
+    private (int Page, int Index) MakeRoom(int page, int index)
+    {
+        int count = _pages[page].Count;
+        if (page == _end - 1 && index == count)
+        {
+            InsertPage(_end, new Page(PageSize) { Edition = Edition });
+            return (_end - 1, 0);
+        }
+
+        Page left = OwnPage(page);
+        Page right = new(PageSize) { Edition = Edition };
+        left.MoveTo(right, count / 2);
+        InsertPage(page + 1, right);
+        return index > count / 2 ? (page + 1, index - count / 2) : (page, index);
+    }
+
+    private void Merge(int page)
+    {
+        Page target = OwnPage(page);
+        long before = target.MemoryBytes;
+        target.Append(_pages[page + 1]);
+        Weigh(target.MemoryBytes - before);
+        RemovePage(page + 1);
+    }
+
+    /// <summary>Adds bytes to the table's size and to the tally.</summary>
+    private void Weigh(long bytes)
+    {
+        _bytes += bytes;
+        _tally.Bytes += bytes;
+    }
+
+    private Page OwnPage(int page)
+    {
+        ref Page found = ref _pages[page];
+        if (found.Edition != Edition)
+            found = found.Copy(Edition);
+        return found;
+    }
+
+    private void InsertPage(int at, Page page)
+    {
+        Weigh(page.MemoryBytes);
+        if (_end == _pages.Length)
+        {
+            int count = _end - _first;
+            Page[] larger = new Page[Math.Max(1, count + count / 4 + count / 8 + 1)];
+            Array.Copy(_pages, _first, larger, 0, count);
+            at -= _first;
+            (_pages, _first, _end) = (larger, 0, count);
+        }
+
+        Array.Copy(_pages, at, _pages, at + 1, _end - at);
+        _pages[at] = page;
+        _end++;
+    }
+
+    private void RemovePage(int at)
+    {
+        Weigh(-_pages[at].MemoryBytes);
+        if (at == _first)
+        {
+            _pages[_first++] = null!;
+            return;
+        }
+
+        Array.Copy(_pages, at + 1, _pages, at, _end - at - 1);
+        _pages[--_end] = null!;
+    }
+
+    private sealed class Page(int capacity)
+    {
+        private StreamId[] _ids = new StreamId[capacity];
+        private T[] _values = new T[capacity];
+
+        // The index of the first live entry. Most removals are from the front and just advance it.
+        private int _first;
+
+        public int Count { get; private set; }
+
+        public int Edition { get; init; }
+
+        /// <summary>Whether the page must be split: it has no space at the end and is more than half full.</summary>
+        public bool IsFull => _first + Count == PageSize && Count > PageSize / 2;
+
+        public long MemoryBytes => 48 + 8 + HeapSize.Array(_ids.Length * (16 + Unsafe.SizeOf<T>())) + 24;
+
+        private Span<StreamId> Ids => _ids.AsSpan(_first, Count);
+
+        private Span<T> Values => _values.AsSpan(_first, Count);
+
+        public StreamId IdAt(int index) => _ids[_first + index];
+
+        public ref T ValueAt(int index) => ref _values[_first + index];
+
+        /// <summary>Index of the first entry from <paramref name="id"/> on.</summary>
+        public int Find(StreamId id)
+        {
+            int low = 0;
+            int high = Count;
+            if (high == 0 || IdAt(high - 1) < id)
+                return high;
+            if (IdAt(0) >= id)
+                return 0;
+            while (low < high)
+            {
+                int middle = (low + high) >>> 1;
+                if (IdAt(middle) < id)
+                    low = middle + 1;
+                else
+                    high = middle;
+            }
+
+            return low;
+        }
+
+        public void Insert(int index, StreamId id, in T value)
+        {
+            if (_first + Count == _ids.Length)
+                Restart(Count > _ids.Length / 2 ? Math.Min(_ids.Length * 2, PageSize) : _ids.Length);
+            Count++;
+            if (index < Count - 1)
+            {
+                Ids[index..^1].CopyTo(Ids[(index + 1)..]);
+                Values[index..^1].CopyTo(Values[(index + 1)..]);
+            }
+
+            Ids[index] = id;
+            Values[index] = value;
+        }
+
+        public void Remove(int index)
+        {
+            if (index == 0)
+            {
+                Values[0] = default; // lets go of what it refers to
+                _first++;
+            }
+            else
+            {
+                Ids[(index + 1)..].CopyTo(Ids[index..]);
+                Values[(index + 1)..].CopyTo(Values[index..]);
+                Values[^1] = default;
+            }
+
+            Count--;
+        }
+
+        public void Append(Page other)
+        {
+            if (_first + Count + other.Count > _ids.Length)
+                Restart(PageSize);
+            int count = Count;
+            Count += other.Count;
+            other.Ids.CopyTo(Ids[count..]);
+            other.Values.CopyTo(Values[count..]);
+        }
+
+        /// <summary>Moves the entries from <paramref name="index"/> on to an empty page.</summary>
+        public void MoveTo(Page other, int index)
+        {
+            other.Count = Count - index;
+            Ids[index..].CopyTo(other.Ids);
+            Values[index..].CopyTo(other.Values);
+            Values[index..].Clear();
+            Count = index;
+        }
+
+        public Page Copy(int edition)
+        {
+            Page copy = new(_ids.Length) { Edition = edition };
+            copy.Append(this);
+            return copy;
+        }
+
+        /// <summary>Moves the entries to the start of the arrays, growing those to the capacity if needed.</summary>
+        private void Restart(int capacity)
+        {
+            bool grows = capacity > _ids.Length;
+            StreamId[] ids = grows ? new StreamId[capacity] : _ids;
+            T[] values = grows ? new T[capacity] : _values;
+            Ids.CopyTo(ids);
+            Values.CopyTo(values);
+            if (!grows)
+                values.AsSpan(Count, _first).Clear();
+            (_ids, _values, _first) = (ids, values, 0);
+        }
+    }
+}

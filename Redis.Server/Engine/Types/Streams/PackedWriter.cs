@@ -1,0 +1,28 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Writes elements in sequence into the space that <see cref="ListPack.Extend"/> returned.</summary>
+internal ref struct PackedWriter(Span<byte> room)
+{
+    private Span<byte> _room = room;
+
+    public void Add(long integer)
+    {
+        int size = ListPackCodec.SizeOf(integer);
+        ListPackCodec.Write(_room, integer, size);
+        _room = _room[(size + 1)..];
+    }
+
+    /// <summary>Writes text as an element, as an integer if it is the canonical form of one.</summary>
+    public void Add(ReadOnlySpan<byte> text)
+    {
+        if (Numbers.TryParseInteger(text, out long integer))
+        {
+            Add(integer);
+            return;
+        }
+
+        int size = ListPackCodec.SizeOfBytes(text.Length);
+        ListPackCodec.Write(_room, text, size);
+        _room = _room[(size + ListPackCodec.BackLengthSize(size))..];
+    }
+}

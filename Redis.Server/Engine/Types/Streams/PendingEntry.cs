@@ -1,0 +1,26 @@
+namespace Redis.Server.Engine;
+
+/// <summary>An entry that was delivered to a consumer and not yet acknowledged.</summary>
+/// <param name="Id">The entry's id. The entry itself may have been deleted.</param>
+/// <param name="Consumer">The owner, or null if the entry was released (XNACK).</param>
+/// <param name="DeliveryTime">The time of the last delivery in milliseconds, or 0 if it was released.</param>
+/// <param name="DeliveryCount">The number of deliveries.</param>
+internal readonly record struct PendingEntry(StreamId Id, StreamConsumer? Consumer, long DeliveryTime,
+    long DeliveryCount)
+{
+    /// <summary>The owner's name, or empty if the entry was released.</summary>
+    public ReadOnlySpan<byte> ConsumerName => Consumer is null ? default : Consumer.Name;
+
+    /// <summary>
+    /// Whether the entry is unowned or has been idle for at least <paramref name="least"/> milliseconds.
+    /// </summary>
+    public bool IsIdle(long now, long least) => Consumer is null || least <= 0 || now - DeliveryTime >= least;
+
+    /// <summary>
+    /// The delivery count after one more delivery. It saturates, but wraps around in groups before
+    /// <see cref="GroupVersion.Redis88"/>.
+    /// </summary>
+    public long NextCount(int groupVersion) =>
+        DeliveryCount == long.MaxValue && groupVersion >= GroupVersion.Redis88 ? DeliveryCount
+            : unchecked(DeliveryCount + 1);
+}

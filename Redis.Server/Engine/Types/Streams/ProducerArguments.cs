@@ -1,0 +1,124 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using System.IO.Hashing;
+using System.Numerics;
+using System.Security.Cryptography;
+
+namespace Redis.Server.Engine;
+
+/// <summary>XADD's IDMP and IDMPAUTO options, which make a retried XADD idempotent.</summary>
+internal ref struct ProducerArguments
+{
+    private const int AutomaticIdLength = 16;
+
+    private bool _isAutomatic;
+
+    /// <summary>Whether either option was given.</summary>
+    public bool IsGiven { get; private set; }
+
+    /// <summary>The producer's name.</summary>
+    public ReadOnlySpan<byte> Name { get; private set; }
+
+    /// <summary>The producer's idempotency id for the entry.</summary>
+    public ReadOnlySpan<byte> Id { get; private set; }
+
+    /// <summary>
+    /// The IDMPAUTO id as release 0.2.0 computed it, which a stream may still store; otherwise empty.
+    /// </summary>
+    public ReadOnlySpan<byte> FormerId { get; private set; }
+
+    /// <summary>
+    /// Parses the option at <paramref name="index"/> and advances past it. Returns false for any other argument, or
+    /// after replying with an error (<paramref name="isRefused"/>).
+    /// </summary>
+    public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool isRefused)
+    {
+        isRefused = false;
+        bool isAutomatic = args.Is(index, "idmpauto"u8);
+        int operands = isAutomatic ? 1 : 2;
+        if (context.Version < GroupVersion.Redis88 || !(isAutomatic || args.Is(index, "idmp"u8))
+            || index + operands >= args.Count)
+        {
+            return false;
+        }
+
+        isRefused = true;
+        if (IsGiven)
+        {
+            context.Reply.Error("ERR syntax error, IDMP/IDMPAUTO specified multiple times"u8);
+            return false;
+        }
+
+        (IsGiven, _isAutomatic) = (true, isAutomatic);
+        Name = args[index + 1];
+        Id = isAutomatic ? default : args[index + 2];
+        if (Name.IsEmpty || (Id.IsEmpty && !isAutomatic))
+        {
+            context.Reply.Error(isAutomatic ? "ERR syntax error, IDMPAUTO requires a non-empty producer ID"u8
+                : Name.IsEmpty ? "ERR syntax error, IDMP requires a non-empty producer ID"u8
+                : "ERR syntax error, IDMP requires a non-empty idempotent ID"u8);
+            return false;
+        }
+
+        index += 1 + operands;
+        isRefused = false;
+        return true;
+    }
+
+    /// <summary>For IDMPAUTO, computes the id from the fields and values, independent of their order.</summary>
+    public void Complete(CommandArgs pairs, int groupVersion)
+    {
+        if (!_isAutomatic)
+            return;
+        FormerId = FormerIdOf(pairs);
+        Id = groupVersion >= GroupVersion.Redis88Details ? IdOf(pairs) : FormerId;
+    }
+
+    /// <summary>
+    /// The id that Redis computes, so that retries are recognized after a migration in either direction.
+    /// </summary>
+    private static byte[] IdOf(CommandArgs pairs)
+    {
+        XxHash128 hash = new();
+        Span<byte> length = stackalloc byte[sizeof(long)];
+        ulong sumLow = 0, sumHigh = 0, xorLow = 0, xorHigh = 0;
+        for (int i = 0; i < pairs.Count; i += 2)
+        {
+            BinaryPrimitives.WriteInt64LittleEndian(length, pairs[i].Length);
+            hash.Reset();
+            hash.Append(pairs[i]);
+            hash.Append(length);
+            hash.Append(pairs[i + 1]);
+            UInt128 pair = hash.GetCurrentHashAsUInt128();
+            (ulong low, ulong high) = ((ulong)pair, (ulong)(pair >> 64));
+            (sumLow, sumHigh, xorLow, xorHigh) = (sumLow + low, sumHigh + high, xorLow ^ low, xorHigh ^ high);
+        }
+
+        byte[] id = new byte[AutomaticIdLength];
+        BinaryPrimitives.WriteUInt128LittleEndian(id, new UInt128(
+            upper: sumHigh ^ BitOperations.RotateLeft(xorLow, 1),
+            lower: sumLow ^ BitOperations.RotateLeft(xorHigh, 1)));
+        return id;
+    }
+
+    private static byte[] FormerIdOf(CommandArgs pairs)
+    {
+        UInt128 sum = 0;
+        Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
+        for (int i = 0; i < pairs.Count; i += 2)
+        {
+            int length = sizeof(int) + pairs[i].Length + pairs[i + 1].Length;
+            byte[] pair = ArrayPool<byte>.Shared.Rent(length);
+            BinaryPrimitives.WriteInt32LittleEndian(pair, pairs[i].Length);
+            pairs[i].CopyTo(pair.AsSpan(sizeof(int)));
+            pairs[i + 1].CopyTo(pair.AsSpan(sizeof(int) + pairs[i].Length));
+            SHA256.HashData(pair.AsSpan(0, length), hash);
+            ArrayPool<byte>.Shared.Return(pair);
+            sum += BinaryPrimitives.ReadUInt128LittleEndian(hash);
+        }
+
+        byte[] id = new byte[AutomaticIdLength];
+        BinaryPrimitives.WriteUInt128LittleEndian(id, sum);
+        return id;
+    }
+}

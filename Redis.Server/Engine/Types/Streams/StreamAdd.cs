@@ -1,0 +1,167 @@
+namespace Redis.Server.Engine;
+
+/// <summary>XADD. The entry's id comes from the client, from cluster time, or partly from each.</summary>
+internal static class StreamAdd
+{
+    /// <summary>How much of the new entry's id the client gave.</summary>
+    private enum Given
+    {
+        /// <summary>"*": the whole id is generated.</summary>
+        Nothing,
+
+        /// <summary>"ms-*": the sequence is generated.</summary>
+        Milliseconds,
+
+        /// <summary>"ms-seq": the id is explicit.</summary>
+        All,
+    }
+
+    public static void XAdd(CommandContext context, CommandArgs args)
+    {
+        StreamTrimArguments options = default;
+        Addition addition = default;
+        int at = 2;
+        while (at < args.Count && args[at] is not [(byte)'*'])
+        {
+            if (options.TryRead(context, args, ref at, out bool isRefused)
+                || (!isRefused && addition.Producer.TryRead(context, args, ref at, out isRefused)))
+            {
+                continue;
+            }
+
+            if (isRefused)
+                return;
+            if (!args.Is(at, "nomkstream"u8))
+                break;
+            addition.IsOnlyIfThere = true;
+            at++;
+        }
+
+        if (at < args.Count && !TryId(context, args[at], out addition.Id, out addition.Given))
+            return;
+        if (addition.Producer.IsGiven && addition.Given != Given.Nothing && !context.IsFromSource)
+        {
+            context.Reply.Error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs"u8);
+            return;
+        }
+
+        if (!options.TryFinish(context, out StreamTrim rule))
+            return;
+        addition.Trim = options.IsGiven ? rule : null;
+        if (args.Count - at < 3 || (args.Count - at) % 2 == 0)
+            context.Reply.Error("ERR wrong number of arguments for 'xadd' command"u8);
+        else if (addition.Given == Given.All && addition.Id == StreamId.Min)
+            context.Reply.Error("ERR The ID specified in XADD must be greater than 0-0"u8);
+        else if (context.TryWrite(args[1], out StreamValue? stream))
+            Add(context, args[1], stream, args.From(at + 1), addition);
+    }
+
+    private static void Add(
+        CommandContext context, ReadOnlySpan<byte> key, StreamValue? stream, CommandArgs pairs, Addition addition)
+    {
+        if (stream is null && addition.IsOnlyIfThere)
+        {
+            context.Reply.Null();
+            return;
+        }
+
+        addition.Producer.Complete(pairs, context.Version);
+        if (addition.Producer.IsGiven && addition.Given == Given.Nothing
+            && IsThere(context, stream?.Producers, addition.Producer))
+        {
+            return;
+        }
+
+        StreamId last = stream?.LastId ?? StreamId.Min;
+        if (last == StreamId.Max)
+        {
+            context.Reply.Error("ERR The stream has exhausted the last possible ID, unable to add more items"u8);
+            return;
+        }
+
+        StreamId id = addition.Id;
+        if (!TryComplete(ref id, addition.Given, last, context.Now))
+        {
+            context.Reply.Error("ERR The ID specified in XADD is equal or smaller than the target stream top item"u8);
+            return;
+        }
+
+        if (pairs.TotalLength > StreamValue.MaxEntryBytes)
+        {
+            context.Reply.Error("ERR Elements are too large to be stored"u8);
+            return;
+        }
+
+        if (stream is null)
+        {
+            stream = StreamValue.Create(context.Options);
+            context.Keyspace.Set(key, new RedisValue(stream));
+        }
+
+        stream.Append(id, pairs, context.Options);
+        if (addition.Producer.IsGiven)
+            stream.MakeProducers().Add(addition.Producer.Name, addition.Producer.Id, id);
+        context.Reply.StreamId(id);
+        context.Keyspace.Modified(key, EventClass.Stream, "xadd"u8);
+        if (addition.Trim is { } rule && StreamDeletion.Trim(context, key, stream, rule) > 0)
+            context.Keyspace.Notify(EventClass.Stream, "xtrim"u8, key);
+        context.Databases.Blocked.KeyAppeared(context.Keyspace.Number, key);
+    }
+
+    /// <summary>
+    /// Detects a duplicate and replies with the original entry's id. A command replicated from Redis always counts as
+    /// one, because Redis propagates an XADD without an explicit id only if it added nothing.
+    /// </summary>
+    private static bool IsThere(CommandContext context, StreamProducers? producers, ProducerArguments producer)
+    {
+        StreamId earlier = default;
+        bool isThere = producers is not null
+            && (producers.TryFind(producer.Name, producer.Id, context.Now, out earlier)
+                || (!producer.FormerId.IsEmpty
+                    && producers.TryFind(producer.Name, producer.FormerId, context.Now, out earlier)));
+        if (isThere)
+        {
+            producers!.Duplicates++;
+            context.Reply.StreamId(earlier);
+        }
+
+        return isThere || context.IsFromSource;
+    }
+
+    private static bool TryId(CommandContext context, ReadOnlySpan<byte> text, out StreamId id, out Given given)
+    {
+        id = default;
+        given = text is [(byte)'*'] ? Given.Nothing : text.EndsWith("-*"u8) ? Given.Milliseconds : Given.All;
+        return given switch
+        {
+            Given.Nothing => true,
+            // The part before "-*" must not contain a sequence.
+            Given.Milliseconds when !text[..^2].Contains((byte)'-') =>
+                StreamArguments.TryId(context, text[..^2], out id),
+            _ => StreamArguments.TryId(context, text, out id),
+        };
+    }
+
+    /// <summary>
+    /// Completes the id from the last id and cluster time. Returns false if it is not greater than the last id.
+    /// </summary>
+    private static bool TryComplete(ref StreamId id, Given given, StreamId last, long now)
+    {
+        if (given == Given.Nothing && (ulong)now > last.Milliseconds)
+            id = new StreamId((ulong)now, 0);
+        else if (given == Given.Nothing)
+            last.TryNext(out id);
+        else if (given == Given.Milliseconds && id.Milliseconds == last.Milliseconds && last.Sequence < ulong.MaxValue)
+            id = last with { Sequence = last.Sequence + 1 };
+        return id > last;
+    }
+
+    private ref struct Addition
+    {
+        public StreamId Id;
+        public Given Given;
+        public bool IsOnlyIfThere;
+        public StreamTrim? Trim;
+        public ProducerArguments Producer;
+    }
+}

@@ -1,0 +1,41 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Computes when to recheck a consumer blocked with CLAIM, for which entries become available just by being idle.
+/// </summary>
+internal static class StreamClaimWait
+{
+    /// <summary>
+    /// Returns the earliest time at which an entry can be claimed, unless one is backdated. If one can be claimed now,
+    /// <paramref name="key"/> is its stream. Has no side effects.
+    /// </summary>
+    public static long NextTime(CommandContext context, CommandArgs args, int database, out ReadOnlySpan<byte> key)
+    {
+        key = default;
+        if (!StreamReadArguments.TryParse(context, args, isGroup: true, out StreamReadArguments read) || !read.Claims)
+            return long.MaxValue;
+        // An entry delivered from now on cannot become claimable before this time.
+        long next = Later(context.Now, read.LeastIdle);
+        for (int i = 0; i < read.KeyCount; i++)
+        {
+            if (args[read.FirstId + i] is not [(byte)'>']
+                || context.Databases[database].Peek(args[read.FirstKey + i]).Object is not StreamValue stream
+                || stream.FindGroup(args[read.Group]) is not { } group)
+            {
+                continue;
+            }
+
+            List<StreamId> oldest = StreamDelivery.Claimable(context, stream, group, leastIdle: 0, most: 1);
+            if (oldest.Count == 0)
+                continue;
+            group.TryFindPending(oldest[0], out PendingEntry pending);
+            if (pending.IsIdle(context.Now, read.LeastIdle))
+                key = args[read.FirstKey + i];
+            next = Math.Min(next, Later(pending.DeliveryTime, read.LeastIdle));
+        }
+
+        return next;
+    }
+
+    private static long Later(long time, long by) => time > long.MaxValue - by ? long.MaxValue : time + by;
+}

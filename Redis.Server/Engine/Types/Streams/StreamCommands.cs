@@ -1,0 +1,187 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Streams without groups: https://redis.io/docs/latest/commands/?group=stream</summary>
+internal static class StreamCommands
+{
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("xadd", -5, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Stream,
+            StreamAdd.XAdd,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
+        new("xlen", 2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Stream, XLen,
+            Keys.At(1, KeyFlags.ReadOnly)) { Since = GroupVersion.Streams },
+        new("xrange", -4, CommandFlags.ReadOnly, AclCategories.Stream, XRange,
+            Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)) { Since = GroupVersion.Streams },
+        new("xrevrange", -4, CommandFlags.ReadOnly, AclCategories.Stream, XRevRange,
+            Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)) { Since = GroupVersion.Streams },
+        new("xdel", -3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XDel,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete)) { Since = GroupVersion.Streams },
+        new("xtrim", -4, CommandFlags.Write, AclCategories.Stream, XTrim,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete)) { Since = GroupVersion.Streams },
+        new("xsetid", -3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Stream, XSetId,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
+    ];
+
+    private static void XLen(CommandContext context, CommandArgs args)
+    {
+        if (context.TryRead(args[1], out StreamValue? stream))
+            context.Reply.Integer(stream?.Count ?? 0);
+    }
+
+    private static void XRange(CommandContext context, CommandArgs args) => Range(context, args, start: 2, end: 3);
+
+    private static void XRevRange(CommandContext context, CommandArgs args) => Range(context, args, start: 3, end: 2);
+
+    private static void Range(CommandContext context, CommandArgs args, int start, int end)
+    {
+        if (!StreamArguments.TryStart(context, args[start], out StreamId from)
+            || !StreamArguments.TryEnd(context, args[end], out StreamId to))
+        {
+            return;
+        }
+
+        long most = long.MaxValue;
+        for (int i = 4; i < args.Count; i += 2)
+        {
+            if (!args.Is(i, "count"u8) || i + 1 == args.Count)
+            {
+                context.Reply.Error(Errors.Syntax);
+                return;
+            }
+
+            if (!context.TryInteger(args[i + 1], out most))
+                return;
+        }
+
+        if (!context.TryRead(args[1], out StreamValue? stream))
+            return;
+        if (stream is null)
+            context.Reply.EmptyArray();
+        else if (most <= 0)
+            context.Reply.NullArray();
+        else
+            context.Reply.Entries(start < end ? stream.Range(from, to) : stream.ReverseRange(from, to), most);
+    }
+
+    private static void XDel(CommandContext context, CommandArgs args)
+    {
+        const int first = 2;
+        int count = args.Count - first;
+        Span<StreamId> ids = count <= 16 ? stackalloc StreamId[16] : new StreamId[count];
+        if (!context.TryWrite(args[1], out StreamValue? stream)
+            || (stream is not null && !StreamArguments.TryIds(context, args, first, ids[..count])))
+        {
+            return;
+        }
+
+        int deleted = 0;
+        for (int i = 0; i < count && stream is not null; i++)
+            deleted += stream.Delete(ids[i]) ? 1 : 0;
+        if (deleted > 0)
+            context.Keyspace.Modified(args[1], EventClass.Stream, "xdel"u8);
+        context.Reply.Integer(deleted);
+    }
+
+    private static void XTrim(CommandContext context, CommandArgs args)
+    {
+        StreamTrimArguments options = default;
+        for (int i = 2; i < args.Count;)
+        {
+            if (options.TryRead(context, args, ref i, out bool isRefused))
+                continue;
+            if (!isRefused)
+                context.Reply.Error(Errors.Syntax);
+            return;
+        }
+
+        if (!options.TryFinish(context, out StreamTrim rule, isNeeded: true)
+            || !context.TryWrite(args[1], out StreamValue? stream))
+        {
+            return;
+        }
+
+        long trimmed = stream is null ? 0 : StreamDeletion.Trim(context, args[1], stream, rule);
+        if (trimmed > 0)
+            context.Keyspace.Modified(args[1], EventClass.Stream, "xtrim"u8);
+        context.Reply.Integer(trimmed);
+    }
+
+    private static void XSetId(CommandContext context, CommandArgs args)
+    {
+        if (!StreamArguments.TryId(context, args[2], out StreamId last)
+            || !TrySetIdOptions(context, args, last, out long added, out StreamId maxDeleted)
+            || !context.TryWrite(args[1], out StreamValue? stream))
+        {
+            return;
+        }
+
+        if (stream is null)
+        {
+            context.Reply.Error(Errors.NoSuchKey);
+        }
+        else if (last < stream.MaxDeletedId)
+        {
+            context.Reply.Error("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id"u8);
+        }
+        else if (stream.Count > 0 && last < LastEntryOf(stream))
+        {
+            context.Reply.Error("ERR The ID specified in XSETID is smaller than the target stream top item"u8);
+        }
+        else if (added >= 0 && added < stream.Count)
+        {
+            context.Reply.Error("ERR The entries_added specified in XSETID is smaller than the target stream length"u8);
+        }
+        else
+        {
+            stream.LastId = last;
+            stream.EntriesAdded = added >= 0 ? added : stream.EntriesAdded;
+            stream.MaxDeletedId = maxDeleted != StreamId.Min ? maxDeleted : stream.MaxDeletedId;
+            context.Keyspace.Notify(EventClass.Stream, "xsetid"u8, args[1]);
+            context.Reply.Ok();
+        }
+    }
+
+    /// <summary>ENTRIESADDED (-1: not given) and MAXDELETEDID (0-0: not given). False after an error reply.</summary>
+    private static bool TrySetIdOptions(CommandContext context, CommandArgs args, StreamId last, out long added,
+        out StreamId maxDeleted)
+    {
+        added = -1;
+        maxDeleted = StreamId.Min;
+        for (int i = 3; i < args.Count; i += 2)
+        {
+            bool hasValue = i + 1 < args.Count;
+            if (hasValue && args.Is(i, "entriesadded"u8))
+            {
+                if (!context.TryInteger(args[i + 1], out added))
+                    return false;
+                if (added >= 0)
+                    continue;
+                context.Reply.Error("ERR entries_added must be positive"u8);
+            }
+            else if (hasValue && args.Is(i, "maxdeletedid"u8))
+            {
+                if (!StreamArguments.TryId(context, args[i + 1], out maxDeleted))
+                    return false;
+                if (maxDeleted <= last)
+                    continue;
+                context.Reply.Error(
+                    "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id"u8);
+            }
+            else
+            {
+                context.Reply.Error(Errors.Syntax);
+            }
+
+            return false;
+        }
+
+        return true;
+    }
+
+    private static StreamId LastEntryOf(StreamValue stream)
+    {
+        StreamCursor last = stream.ReverseRange(StreamId.Min, StreamId.Max);
+        last.MoveNext();
+        return last.Id;
+    }
+}

@@ -1,0 +1,100 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Redis 8.6's XCFGSET, which sets how long and how many idempotency ids a stream keeps, and XIDMPRECORD, which
+/// restores one from an append-only file.
+/// </summary>
+internal static class StreamConfigCommands
+{
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("xcfgset", -2, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XCfgSet,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Redis88 },
+        new("xidmprecord", 5, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Stream,
+            XIdmpRecord, Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Redis88 },
+    ];
+
+    private static void XIdmpRecord(CommandContext context, CommandArgs args)
+    {
+        if (!context.TryWrite(args[1], out StreamValue? stream))
+            return;
+        if (stream is null)
+        {
+            context.Reply.Error(Errors.NoSuchKey);
+            return;
+        }
+
+        if (!StreamArguments.TryId(context, args[4], out StreamId entry))
+            return;
+        if (!stream.Contains(entry))
+            context.Reply.Error("ERR No such message in stream"u8);
+        else if (!stream.MakeProducers().TryFind(args[2], args[3], context.Now, out StreamId earlier))
+            Remember(context, stream.MakeProducers(), args, entry);
+        else if (earlier == entry)
+            context.Reply.Ok();
+        else
+            context.Reply.Error("ERR IID already exists for this producer with a different stream ID"u8);
+    }
+
+    private static void Remember(CommandContext context, StreamProducers producers, CommandArgs args, StreamId entry)
+    {
+        producers.Add(args[2], args[3], entry);
+        context.Reply.Ok();
+    }
+
+    private static void XCfgSet(CommandContext context, CommandArgs args)
+    {
+        if (!context.TryWrite(args[1], out StreamValue? stream))
+            return;
+        if (stream is null)
+        {
+            context.Reply.Error(Errors.NoSuchKey);
+            return;
+        }
+
+        long duration = 0, most = 0;
+        for (int i = 2; i < args.Count; i += 2)
+        {
+            bool isDuration = args.Is(i, "idmp-duration"u8);
+            if (i + 1 == args.Count || !(isDuration || args.Is(i, "idmp-maxsize"u8)))
+            {
+                context.Reply.Error(Errors.Syntax);
+                return;
+            }
+
+            if (!(isDuration
+                ? TryRead(context, args[i + 1], "IDMP-DURATION", StreamProducers.LongestDuration, "seconds", ref duration)
+                : TryRead(context, args[i + 1], "IDMP-MAXSIZE", StreamProducers.HighestMost, "entries", ref most)))
+            {
+                return;
+            }
+        }
+
+        if (args.Count == 2)
+        {
+            context.Reply.Error("ERR At least one parameter must be specified"u8);
+            return;
+        }
+
+        StreamProducers producers = stream.MakeProducers();
+        producers.Configure(duration > 0 ? duration : producers.Duration, most > 0 ? most : producers.Most);
+        context.Reply.Ok();
+    }
+
+    private static bool TryRead(CommandContext context, ReadOnlySpan<byte> text, string name, long max, string unit,
+        ref long value)
+    {
+        if (value > 0)
+        {
+            context.Reply.Error($"ERR {name} specified multiple times");
+            return false;
+        }
+
+        if (!context.TryInteger(text, out value))
+            return false;
+        if (value >= 1 && value <= max)
+            return true;
+        context.Reply.Error($"ERR {name} must be between 1 and {max} {unit}");
+        return false;
+    }
+}

@@ -1,0 +1,49 @@
+namespace Redis.Server.Engine;
+
+/// <summary>A consumer in a consumer group.</summary>
+internal sealed class StreamConsumer : INamed
+{
+    private const int OwnBytes = 120;
+
+    private readonly byte[] _name;
+
+    public StreamConsumer(byte[] name, int number, MemoryTally tally)
+        : this(name, number, new IdTable<Nothing>(tally)) => tally.Bytes += MemoryBytes;
+
+    private StreamConsumer(byte[] name, int number, IdTable<Nothing> pending)
+    {
+        _name = name;
+        Number = number;
+        Pending = pending;
+    }
+
+    public ReadOnlySpan<byte> Name => _name;
+
+    /// <summary>The time of its last attempt to read or claim, in milliseconds.</summary>
+    public long SeenTime { get; set; }
+
+    /// <summary>The time of its last successful read or claim, or -1.</summary>
+    public long ActiveTime { get; set; } = -1;
+
+    /// <summary>The number of entries delivered to it and not acknowledged.</summary>
+    public int PendingCount => Pending.Count;
+
+    /// <summary>The number by which the group's pending entries refer to it.</summary>
+    public int Number { get; }
+
+    /// <summary>Its memory, excluding the pending entries.</summary>
+    public long MemoryBytes => OwnBytes + HeapSize.Array(_name.Length);
+
+    /// <summary>The ids of its pending entries. The group stores their delivery times and counts.</summary>
+    public IdTable<Nothing> Pending { get; }
+
+    /// <summary>Returns an independent copy-on-write copy.</summary>
+    public StreamConsumer Share(MemoryTally tally)
+    {
+        tally.Bytes += MemoryBytes;
+        return new StreamConsumer(_name, Number, Pending.Share(tally)) { SeenTime = SeenTime, ActiveTime = ActiveTime };
+    }
+
+    /// <summary>The empty value type of a table that is used as a set.</summary>
+    internal readonly struct Nothing;
+}

@@ -1,0 +1,117 @@
+namespace Redis.Server.Engine;
+
+/// <summary>XDELEX and XACKDEL of Redis 8.2, which reply with one status per id.</summary>
+internal static class StreamDeleteCommands
+{
+    private const int NotFound = -1, Deleted = 1, StillNeeded = 2;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("xdelex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XDelEx,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete)) { Since = GroupVersion.Redis88 },
+        new("xackdel", -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XAckDel,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update | KeyFlags.Delete)) { Since = GroupVersion.Redis88 },
+    ];
+
+    private static void XDelEx(CommandContext context, CommandArgs args)
+    {
+        if (context.TryWrite(args[1], out StreamValue? stream)
+            && TryParse(context, args, 2, out int first, out int count, out StreamReferences references))
+        {
+            Delete(context, args, stream, null, first, count, references);
+        }
+    }
+
+    private static void XAckDel(CommandContext context, CommandArgs args)
+    {
+        if (StreamGroupCommands.TryFindGroup(context, args, out StreamValue? stream, out StreamGroup? group)
+            && TryParse(context, args, 3, out int first, out int count, out StreamReferences references))
+        {
+            Delete(context, args, group is null ? null : stream, group, first, count, references);
+        }
+    }
+
+    /// <summary>Deletes the entries and replies with a status for each.</summary>
+    /// <param name="context">The command's context.</param>
+    /// <param name="args">The command's arguments.</param>
+    /// <param name="stream">The stream, or null if there is nothing to delete.</param>
+    /// <param name="group">The group that acknowledges the entries first (XACKDEL), or null.</param>
+    /// <param name="first">The index of the first id among the arguments.</param>
+    /// <param name="count">The number of ids.</param>
+    /// <param name="references">How to treat the groups' pending references.</param>
+    private static void Delete(CommandContext context, CommandArgs args, StreamValue? stream, StreamGroup? group,
+        int first, int count, StreamReferences references)
+    {
+        Span<StreamId> ids = count <= 16 ? stackalloc StreamId[16] : new StreamId[count];
+        if (stream is not null && !StreamArguments.TryIds(context, args, first, ids[..count]))
+            return;
+
+        int deleted = 0;
+        context.Reply.ArrayHeader(count);
+        for (int i = 0; i < count; i++)
+        {
+            if (stream is null || (group is not null && !Acknowledge(context, args[1], group, ids[i])))
+            {
+                context.Reply.Integer(NotFound);
+                continue;
+            }
+
+            // For XACKDEL, an entry that was pending counts as deleted even if it no longer exists.
+            bool mayGo = StreamDeletion.TryDelete(context, args[1], stream, ids[i], references, out bool isDeleted);
+            context.Reply.Integer(!mayGo ? StillNeeded : isDeleted || group is not null ? Deleted : NotFound);
+            deleted += isDeleted ? 1 : 0;
+        }
+
+        if (deleted > 0)
+            context.Keyspace.Modified(args[1], EventClass.Stream, "xdel"u8);
+    }
+
+    private static bool Acknowledge(CommandContext context, ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
+    {
+        if (!group.Acknowledge(id))
+            return false;
+        context.Effects?.Dropped(key, group, id);
+        return true;
+    }
+
+    /// <summary>Parses the IDS block and the reference policy. Returns false after replying with an error.</summary>
+    private static bool TryParse(CommandContext context, CommandArgs args, int from, out int first, out int count,
+        out StreamReferences references)
+    {
+        (first, count, references) = (0, 0, StreamReferences.Keep);
+        bool hasReferences = false;
+        for (int i = from; i < args.Count; i++)
+        {
+            if (!hasReferences && StreamDeletion.TryParse(args, i, out references))
+            {
+                hasReferences = true;
+                continue;
+            }
+
+            if (!args.Is(i, "ids"u8) || i + 1 == args.Count)
+            {
+                context.Reply.Error(Errors.Syntax);
+                return false;
+            }
+
+            if (!context.TryInteger(args[i + 1], 1, long.MaxValue, out long ids,
+                "ERR Number of IDs must be a positive integer"u8))
+            {
+                return false;
+            }
+
+            if (ids > args.Count - i - 2)
+            {
+                context.Reply.Error("ERR The `numids` parameter must match the number of arguments"u8);
+                return false;
+            }
+
+            (first, count) = (i + 2, (int)ids);
+            i += 1 + count;
+        }
+
+        if (count == 0)
+            context.Reply.Error(Errors.Syntax);
+        return count > 0;
+    }
+}

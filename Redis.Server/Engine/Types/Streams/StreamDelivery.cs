@@ -1,0 +1,151 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Gives entries of one stream to a consumer of a group: XREADGROUP.</summary>
+internal static class StreamDelivery
+{
+    /// <summary>
+    /// Replies with the key, the claimed entries (CLAIM) and the entries new to the group. Returns false without
+    /// replying if there are none.
+    /// </summary>
+    public static bool TryDeliver(
+        CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer,
+        in StreamReadArguments read)
+    {
+        List<StreamId> claimed = read.Claims ? Claimable(context, stream, group, read.LeastIdle, read.Most) : [];
+        StreamCursor at = stream.NewTo(group);
+        bool hasNew = claimed.Count < read.Most && at.MoveNext();
+        if (!hasNew && claimed.Count == 0)
+            return false;
+        StreamReadCommands.BeginKey(context.Reply, key);
+        int place = context.Reply.BeginDeferred();
+        int count = claimed.Count;
+        foreach (StreamId id in claimed)
+            Claim(context, key, stream, group, consumer, id);
+        if (!hasNew)
+        {
+            consumer.ActiveTime = context.Now;
+            context.Reply.EndDeferred(place, '*', count);
+            return true;
+        }
+
+        do
+        {
+            group.NoteRead(stream, at.Id);
+            if (!read.IsAcknowledged)
+            {
+                group.SetPending(at.Id, consumer, context.Now, deliveryCount: 1);
+                context.Effects?.Delivered(key, group, at.Id);
+            }
+
+            if (read.Claims)
+                ReplyDelivered(context.Reply, ref at, idle: 0, deliveries: 0);
+            else
+                context.Reply.Entry(ref at);
+            group.Reached = stream.Mark(ref at);
+            count++;
+        }
+        while (count < read.Most && at.MoveNext());
+        if (!read.IsAcknowledged || claimed.Count > 0)
+            consumer.ActiveTime = context.Now;
+        context.Effects?.HasRead(key, group);
+        context.Reply.EndDeferred(place, '*', count);
+        return true;
+    }
+
+    /// <summary>
+    /// Returns at most <paramref name="most"/> pending entries that have been idle long enough, in claim order. Deleted
+    /// entries are skipped.
+    /// </summary>
+    public static List<StreamId> Claimable(
+        CommandContext context, StreamValue stream, StreamGroup group, long leastIdle, long most)
+    {
+        List<StreamId> found = [];
+        foreach (StreamId id in group.InOrderOfDelivery)
+        {
+            if (found.Count >= most || !group.TryFindPending(id, out PendingEntry pending)
+                || !pending.IsIdle(context.Now, leastIdle))
+            {
+                break;
+            }
+
+            if (stream.Contains(id))
+                found.Add(id);
+        }
+
+        return found;
+    }
+
+    private static void Claim(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group,
+        StreamConsumer consumer, StreamId id)
+    {
+        group.TryFindPending(id, out PendingEntry before);
+        group.SetPending(id, consumer, context.Now, before.NextCount(context.Version));
+        context.Effects?.Delivered(key, group, id);
+        StreamCursor entry = stream.Range(id, id);
+        entry.MoveNext();
+        ReplyDelivered(context.Reply, ref entry, Math.Max(0, context.Now - before.DeliveryTime), before.DeliveryCount);
+    }
+
+    /// <summary>The entry with how long it has been pending, and how often it was delivered before.</summary>
+    private static void ReplyDelivered(RespWriter reply, ref StreamCursor at, long idle, long deliveries)
+    {
+        if (reply.IsMuted)
+            return;
+        reply.ArrayHeader(4);
+        reply.EntryParts(ref at);
+        reply.Integer(idle);
+        reply.Integer(deliveries);
+    }
+
+    /// <summary>Finds or creates a consumer and updates its seen time.</summary>
+    public static StreamConsumer Consumer(CommandContext context, ReadOnlySpan<byte> key, StreamGroup group,
+        ReadOnlySpan<byte> name)
+    {
+        StreamConsumer? consumer = group.FindConsumer(name);
+        if (consumer is null)
+        {
+            consumer = group.AddConsumer(name, context.Now)!;
+            context.Effects?.Appeared(key, group, name);
+            context.Keyspace.Notify(EventClass.Stream, "xgroup-createconsumer"u8, key);
+        }
+
+        consumer.SeenTime = context.Now;
+        return consumer;
+    }
+
+    /// <summary>
+    /// Replies with the key and the consumer's pending entries after an id, which counts as another delivery. For a
+    /// deleted entry only the id is returned.
+    /// </summary>
+    public static void Repeat(
+        CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer,
+        StreamId behind, long most)
+    {
+        RespWriter reply = context.Reply;
+        StreamReadCommands.BeginKey(reply, key);
+        int place = reply.BeginDeferred();
+        int count = 0;
+        if (behind.TryNext(out StreamId first))
+        {
+            for (StreamGroup.PendingCursor at = group.PendingOf(consumer, first, StreamId.Max); count < most
+                && at.MoveNext(); count++)
+            {
+                PendingEntry pending = at.Current;
+                StreamCursor entry = stream.Range(pending.Id, pending.Id);
+                if (entry.MoveNext())
+                {
+                    group.SetPending(pending.Id, consumer, context.Now, pending.NextCount(context.Version));
+                    context.Effects?.Delivered(key, group, pending.Id);
+                    reply.Entry(ref entry);
+                    continue;
+                }
+
+                reply.ArrayHeader(2);
+                reply.StreamId(pending.Id);
+                reply.NullArray();
+            }
+        }
+
+        reply.EndDeferred(place, '*', count);
+    }
+}

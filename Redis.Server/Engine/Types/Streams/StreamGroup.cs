@@ -1,0 +1,321 @@
+namespace Redis.Server.Engine;
+
+/// <summary>A consumer group: each entry is delivered to one consumer, which must acknowledge it.</summary>
+internal sealed class StreamGroup : INamed
+{
+    /// <summary>The value of <see cref="EntriesRead"/> when it is unknown.</summary>
+    public const long UnknownCount = -1;
+
+    private const int OwnBytes = 250;
+
+    // The consumer number of an unowned entry.
+    private const int Nobody = -1;
+
+    private readonly byte[] _name;
+    private readonly MemoryTally _tally;
+    private readonly IdTable<Delivery> _pending;
+    private readonly NameTable<StreamConsumer> _consumers;
+
+    // The consumers by number. The numbers of deleted consumers are reused.
+    private readonly List<StreamConsumer?> _numbered;
+    private readonly Stack<int> _free;
+
+    // Released entries store this sequence number as their delivery time, which preserves their order.
+    private long _lastGivenBack;
+    private DeliveryOrder? _order;
+
+    public StreamGroup(ReadOnlySpan<byte> name, MemoryTally tally)
+    {
+        _name = name.ToArray();
+        _tally = tally;
+        _pending = new IdTable<Delivery>(tally);
+        _consumers = new NameTable<StreamConsumer>();
+        _numbered = [];
+        _free = [];
+        tally.Bytes += MemoryBytes;
+    }
+
+    private StreamGroup(StreamGroup other, MemoryTally tally)
+    {
+        _name = other._name;
+        _tally = tally;
+        _pending = other._pending.Share(tally);
+        _consumers = new NameTable<StreamConsumer>(other._consumers.Select(consumer => consumer.Share(tally)));
+        _numbered = [.. other._numbered.Select(consumer => consumer is null ? null : _consumers.Find(consumer.Name))];
+        _free = new Stack<int>(other._free);
+        (LastDeliveredId, EntriesRead) = (other.LastDeliveredId, other.EntriesRead);
+        (GivenBackCount, _lastGivenBack) = (other.GivenBackCount, other._lastGivenBack);
+        tally.Bytes += MemoryBytes;
+    }
+
+    public ReadOnlySpan<byte> Name => _name;
+
+    /// <summary>The last delivered id. Later entries are new to the group.</summary>
+    public StreamId LastDeliveredId { get; set; }
+
+    /// <summary>A cached position of the last delivered entry; not replicated state.</summary>
+    public StreamMark Reached { get; set; }
+
+    /// <summary>
+    /// The number of entries since the stream's creation that the group has read or skipped, or -1 if unknown.
+    /// </summary>
+    public long EntriesRead { get; set; } = UnknownCount;
+
+    /// <summary>The consumers, sorted by name.</summary>
+    public IReadOnlyList<StreamConsumer> Consumers => _consumers;
+
+    /// <summary>Entries that were delivered and not acknowledged.</summary>
+    public int PendingCount => _pending.Count;
+
+    /// <summary>The number of pending entries that were released (XNACK) and have no owner.</summary>
+    public int GivenBackCount { get; private set; }
+
+    /// <summary>
+    /// The pending entries in claim order: first the released ones, then the delivered ones, oldest first.
+    /// </summary>
+    public IEnumerable<StreamId> InOrderOfDelivery => (_order ??= MakeOrder()).Ids;
+
+    /// <summary>The lowest pending id. There must be a pending entry.</summary>
+    public StreamId FirstPendingId => _pending.IdAt(_pending.First);
+
+    /// <summary>The highest pending id. There must be a pending entry.</summary>
+    public StreamId LastPendingId => _pending.IdAt(_pending.Last);
+
+    /// <summary>Bytes besides consumers and pending entries.</summary>
+    public long MemoryBytes => OwnBytes + HeapSize.Array(_name.Length);
+
+    /// <summary>Returns an independent copy-on-write copy.</summary>
+    public StreamGroup Share(MemoryTally tally) => new(this, tally);
+
+    /// <summary>Advances the last delivered id and the read count if the entry is new to the group.</summary>
+    public void NoteRead(StreamValue stream, StreamId id)
+    {
+        if (id <= LastDeliveredId)
+            return;
+        if (EntriesRead != UnknownCount && LastDeliveredId >= stream.FirstId && !stream.HasDeletedFrom(LastDeliveredId))
+            EntriesRead++;
+        else if (stream.EntriesAdded > 0)
+            EntriesRead = stream.EntriesReadAt(id);
+        LastDeliveredId = id;
+    }
+
+    public StreamConsumer? FindConsumer(ReadOnlySpan<byte> name) => _consumers.Find(name);
+
+    /// <summary>A new consumer, seen at <paramref name="now"/>; null when there is one of this name.</summary>
+    public StreamConsumer? AddConsumer(ReadOnlySpan<byte> name, long now)
+    {
+        if (_consumers.Find(name) is not null)
+            return null;
+        if (!_free.TryPop(out int number))
+        {
+            number = _numbered.Count;
+            _numbered.Add(null);
+        }
+
+        StreamConsumer added = new(name.ToArray(), number, _tally) { SeenTime = now };
+        _numbered[number] = added;
+        _consumers.TryAdd(added);
+        return added;
+    }
+
+    /// <summary>Removes a consumer with its pending entries, and returns their number.</summary>
+    public int RemoveConsumer(StreamConsumer consumer)
+    {
+        int count = consumer.PendingCount;
+        for (IdTable<StreamConsumer.Nothing> ids = consumer.Pending; ids.Count > 0; ids.RemoveAt(ids.Last))
+        {
+            if (_pending.TryFind(ids.IdAt(ids.Last), out IdPlace place))
+                RemoveAt(place);
+        }
+
+        _consumers.Remove(consumer.Name);
+        _numbered[consumer.Number] = null;
+        _free.Push(consumer.Number);
+        _tally.Bytes -= consumer.MemoryBytes;
+        return count;
+    }
+
+    /// <summary>Subtracts the group's memory from the stream's tally when the group is deleted.</summary>
+    public void Release()
+    {
+        foreach (StreamConsumer consumer in _consumers)
+        {
+            consumer.Pending.Release();
+            _tally.Bytes -= consumer.MemoryBytes;
+        }
+
+        _order?.Release();
+        _pending.Release();
+        _tally.Bytes -= MemoryBytes;
+    }
+
+    public bool TryFindPending(StreamId id, out PendingEntry entry)
+    {
+        bool isFound = _pending.TryFind(id, out IdPlace place);
+        entry = isFound ? EntryAt(place) : default;
+        return isFound;
+    }
+
+    /// <summary>Makes an entry pending for a consumer, replacing any previous owner.</summary>
+    public void SetPending(StreamId id, StreamConsumer consumer, long deliveryTime, long deliveryCount)
+    {
+        if (Store(id, new Delivery(deliveryTime, deliveryCount, consumer.Number)) != consumer.Number)
+            consumer.Pending.TryAdd(id, default);
+    }
+
+    /// <summary>Makes an entry pending without an owner (XNACK).</summary>
+    public void GiveBack(StreamId id, long deliveryCount)
+    {
+        Store(id, new Delivery(++_lastGivenBack, deliveryCount, Nobody));
+        GivenBackCount++;
+    }
+
+    /// <summary>Acknowledges an entry. Returns false if it was not pending.</summary>
+    public bool Acknowledge(StreamId id)
+    {
+        if (!_pending.TryFind(id, out IdPlace place))
+            return false;
+        Forget(_pending.ValueAt(place).Consumer, id);
+        RemoveAt(place);
+        return true;
+    }
+
+    /// <summary>The pending entries between two ids, both included.</summary>
+    public PendingCursor Pending(StreamId from, StreamId to) => new(this, null, from, to);
+
+    /// <summary>One consumer's pending entries between two ids, inclusive.</summary>
+    public PendingCursor PendingOf(StreamConsumer consumer, StreamId from, StreamId to) =>
+        new(this, consumer, from, to);
+
+    /// <summary>Loads a pending entry whose owner the RDB file names later. Returns false for a duplicate.</summary>
+    public bool TryLoadPending(StreamId id, long deliveryTime, long deliveryCount) =>
+        _pending.TryAdd(id, new Delivery(deliveryTime, deliveryCount, Nobody));
+
+    /// <summary>
+    /// Marks a loaded entry as released, after those marked earlier. Returns false if it is not pending or has an
+    /// owner.
+    /// </summary>
+    public bool TryLoadGivenBack(StreamId id)
+    {
+        if (!_pending.TryFind(id, out IdPlace place) || _pending.ValueAt(place).Consumer != Nobody)
+            return false;
+        ref Delivery found = ref _pending.ForChange(place);
+        found = found with { Time = ++_lastGivenBack };
+        GivenBackCount++;
+        return true;
+    }
+
+    /// <summary>Returns the released entries in the order of their release.</summary>
+    public List<StreamId> GivenBack()
+    {
+        List<(long Time, StreamId Id)> found = [];
+        for (IdPlace at = _pending.First; found.Count < GivenBackCount && !_pending.IsNone(at); at = _pending.Next(at))
+        {
+            if (_pending.ValueAt(at).Consumer == Nobody)
+                found.Add((_pending.ValueAt(at).Time, _pending.IdAt(at)));
+        }
+
+        found.Sort();
+        return [.. found.Select(static entry => entry.Id)];
+    }
+
+    /// <summary>Assigns the owner of a loaded entry. Returns false if it is not pending or already has one.</summary>
+    public bool TryLoadOwner(StreamId id, StreamConsumer consumer)
+    {
+        if (!_pending.TryFind(id, out IdPlace place) || _pending.ValueAt(place).Consumer != Nobody)
+            return false;
+        ref Delivery found = ref _pending.ForChange(place);
+        found = found with { Consumer = consumer.Number };
+        return consumer.Pending.TryAdd(id, default);
+    }
+
+    /// <summary>Records a delivery and returns the number of the entry's previous owner.</summary>
+    private int Store(StreamId id, Delivery delivery)
+    {
+        _order?.Add(delivery.Time, id);
+        if (_pending.TryAdd(id, delivery))
+            return Nobody;
+        _pending.TryFind(id, out IdPlace place);
+        ref Delivery found = ref _pending.ForChange(place);
+        Delivery before = found;
+        found = delivery;
+        if (before.Time != delivery.Time)
+            _order?.Remove(before.Time, id);
+        if (before.Consumer != delivery.Consumer || before.Consumer == Nobody)
+            Forget(before.Consumer, id);
+        return before.Consumer;
+    }
+
+    private void Forget(int consumer, StreamId id)
+    {
+        if (consumer == Nobody)
+            GivenBackCount--;
+        else if (_numbered[consumer]!.Pending.TryFind(id, out IdPlace place))
+            _numbered[consumer]!.Pending.RemoveAt(place);
+    }
+
+    private void RemoveAt(IdPlace place)
+    {
+        _order?.Remove(_pending.ValueAt(place).Time, _pending.IdAt(place));
+        _pending.RemoveAt(place);
+    }
+
+    private DeliveryOrder MakeOrder()
+    {
+        DeliveryOrder order = new(_tally);
+        for (IdPlace at = _pending.First; !_pending.IsNone(at); at = _pending.Next(at))
+            order.Add(_pending.ValueAt(at).Time, _pending.IdAt(at));
+        return order;
+    }
+
+    private PendingEntry EntryAt(IdPlace place)
+    {
+        Delivery delivery = _pending.ValueAt(place);
+        return delivery.Consumer == Nobody ? new PendingEntry(_pending.IdAt(place), null, 0, delivery.Count)
+            : new PendingEntry(_pending.IdAt(place), _numbered[delivery.Consumer], delivery.Time, delivery.Count);
+    }
+
+    /// <summary>
+    /// Walks pending entries. None may be added or removed meanwhile; one may get another consumer, time or count.
+    /// </summary>
+    internal struct PendingCursor
+    {
+        private readonly StreamGroup _group;
+        private readonly StreamConsumer? _consumer;
+        private readonly StreamId _to;
+        private IdPlace _next;
+
+        public PendingCursor(StreamGroup group, StreamConsumer? consumer, StreamId from, StreamId to)
+        {
+            _group = group;
+            _consumer = consumer;
+            _to = to;
+            _next = consumer is null ? group._pending.Seek(from) : consumer.Pending.Seek(from);
+        }
+
+        public PendingEntry Current { get; private set; }
+
+        public bool MoveNext()
+        {
+            IdPlace place = _next;
+            if (_consumer is null)
+            {
+                if (_group._pending.IsNone(place) || _group._pending.IdAt(place) > _to)
+                    return false;
+                _next = _group._pending.Next(place);
+            }
+            else
+            {
+                if (_consumer.Pending.IsNone(place) || _consumer.Pending.IdAt(place) > _to)
+                    return false;
+                _next = _consumer.Pending.Next(place);
+                _group._pending.TryFind(_consumer.Pending.IdAt(place), out place);
+            }
+
+            Current = _group.EntryAt(place);
+            return true;
+        }
+    }
+
+    private readonly record struct Delivery(long Time, long Count, int Consumer);
+}

@@ -1,0 +1,210 @@
+namespace Redis.Server.Engine;
+
+/// <summary>XGROUP, which manages consumer groups and their consumers, and XACK.</summary>
+internal static class StreamGroupCommands
+{
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("xgroup", -2, CommandFlags.None, AclCategories.None,
+        [
+            new("create", -5, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Stream, Create,
+                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Insert)) { Since = GroupVersion.Streams },
+            new("createconsumer", 5, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Stream, CreateConsumer,
+                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Insert)) { Since = GroupVersion.Streams },
+            new("delconsumer", 5, CommandFlags.Write, AclCategories.Stream, DelConsumer,
+                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Delete)) { Since = GroupVersion.Streams },
+            new("destroy", 4, CommandFlags.Write, AclCategories.Stream, Destroy,
+                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Delete)) { Since = GroupVersion.Streams },
+            new("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Stream, Help),
+            new("setid", -5, CommandFlags.Write, AclCategories.Stream, SetId,
+                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
+        ]),
+        new("xack", -4, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XAck,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
+    ];
+
+    private static void Create(CommandContext context, CommandArgs args)
+    {
+        if (!TryOptions(context, args, mayMakeStream: true, out bool makesStream, out long entriesRead)
+            || !context.TryWrite(args[2], out StreamValue? stream)
+            || (stream is null && !makesStream && !RefuseWithoutKey(context)))
+        {
+            return;
+        }
+
+        if (args.Count > 8)
+        {
+            RefuseSyntax(context, args);
+            return;
+        }
+
+        StreamId last = stream?.LastId ?? StreamId.Min;
+        if (args[4] is not [(byte)'$'] && !StreamArguments.TryId(context, args[4], out last))
+            return;
+        if (stream is null)
+        {
+            stream = StreamValue.Create(context.Options);
+            context.Keyspace.Set(args[2], new RedisValue(stream));
+            context.Keyspace.Modified(args[2]);
+        }
+
+        if (stream.AddGroup(args[3], last, Possible(context, stream, entriesRead)) is null)
+        {
+            context.Reply.Error("BUSYGROUP Consumer Group name already exists"u8);
+            return;
+        }
+
+        context.Reply.Ok();
+        context.Keyspace.Notify(EventClass.Stream, "xgroup-create"u8, args[2]);
+    }
+
+    private static void SetId(CommandContext context, CommandArgs args)
+    {
+        if (!TryOptions(context, args, mayMakeStream: false, out _, out long entriesRead)
+            || !TryGroup(context, args, out StreamValue stream, out StreamGroup group))
+        {
+            return;
+        }
+
+        if (args.Count > 7)
+        {
+            RefuseSyntax(context, args);
+            return;
+        }
+
+        StreamId last = stream.LastId;
+        if (args[4] is not [(byte)'$'] && !StreamArguments.TryIdOrEdge(context, args[4], out last))
+            return;
+        group.LastDeliveredId = last;
+        group.EntriesRead = Possible(context, stream, entriesRead);
+        context.Reply.Ok();
+        context.Keyspace.Notify(EventClass.Stream, "xgroup-setid"u8, args[2]);
+    }
+
+    private static void Destroy(CommandContext context, CommandArgs args)
+    {
+        if (!context.TryWrite(args[2], out StreamValue? stream) || (stream is null && !RefuseWithoutKey(context)))
+            return;
+        bool isRemoved = stream!.RemoveGroup(args[3]);
+        context.Reply.Integer(isRemoved);
+        if (!isRemoved)
+            return;
+        context.Keyspace.Notify(EventClass.Stream, "xgroup-destroy"u8, args[2]);
+        // Rerun the commands that are blocked on the group.
+        context.Databases.Blocked.KeyAppeared(context.Keyspace.Number, args[2]);
+    }
+
+    private static void CreateConsumer(CommandContext context, CommandArgs args)
+    {
+        if (!TryGroup(context, args, out _, out StreamGroup group))
+            return;
+        bool isNew = group.AddConsumer(args[4], context.Now) is not null;
+        context.Reply.Integer(isNew);
+        if (isNew)
+            context.Keyspace.Notify(EventClass.Stream, "xgroup-createconsumer"u8, args[2]);
+    }
+
+    private static void DelConsumer(CommandContext context, CommandArgs args)
+    {
+        if (!TryGroup(context, args, out _, out StreamGroup group))
+            return;
+        StreamConsumer? consumer = group.FindConsumer(args[4]);
+        context.Reply.Integer(consumer is null ? 0 : group.RemoveConsumer(consumer));
+        if (consumer is not null)
+            context.Keyspace.Notify(EventClass.Stream, "xgroup-delconsumer"u8, args[2]);
+    }
+
+    private static void Help(CommandContext context, CommandArgs args) => HelpReply.Write(context.Reply, "XGROUP");
+
+    private static void XAck(CommandContext context, CommandArgs args)
+    {
+        const int first = 3;
+        int count = args.Count - first;
+        Span<StreamId> ids = count <= 16 ? stackalloc StreamId[16] : new StreamId[count];
+        if (!TryFindGroup(context, args, out _, out StreamGroup? group)
+            || (group is not null && !StreamArguments.TryIds(context, args, first, ids[..count])))
+        {
+            return;
+        }
+
+        int acknowledged = 0;
+        for (int i = 0; i < count && group is not null; i++)
+            acknowledged += group.Acknowledge(ids[i]) ? 1 : 0;
+        context.Reply.Integer(acknowledged);
+    }
+
+    /// <summary>
+    /// The group that XACK, XCLAIM and XAUTOCLAIM name, to be changed; null when there is none. False after a WRONGTYPE
+    /// reply.
+    /// </summary>
+    public static bool TryFindGroup(CommandContext context, CommandArgs args, out StreamValue? stream,
+        out StreamGroup? group)
+    {
+        group = null;
+        if (!context.TryWrite(args[1], out stream))
+            return false;
+        context.Keyspace.Answered(args[1], stream is not null); // Redis finds it as for a read
+        group = stream?.FindGroup(args[2]);
+        return true;
+    }
+
+    /// <summary>Finds the existing group that XGROUP names. Returns false after replying with an error.</summary>
+    private static bool TryGroup(CommandContext context, CommandArgs args, out StreamValue stream,
+        out StreamGroup group)
+    {
+        (stream, group) = (null!, null!);
+        if (!context.TryWrite(args[2], out StreamValue? found) || (found is null && !RefuseWithoutKey(context)))
+            return false;
+        (stream, group) = (found!, found!.FindGroup(args[3])!);
+        if (group is not null)
+            return true;
+        context.Reply.NoGroupFor(args[2], args[3]);
+        return false;
+    }
+
+    private static bool TryOptions(CommandContext context, CommandArgs args, bool mayMakeStream, out bool makesStream,
+        out long entriesRead)
+    {
+        makesStream = false;
+        entriesRead = StreamGroup.UnknownCount;
+        for (int i = 5; i < args.Count; i++)
+        {
+            if (mayMakeStream && args.Is(i, "mkstream"u8))
+            {
+                makesStream = true;
+            }
+            else if (args.Is(i, "entriesread"u8) && i + 1 < args.Count)
+            {
+                if (!context.TryInteger(args[++i], out entriesRead))
+                    return false;
+                if (entriesRead >= StreamGroup.UnknownCount)
+                    continue;
+                context.Reply.Error("ERR value for ENTRIESREAD must be positive or -1"u8);
+                return false;
+            }
+            else
+            {
+                RefuseSyntax(context, args);
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    /// <summary>Caps ENTRIESREAD at the number of entries ever added. Redis before 8 accepts any value.</summary>
+    private static long Possible(CommandContext context, StreamValue stream, long entriesRead) =>
+        context.Speaks88 && entriesRead != StreamGroup.UnknownCount && (ulong)entriesRead > (ulong)stream.EntriesAdded
+            ? stream.EntriesAdded : entriesRead;
+
+    private static bool RefuseWithoutKey(CommandContext context)
+    {
+        context.Reply.Error(
+            "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically."u8);
+        return false;
+    }
+
+    private static void RefuseSyntax(CommandContext context, CommandArgs args) =>
+        context.Reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1],
+            "'. Try XGROUP HELP."u8);
+}

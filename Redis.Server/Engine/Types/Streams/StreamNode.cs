@@ -1,0 +1,208 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Consecutive entries of a stream in one listpack, byte for byte as in Redis (t_stream.c). The master entry comes
+/// first: live count, deleted count, field count, field names, 0. Each entry has flags, milliseconds and sequence
+/// relative to the node's id, [field count,] [field,] value …, and its element count. The field names and count are
+/// omitted if they equal the master's. Deleted entries are only flagged.
+/// </summary>
+internal struct StreamNode
+{
+    /// <summary>The flag of a deleted entry.</summary>
+    public const long Deleted = 1;
+
+    /// <summary>Flag of an entry whose fields are the master's.</summary>
+    public const long SameFields = 2;
+
+    /// <summary>The elements before an entry's fields: flags, milliseconds and sequence.</summary>
+    public const int FixedElements = 3;
+
+    private ListPack _pack;
+    private int _edition;
+
+    public StreamNode(ListPack pack, int edition)
+    {
+        _pack = pack;
+        _edition = edition;
+    }
+
+    /// <summary>The listpack, for reading.</summary>
+    public readonly ListPack Pack => _pack;
+
+    public readonly int Entries => (int)_pack.IntegerAt(_pack.First);
+
+    public readonly long MemoryBytes => HeapSize.Array(_pack.Capacity);
+
+    private readonly int DeletedEntries => (int)_pack.IntegerAt(_pack.Next(_pack.First));
+
+    /// <summary>A node that begins with this entry, in an empty listpack that may still grow.</summary>
+    public static StreamNode Begin(CommandArgs pairs, int edition, ListPack pack)
+    {
+        int fields = pairs.Count / 2;
+        int size = ListPack.SizeOf(fields) + 3 * ListPack.SizeOf(0);
+        for (int i = 0; i < pairs.Count; i += 2)
+            size += ListPack.SizeOf(pairs[i]);
+        PackedWriter master = new(pack.Extend(fields + 4, size, capacity: size + pairs.TotalLength));
+        master.Add(0);
+        master.Add(0);
+        master.Add(fields);
+        for (int i = 0; i < pairs.Count; i += 2)
+            master.Add(pairs[i]);
+        master.Add(0);
+        return new StreamNode(pack, edition);
+    }
+
+    /// <summary>Whether an entry of this size must start a new node.</summary>
+    public readonly bool IsFull(long length, DataOptions options)
+    {
+        long limit = options.StreamNodeMaxBytes is > 0 and < StreamValue.MaxEntryBytes
+            ? options.StreamNodeMaxBytes : StreamValue.MaxEntryBytes;
+        return _pack.Size + length >= limit
+            || (options.StreamNodeMaxEntries > 0 && Entries + DeletedEntries >= options.StreamNodeMaxEntries);
+    }
+
+    /// <summary>Copies the listpack before a change if it may be shared with a copy of the table.</summary>
+    public void Own(int edition)
+    {
+        if (!IsOwn(edition))
+            LeaveBlock(edition);
+    }
+
+    /// <summary>Whether the listpack belongs to this copy-on-write generation and so is not shared.</summary>
+    public readonly bool IsOwn(int edition) => _edition == edition;
+
+    /// <summary>Moves the listpack to an array of its own.</summary>
+    public void LeaveBlock(int edition)
+    {
+        _pack = _pack.Clone();
+        _edition = edition;
+    }
+
+    /// <summary>Adds an entry at the end; its id is the node's own plus these numbers.</summary>
+    public void Append(long milliseconds, long sequence, CommandArgs pairs)
+    {
+        int fields = pairs.Count / 2;
+        bool hasSameFields = HasFieldsOf(pairs);
+        int elements = FixedElements + fields + (hasSameFields ? 0 : fields + 1);
+        int size = ListPack.SizeOf(SameFields) + ListPack.SizeOf(milliseconds) + ListPack.SizeOf(sequence)
+            + ListPack.SizeOf(elements) + (hasSameFields ? 0 : ListPack.SizeOf(fields));
+        for (int i = hasSameFields ? 1 : 0; i < pairs.Count; i += hasSameFields ? 2 : 1)
+            size += ListPack.SizeOf(pairs[i]);
+
+        PackedWriter entry = new(_pack.Extend(elements + 1, size, capacity: 0));
+        entry.Add(hasSameFields ? SameFields : 0);
+        entry.Add(milliseconds);
+        entry.Add(sequence);
+        if (!hasSameFields)
+            entry.Add(fields);
+        for (int i = hasSameFields ? 1 : 0; i < pairs.Count; i += hasSameFields ? 2 : 1)
+            entry.Add(pairs[i]);
+        entry.Add(elements);
+        _pack.Replace(_pack.First, new PackedElement(Entries + 1));
+    }
+
+    /// <summary>
+    /// Flags the entry at a position as deleted, which moves no bytes. Call <see cref="CountDeleted"/> afterwards.
+    /// </summary>
+    public void Mark(int position) => _pack.Replace(position, new PackedElement(_pack.IntegerAt(position) | Deleted));
+
+    /// <summary>Updates the master entry's counts for newly flagged entries.</summary>
+    public void CountDeleted(int marked)
+    {
+        int count = _pack.First;
+        _pack.Replace(count, new PackedElement(Entries - marked));
+        _pack.Replace(_pack.Next(count), new PackedElement(DeletedEntries + marked));
+    }
+
+    /// <summary>The id of the last entry, deleted or not, in a node of this id.</summary>
+    public readonly StreamId LastIdFrom(StreamId master)
+    {
+        int position = _pack.Last;
+        for (long elements = _pack.IntegerAt(position) - 1; elements > 0; elements--)
+            position = _pack.Previous(position);
+        return IdAt(position, master);
+    }
+
+    /// <summary>The id whose milliseconds are at this position.</summary>
+    public readonly StreamId IdAt(int position, StreamId master) => new(
+        unchecked(master.Milliseconds + (ulong)_pack.IntegerAt(position)),
+        unchecked(master.Sequence + (ulong)_pack.IntegerAt(_pack.Next(position))));
+
+    /// <inheritdoc cref="ListPack.GiveBackRoom"/>
+    public int GiveBackRoom() => _pack.GiveBackRoom();
+
+    /// <summary>Releases the listpack's unused capacity if that is worth a copy.</summary>
+    public void Trim()
+    {
+        if (_pack.Capacity - _pack.Size > _pack.Size / 16)
+            _pack.Trim();
+    }
+
+    /// <summary>Whether an untrusted listpack is a well-formed stream node.</summary>
+    public static bool IsWhole(ListPack pack)
+    {
+        int at = pack.First;
+        if (!TryNumber(pack, ref at, out long entries) || !TryNumber(pack, ref at, out long deleted)
+            || !TryNumber(pack, ref at, out long fields) || fields < 0 || !TrySkip(pack, ref at, fields)
+            || !TryNumber(pack, ref at, out long end) || end != 0 || at == ListPack.None)
+        {
+            return false;
+        }
+
+        while (at != ListPack.None)
+        {
+            if (!TryNumber(pack, ref at, out long flags) || !TryNumber(pack, ref at, out _)
+                || !TryNumber(pack, ref at, out _))
+            {
+                return false;
+            }
+
+            long elements = fields;
+            if ((flags & SameFields) == 0)
+            {
+                if (!TryNumber(pack, ref at, out long own) || own is < 0 or > int.MaxValue)
+                    return false;
+                elements = 2 * own;
+            }
+
+            long counted = FixedElements + elements + ((flags & SameFields) == 0 ? 1 : 0);
+            if (!TrySkip(pack, ref at, elements) || !TryNumber(pack, ref at, out long count) || count != counted)
+                return false;
+            (entries, deleted) = (flags & Deleted) == 0 ? (entries - 1, deleted) : (entries, deleted - 1);
+        }
+
+        return entries == 0 && deleted == 0;
+    }
+
+    private static bool TryNumber(ListPack pack, ref int at, out long number)
+    {
+        number = 0;
+        if (at == ListPack.None || !pack[at].IsInteger)
+            return false;
+        number = pack[at].Integer;
+        at = pack.Next(at);
+        return true;
+    }
+
+    private static bool TrySkip(ListPack pack, ref int at, long elements)
+    {
+        for (; elements > 0 && at != ListPack.None; elements--)
+            at = pack.Next(at);
+        return elements == 0;
+    }
+
+    private readonly bool HasFieldsOf(CommandArgs pairs)
+    {
+        int position = _pack.Next(_pack.Next(_pack.First));
+        if (_pack.IntegerAt(position) != pairs.Count / 2)
+            return false;
+        for (int i = 0; i < pairs.Count; i += 2)
+        {
+            position = _pack.Next(position);
+            if (!_pack[position].StandsFor(pairs[i]))
+                return false;
+        }
+
+        return true;
+    }
+}

@@ -1,0 +1,206 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Entries that were delivered and not acknowledged: XPENDING shows them, XCLAIM and XAUTOCLAIM give them to another
+/// consumer.
+/// </summary>
+internal static class StreamPendingCommands
+{
+    // XAUTOCLAIM examines at most this many entries per requested claim, because entries that are not idle cost time
+    // too.
+    private const int LooksAClaim = 10;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("xpending", -3, CommandFlags.ReadOnly, AclCategories.Stream, XPending,
+            Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)) { Since = GroupVersion.Streams },
+        new("xclaim", -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XClaim,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
+        new("xautoclaim", -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XAutoClaim,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete)) { Since = GroupVersion.Streams },
+    ];
+
+    private static void XPending(CommandContext context, CommandArgs args)
+    {
+        if (args.Count != 3 && args.Count is < 6 or > 9)
+        {
+            context.Reply.Error(Errors.Syntax);
+            return;
+        }
+
+        long idle = 0, count = 0;
+        StreamId from = StreamId.Min, to = StreamId.Max;
+        int at = args.Count > 3 && args.Is(3, "idle"u8) ? 5 : 3;
+        if (at == 5 && !context.TryInteger(args[4], out idle))
+            return;
+        if (at == 5 && args.Count < 8)
+        {
+            context.Reply.Error(Errors.Syntax);
+            return;
+        }
+
+        if (args.Count > 3 && (!context.TryInteger(args[at + 2], out count)
+            || !StreamArguments.TryStart(context, args[at], out from)
+            || !StreamArguments.TryEnd(context, args[at + 1], out to)))
+        {
+            return;
+        }
+
+        if (!context.TryRead(args[1], out StreamValue? stream))
+            return;
+        if (stream?.FindGroup(args[2]) is not { } group)
+            context.Reply.NoGroup(args[1], args[2]);
+        else if (args.Count == 3)
+            Summarize(context.Reply, group);
+        else if (args.Count <= at + 3)
+            List(context, group.Pending(from, to), idle, count);
+        else if (group.FindConsumer(args[at + 3]) is { } consumer)
+            List(context, group.PendingOf(consumer, from, to), idle, count);
+        else
+            context.Reply.EmptyArray();
+    }
+
+    /// <summary>Writes XPENDING's summary: the count, the lowest and highest ids, and the count per consumer.</summary>
+    private static void Summarize(RespWriter reply, StreamGroup group)
+    {
+        reply.ArrayHeader(4);
+        reply.Integer(group.PendingCount);
+        if (group.PendingCount == 0)
+        {
+            reply.Null();
+            reply.Null();
+            reply.NullArray();
+            return;
+        }
+
+        reply.StreamId(group.FirstPendingId);
+        reply.StreamId(group.LastPendingId);
+        reply.ArrayHeader(group.Consumers.Count(consumer => consumer.PendingCount > 0));
+        foreach (StreamConsumer consumer in group.Consumers)
+        {
+            if (consumer.PendingCount == 0)
+                continue;
+            reply.ArrayHeader(2);
+            reply.BulkString(consumer.Name);
+            reply.BulkInteger(consumer.PendingCount);
+        }
+    }
+
+    private static void List(CommandContext context, StreamGroup.PendingCursor at, long idle, long most)
+    {
+        int place = context.Reply.BeginDeferred();
+        int count = 0;
+        while (count < most && at.MoveNext())
+        {
+            PendingEntry entry = at.Current;
+            if (!entry.IsIdle(context.TimeOfDay, idle))
+                continue;
+            context.Reply.ArrayHeader(4);
+            context.Reply.StreamId(entry.Id);
+            context.Reply.BulkString(entry.ConsumerName);
+            context.Reply.Integer(
+                entry.Consumer is null ? -1 : Math.Max(context.TimeOfDay - entry.DeliveryTime, 0));
+            context.Reply.Integer(entry.DeliveryCount);
+            count++;
+        }
+
+        context.Reply.EndDeferred(place, '*', count);
+    }
+
+    private static void XClaim(CommandContext context, CommandArgs args)
+    {
+        if (!StreamGroupCommands.TryFindGroup(context, args, out StreamValue? stream, out StreamGroup? group))
+            return;
+        if (group is null)
+        {
+            context.Reply.NoGroup(args[1], args[2]);
+            return;
+        }
+
+        if (!StreamClaim.TryParse(context, args, out StreamClaim claim, out int idsEnd))
+            return;
+        if (claim.LastId > group.LastDeliveredId)
+        {
+            group.LastDeliveredId = claim.LastId;
+            context.Effects?.HasRead(args[1], group);
+        }
+
+        StreamConsumer consumer = StreamDelivery.Consumer(context, args[1], group, args[3]);
+        int place = context.Reply.BeginDeferred();
+        int count = 0;
+        for (int i = 5; i < idsEnd; i++)
+        {
+            StreamId.TryParse(args[i], 0, out StreamId id);
+            StreamCursor entry = stream!.Range(id, id);
+            if (!entry.MoveNext())
+            {
+                group.Acknowledge(id); // nobody can work on it any more
+                context.Effects?.Dropped(args[1], group, id);
+                continue;
+            }
+
+            if (!claim.TryTake(context, group, consumer, id))
+                continue;
+            context.Effects?.Delivered(args[1], group, id);
+            claim.Reply(context.Reply, ref entry);
+            count++;
+        }
+
+        context.Reply.EndDeferred(place, '*', count);
+        if (count > 0 && claim.IsBackdated(context.Now))
+            context.Databases.Blocked.EntryAged(context.Keyspace.Number, args[1]);
+    }
+
+    private static void XAutoClaim(CommandContext context, CommandArgs args)
+    {
+        context.Keyspace.Find(args[1]); // Redis looks for the key first, and tells when there is none
+        if (!StreamClaim.TryParseScan(context, args, out StreamClaim claim, out StreamId start, out long most)
+            || !context.TryWrite(args[1], out StreamValue? stream))
+        {
+            return;
+        }
+
+        if (stream?.FindGroup(args[2]) is not { } group)
+        {
+            context.Reply.NoGroup(args[1], args[2]);
+            return;
+        }
+
+        StreamConsumer consumer = StreamDelivery.Consumer(context, args[1], group, args[3]);
+        List<StreamId> claimed = [];
+        List<StreamId> deleted = [];
+        StreamGroup.PendingCursor at = group.Pending(start, StreamId.Max);
+        for (long looks = most * LooksAClaim; looks > 0 && claimed.Count + deleted.Count < most
+            && at.MoveNext(); looks--)
+        {
+            StreamId id = at.Current.Id;
+            if (stream!.Contains(id))
+            {
+                if (!claim.TryTake(context, group, consumer, id))
+                    continue;
+                claimed.Add(id);
+                context.Effects?.Delivered(args[1], group, id);
+                continue;
+            }
+
+            group.Acknowledge(id);
+            context.Effects?.Dropped(args[1], group, id);
+            deleted.Add(id);
+            at = group.Pending(id, StreamId.Max);
+        }
+
+        context.Reply.ArrayHeader(3);
+        context.Reply.StreamId(at.MoveNext() ? at.Current.Id : StreamId.Min);
+        context.Reply.ArrayHeader(claimed.Count);
+        foreach (StreamId id in claimed)
+        {
+            StreamCursor entry = stream!.Range(id, id);
+            entry.MoveNext();
+            claim.Reply(context.Reply, ref entry);
+        }
+
+        context.Reply.ArrayHeader(deleted.Count);
+        foreach (StreamId id in deleted)
+            context.Reply.StreamId(id);
+    }
+}

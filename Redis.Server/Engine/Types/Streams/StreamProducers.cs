@@ -1,0 +1,183 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The idempotency ids of recently added entries, which deduplicate XADD with IDMP. An id is kept for
+/// <see cref="Duration"/> from its entry's timestamp, and at most <see cref="Most"/> per producer.
+/// </summary>
+internal sealed class StreamProducers
+{
+    public const long LongestDuration = 86_400;
+    public const long HighestMost = 10_000;
+    public const long DefaultDuration = 100;
+    public const long DefaultMost = 100;
+
+    // The estimated overhead per id: table entries, a queue slot and object headers.
+    private const int BytesAnEntry = 120;
+
+    private readonly MemoryTally _tally;
+    private readonly IdTable<Sent> _sent;
+
+    // An index by producer, built lazily so that a snapshot's copy does not need one.
+    private Dict<Producer>? _producers;
+    private long _bytes;
+
+    public StreamProducers(MemoryTally tally)
+    {
+        _tally = tally;
+        _sent = new IdTable<Sent>(tally);
+    }
+
+    private StreamProducers(StreamProducers other, MemoryTally tally)
+    {
+        _tally = tally;
+        _sent = other._sent.Share(tally);
+        (Duration, Most, Added, Duplicates) = (other.Duration, other.Most, other.Added, other.Duplicates);
+        Weigh(other._bytes);
+    }
+
+    /// <summary>How long an id is kept, in seconds.</summary>
+    public long Duration { get; private set; } = DefaultDuration;
+
+    /// <summary>The most ids kept per producer.</summary>
+    public long Most { get; private set; } = DefaultMost;
+
+    /// <summary>The number of entries added with an idempotency id.</summary>
+    public long Added { get; set; }
+
+    /// <summary>The number of duplicates detected.</summary>
+    public long Duplicates { get; set; }
+
+    /// <summary>Whether the settings and counters have their defaults and no id is stored.</summary>
+    public bool IsIdle => (Duration, Most, Added, Duplicates) == (DefaultDuration, DefaultMost, 0, 0) && _sent.Count == 0;
+
+    /// <summary>All stored ids by entry id, possibly including expired ones.</summary>
+    public IdTable<Sent> All => _sent;
+
+    private Dict<Producer> Producers => _producers ??= Index();
+
+    /// <summary>Returns an independent copy-on-write copy.</summary>
+    public StreamProducers Share(MemoryTally tally) => new(this, tally);
+
+    /// <summary>Sets the limits. As in Redis, changing them discards all ids.</summary>
+    public void Configure(long duration, long most)
+    {
+        if (duration == Duration && most == Most)
+            return;
+        (Duration, Most) = (duration, most);
+        while (_sent.Count > 0)
+            Forget(_sent.First);
+    }
+
+    /// <summary>Finds the entry that a producer added with an id, after discarding expired ids.</summary>
+    public bool TryFind(ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, long now, out StreamId entry)
+    {
+        while (_sent.Count > 0 && IsOver(_sent.IdAt(_sent.First), now))
+            Forget(_sent.First);
+        entry = default;
+        int index = Producers.IndexOf(producer);
+        int place = index < 0 ? -1 : Producers.ValueAt(index).Entries.IndexOf(id);
+        if (place >= 0)
+            entry = Producers.ValueAt(index).Entries.ValueAt(place);
+        return place >= 0;
+    }
+
+    /// <summary>Records the id of the stream's newest entry, evicting the producer's oldest if needed.</summary>
+    public void Add(ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, StreamId entry)
+    {
+        int index = Producers.IndexOf(producer);
+        while (index >= 0 && Producers.ValueAt(index).Order.Count >= Most)
+        {
+            _sent.TryFind(Producers.ValueAt(index).Order.Peek(), out IdPlace oldest);
+            Forget(oldest);
+            index = Producers.IndexOf(producer);
+        }
+
+        byte[] name = index < 0 ? producer.ToArray() : Producers.KeyArrayAt(index);
+        TryLoad(entry, new Sent(name, id.ToArray()));
+        Added++;
+    }
+
+    /// <summary>Counts the producers and ids that have not expired at a time.</summary>
+    public (int Producers, int Ids) CountAt(long now)
+    {
+        Dict<bool> names = new();
+        int ids = 0;
+        for (IdPlace at = _sent.Last; !_sent.IsNone(at) && !IsOver(_sent.IdAt(at), now); at = _sent.Previous(at), ids++)
+            names.GetOrAdd(_sent.ValueAt(at).Producer, out _) = true;
+        return (names.Count, ids);
+    }
+
+    /// <summary>Returns the positions of each producer's ids, oldest first.</summary>
+    public List<(byte[] Name, List<IdPlace> Places)> ByName()
+    {
+        Dict<List<IdPlace>> byName = new();
+        for (IdPlace at = _sent.First; !_sent.IsNone(at); at = _sent.Next(at))
+            (byName.GetOrAdd(_sent.ValueAt(at).Producer, out _) ??= []).Add(at);
+        return [.. Enumerable.Range(0, byName.Count).Select(i => (byName.KeyArrayAt(i), byName.ValueAt(i)))];
+    }
+
+    /// <summary>Loads the settings and counters from a file.</summary>
+    public void Load(long duration, long most, long added, long duplicates) =>
+        (Duration, Most, Added, Duplicates) = (duration, most, added, duplicates);
+
+    /// <summary>Stores an id without counting it. Returns false if the entry already has one.</summary>
+    public bool TryLoad(StreamId entry, in Sent sent)
+    {
+        if (!_sent.TryAdd(entry, sent))
+            return false;
+        Weigh(CostOf(sent));
+        if (_producers is not null)
+            Index(_producers, entry, sent);
+        return true;
+    }
+
+    private static long CostOf(in Sent sent) => BytesAnEntry + HeapSize.Array(sent.Id.Length);
+
+    private static void Index(Dict<Producer> producers, StreamId entry, in Sent sent)
+    {
+        ref Producer producer = ref producers.GetOrAdd(sent.Producer, out bool existed);
+        if (!existed)
+            producer = new Producer(new Dict<StreamId>(), new Queue<StreamId>());
+        producer.Entries.GetOrAdd(sent.Id, out _) = entry;
+        producer.Order.Enqueue(entry);
+    }
+
+    private Dict<Producer> Index()
+    {
+        Dict<Producer> producers = new();
+        for (IdPlace at = _sent.First; !_sent.IsNone(at); at = _sent.Next(at))
+            Index(producers, _sent.IdAt(at), _sent.ValueAt(at));
+        return producers;
+    }
+
+    private bool IsOver(StreamId entry, long now) =>
+        now > 0 && entry.Milliseconds < (ulong)now && (ulong)now - entry.Milliseconds >= (ulong)(Duration * 1000);
+
+    /// <summary>Discards an id, which must be its producer's oldest.</summary>
+    private void Forget(IdPlace place)
+    {
+        Sent sent = _sent.ValueAt(place);
+        ref Producer producer = ref Producers.Find(sent.Producer);
+        producer.Order.Dequeue();
+        int index = producer.Entries.IndexOf(sent.Id);
+        if (index >= 0 && producer.Entries.ValueAt(index) == _sent.IdAt(place))
+            producer.Entries.RemoveAt(index);
+        if (producer.Order.Count == 0)
+            Producers.Remove(sent.Producer);
+        _sent.RemoveAt(place);
+        Weigh(-CostOf(sent));
+    }
+
+    private void Weigh(long bytes)
+    {
+        _bytes += bytes;
+        _tally.Bytes += bytes;
+    }
+
+    /// <summary>The producer and idempotency id of an entry.</summary>
+    /// <param name="Producer">The producer's name.</param>
+    /// <param name="Id">The idempotency id.</param>
+    internal readonly record struct Sent(byte[] Producer, byte[] Id);
+
+    private readonly record struct Producer(Dict<StreamId> Entries, Queue<StreamId> Order);
+}

@@ -1,0 +1,271 @@
+using System.Buffers.Binary;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Reads and writes streams in RDB files and DUMP payloads. All of Redis's formats are read. Files get Redis 7.0's
+/// format, and payloads the oldest one that can hold all the state.
+/// </summary>
+internal static class StreamRdb
+{
+    private const int IdLength = 16;
+
+    /// <summary>
+    /// Writes the stream part by part, as the enumeration goes on: a large one is not written at once.
+    /// </summary>
+    public static IEnumerable<bool> Write(StreamValue stream, RdbType type, RdbOutput output)
+    {
+        output.Length((ulong)stream.NodeCount);
+        for (IdPlace at = stream.Nodes.First; !stream.Nodes.IsNone(at); at = stream.Nodes.Next(at))
+        {
+            WriteNode(stream.Nodes, at, output);
+            yield return true;
+        }
+
+        output.Length((ulong)stream.Count);
+        WriteLengths(output, stream.LastId);
+        WriteLengths(output, stream.FirstId);
+        WriteLengths(output, stream.MaxDeletedId);
+        output.Length((ulong)stream.EntriesAdded);
+        output.Length((ulong)stream.Groups.Count);
+        foreach (StreamGroup group in stream.Groups)
+        {
+            output.String(group.Name);
+            WriteLengths(output, group.LastDeliveredId);
+            output.Length(unchecked((ulong)group.EntriesRead));
+            output.Length((ulong)group.PendingCount);
+            for (StreamGroup.PendingCursor at = group.Pending(StreamId.Min, StreamId.Max); at.MoveNext();)
+            {
+                WriteRaw(output, at.Current.Id);
+                output.Int64LittleEndian(at.Current.DeliveryTime);
+                output.Length((ulong)at.Current.DeliveryCount);
+                yield return true;
+            }
+
+            List<StreamId> givenBack = group.GivenBack();
+            bool hasPlace = type >= RdbType.StreamListPacks5;
+            bool isAdded = !hasPlace && StreamSupplement.NeedsOwner(group);
+            output.Length((ulong)(group.Consumers.Count + (isAdded ? 1 : 0)));
+            if (isAdded)
+                WriteOwner(givenBack, output);
+            foreach (StreamConsumer consumer in group.Consumers)
+            {
+                output.String(consumer.Name);
+                output.Int64LittleEndian(consumer.SeenTime);
+                if (type >= RdbType.StreamListPacks3)
+                    output.Int64LittleEndian(consumer.ActiveTime);
+                bool isOwner = !hasPlace && consumer.Name.IsEmpty;
+                output.Length((ulong)(consumer.PendingCount + (isOwner ? givenBack.Count : 0)));
+                for (StreamGroup.PendingCursor at = group.PendingOf(consumer, StreamId.Min,
+                    StreamId.Max); at.MoveNext();)
+                {
+                    WriteRaw(output, at.Current.Id);
+                    yield return true;
+                }
+
+                if (isOwner)
+                    WriteRaw(output, givenBack);
+            }
+
+            if (hasPlace)
+            {
+                output.Length((ulong)givenBack.Count);
+                WriteRaw(output, givenBack);
+            }
+        }
+
+        if (type >= RdbType.StreamListPacks4)
+            WriteProducers(stream.Producers ?? new StreamProducers(new MemoryTally()), output);
+    }
+
+    /// <summary>
+    /// Writes the state of idempotent producers: the two limits, each producer's name with its ids and their entry ids,
+    /// and the two counters.
+    /// </summary>
+    public static void WriteProducers(StreamProducers producers, RdbOutput output)
+    {
+        output.Length((ulong)producers.Duration);
+        output.Length((ulong)producers.Most);
+        List<(byte[] Name, List<IdPlace> Places)> byName = producers.ByName();
+        output.Length((ulong)byName.Count);
+        foreach ((byte[] name, List<IdPlace> places) in byName)
+        {
+            output.String(name);
+            output.Length((ulong)places.Count);
+            foreach (IdPlace place in places)
+            {
+                output.String(producers.All.ValueAt(place).Id);
+                WriteLengths(output, producers.All.IdAt(place));
+            }
+        }
+
+        output.Length((ulong)producers.Added);
+        output.Length((ulong)producers.Duplicates);
+    }
+
+    /// <summary>Reads what <see cref="WriteProducers"/> wrote.</summary>
+    public static void ReadProducers(RdbInput input, StreamProducers producers)
+    {
+        long duration = (long)Math.Clamp(input.ReadLength(), 1, StreamProducers.LongestDuration);
+        long most = (long)Math.Clamp(input.ReadLength(), 1, StreamProducers.HighestMost);
+        for (ulong left = input.ReadLength(); left > 0; left--)
+        {
+            byte[] name = input.ReadString();
+            for (ulong ids = input.ReadLength(); ids > 0; ids--)
+            {
+                byte[] id = input.ReadString();
+                producers.TryLoad(ReadLengths(input), new StreamProducers.Sent(name, id));
+            }
+        }
+
+        producers.Load(duration, most, (long)input.ReadLength(), (long)input.ReadLength());
+    }
+
+    /// <summary>
+    /// Reads a stream of this type. Members of a group before <see cref="GroupVersion.Redis88"/> forget its producers.
+    /// </summary>
+    public static StreamValue Read(RdbInput input, RdbType type, int groupVersion)
+    {
+        StreamValue stream = new();
+        for (ulong left = input.ReadLength(); left > 0; left--)
+            ReadNode(input, stream);
+        _ = input.ReadLength(); // the number of entries, which the nodes have told
+        stream.LastId = ReadLengths(input);
+        stream.FindFirst();
+        stream.EntriesAdded = stream.Count;
+        if (type != RdbType.StreamListPacks)
+        {
+            _ = ReadLengths(input); // the first entry's id
+            stream.MaxDeletedId = ReadLengths(input);
+            stream.EntriesAdded = (long)input.ReadLength();
+        }
+
+        for (ulong left = input.ReadLength(); left > 0; left--)
+            ReadGroup(input, type, stream);
+        if (type >= RdbType.StreamListPacks4)
+        {
+            ReadProducers(input, groupVersion < GroupVersion.Redis88 ? new StreamProducers(new MemoryTally())
+                : stream.MakeProducers());
+            stream.DropIdleProducers();
+        }
+
+        return stream;
+    }
+
+    /// <summary>
+    /// Writes a nameless placeholder consumer for released entries, since Redis 7.0 requires every pending entry to
+    /// have an owner.
+    /// </summary>
+    private static void WriteOwner(List<StreamId> givenBack, RdbOutput output)
+    {
+        output.String(default);
+        output.Int64LittleEndian(0);
+        output.Length((ulong)givenBack.Count);
+        WriteRaw(output, givenBack);
+    }
+
+    private static void WriteRaw(RdbOutput output, List<StreamId> ids)
+    {
+        foreach (StreamId id in ids)
+            WriteRaw(output, id);
+    }
+
+    private static void WriteNode(IdTable<StreamNode> nodes, IdPlace at, RdbOutput output)
+    {
+        Span<byte> id = stackalloc byte[IdLength];
+        Encode(nodes.IdAt(at), id);
+        output.String(id);
+        output.String(nodes.ValueAt(at).Pack.Bytes);
+    }
+
+    private static void ReadNode(RdbInput input, StreamValue stream)
+    {
+        byte[] id = input.ReadString();
+        if (id.Length != IdLength)
+            throw input.Damaged("The id of a stream's node has another length than 16");
+        if (!ListPack.TryLoad(input.ReadString(), out ListPack pack) || !StreamNode.IsWhole(pack))
+            throw input.Damaged("A node of a stream is damaged");
+        if (!stream.TryLoadNode(Decode(id), pack))
+            throw input.Damaged("A stream has a node twice");
+    }
+
+    private static void ReadGroup(RdbInput input, RdbType type, StreamValue stream)
+    {
+        byte[] name = input.ReadString();
+        StreamId last = ReadLengths(input);
+        long read = type == RdbType.StreamListPacks ? stream.EntriesReadAt(last) : unchecked((long)input.ReadLength());
+        StreamGroup group = stream.AddGroup(name, last, read) ?? throw input.Damaged("A stream has a group twice");
+        for (ulong left = input.ReadLength(); left > 0; left--)
+        {
+            StreamId id = ReadRaw(input);
+            long time = input.ReadInt64LittleEndian();
+            if (!group.TryLoadPending(id, time, unchecked((long)input.ReadLength())))
+                throw input.Damaged("A group has a pending entry twice");
+        }
+
+        int owned = 0;
+        for (ulong left = input.ReadLength(); left > 0; left--)
+            owned += ReadConsumer(input, type, group);
+        for (ulong left = type >= RdbType.StreamListPacks5 ? input.ReadLength() : 0; left > 0; left--, owned++)
+        {
+            if (!group.TryLoadGivenBack(ReadRaw(input)))
+                throw input.Damaged("An entry that was given back is not pending, or a consumer has it");
+        }
+
+        if (owned != group.PendingCount)
+            throw input.Damaged("A pending entry of a group is no consumer's");
+    }
+
+    private static int ReadConsumer(RdbInput input, RdbType type, StreamGroup group)
+    {
+        byte[] name = input.ReadString();
+        long seen = input.ReadInt64LittleEndian();
+        StreamConsumer consumer = group.AddConsumer(name, seen) ?? throw input.Damaged("A group has a consumer twice");
+        consumer.ActiveTime = type >= RdbType.StreamListPacks3 ? input.ReadInt64LittleEndian() : seen;
+        for (ulong left = input.ReadLength(); left > 0; left--)
+        {
+            if (!group.TryLoadOwner(ReadRaw(input), consumer))
+            {
+                throw input.Damaged(
+                    "A consumer has a pending entry that its group does not have, or another consumer has");
+            }
+        }
+
+        return consumer.PendingCount;
+    }
+
+    private static void WriteLengths(RdbOutput output, StreamId id)
+    {
+        output.Length(id.Milliseconds);
+        output.Length(id.Sequence);
+    }
+
+    private static StreamId ReadLengths(RdbInput input)
+    {
+        ulong milliseconds = input.ReadLength();
+        return new StreamId(milliseconds, input.ReadLength());
+    }
+
+    public static void WriteRaw(RdbOutput output, StreamId id)
+    {
+        Span<byte> bytes = stackalloc byte[IdLength];
+        Encode(id, bytes);
+        output.Raw(bytes);
+    }
+
+    public static StreamId ReadRaw(RdbInput input)
+    {
+        Span<byte> bytes = stackalloc byte[IdLength];
+        input.ReadExactly(bytes);
+        return Decode(bytes);
+    }
+
+    private static void Encode(StreamId id, Span<byte> to)
+    {
+        BinaryPrimitives.WriteUInt64BigEndian(to, id.Milliseconds);
+        BinaryPrimitives.WriteUInt64BigEndian(to[8..], id.Sequence);
+    }
+
+    private static StreamId Decode(ReadOnlySpan<byte> from) =>
+        new(BinaryPrimitives.ReadUInt64BigEndian(from), BinaryPrimitives.ReadUInt64BigEndian(from[8..]));
+}

@@ -1,0 +1,182 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The options and argument positions of XREAD and XREADGROUP.</summary>
+internal readonly struct StreamReadArguments
+{
+    private const int FewEntries = 100;
+
+    public int FirstKey { get; private init; }
+
+    /// <summary>The number of keys, which equals the number of ids after them.</summary>
+    public int KeyCount { get; private init; }
+
+    public int FirstId => FirstKey + KeyCount;
+
+    /// <summary>The index of the group's name, which the consumer's follows; 0 for XREAD.</summary>
+    public int Group { get; private init; }
+
+    /// <summary>The most entries of each stream.</summary>
+    public long Most { get; private init; }
+
+    /// <summary>BLOCK: waits when there is nothing.</summary>
+    public bool Waits { get; private init; }
+
+    /// <summary>When the wait ends, by cluster time.</summary>
+    public long Deadline { get; private init; }
+
+    /// <summary>NOACK: what is delivered needs no acknowledgement.</summary>
+    public bool IsAcknowledged { get; private init; }
+
+    /// <summary>
+    /// CLAIM: also claims pending entries that have been idle for <see cref="LeastIdle"/> milliseconds.
+    /// </summary>
+    public bool Claims { get; private init; }
+
+    public long LeastIdle { get; private init; }
+
+    /// <summary>False after an error reply.</summary>
+    public static bool TryParse(CommandContext context, CommandArgs args, bool isGroup, out StreamReadArguments read)
+    {
+        read = default;
+        long count = 0, deadline = 0;
+        int group = 0;
+        bool waits = false, isAcknowledged = false, claims = false;
+        long leastIdle = 0;
+        for (int i = 1; i < args.Count; i++)
+        {
+            int left = args.Count - i - 1;
+            if (left > 0 && args.Is(i, "block"u8))
+            {
+                waits = true;
+                if (!TimeoutArgument.TryParseMilliseconds(context, args[++i], out deadline))
+                    return false;
+            }
+            else if (left > 0 && args.Is(i, "count"u8))
+            {
+                if (!context.TryInteger(args[++i], out count))
+                    return false;
+            }
+            else if (left > 0 && args.Is(i, "streams"u8))
+            {
+                if (isGroup && group == 0 && left % 2 == 0)
+                    return Refuse(context, "ERR Missing GROUP option for XREADGROUP"u8);
+                read = new StreamReadArguments
+                {
+                    FirstKey = i + 1,
+                    KeyCount = left / 2,
+                    Group = group,
+                    Most = count > 0 ? count : long.MaxValue,
+                    Waits = waits,
+                    Deadline = deadline,
+                    IsAcknowledged = isAcknowledged,
+                    Claims = claims,
+                    LeastIdle = leastIdle,
+                };
+                return left % 2 == 0 || Refuse(context, isGroup
+                    ? "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified."u8
+                    : "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified."u8);
+            }
+            else if (left > 1 && args.Is(i, "group"u8))
+            {
+                if (!isGroup)
+                {
+                    return Refuse(context,
+                        "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead."u8);
+                }
+
+                group = i + 1;
+                i += 2;
+            }
+            else if (left > 0 && context.Version >= GroupVersion.Redis88 && args.Is(i, "claim"u8))
+            {
+                if (!isGroup)
+                {
+                    return Refuse(context,
+                        "ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead."u8);
+                }
+
+                claims = true;
+                if (!context.TryInteger(args[++i], long.MinValue, long.MaxValue, out leastIdle,
+                    "ERR min-idle-time is not an integer or out of range"u8))
+                {
+                    return false;
+                }
+
+                if (leastIdle < 0)
+                    return Refuse(context, "ERR min-idle-time must be a positive integer"u8);
+            }
+            else if (args.Is(i, "noack"u8))
+            {
+                if (!isGroup)
+                {
+                    return Refuse(context,
+                        "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead."u8);
+                }
+
+                isAcknowledged = true;
+            }
+            else
+            {
+                break;
+            }
+        }
+
+        return Refuse(context, Errors.Syntax);
+    }
+
+    /// <summary>Extracts the stream keys, allowing for a group or consumer that is named STREAMS.</summary>
+    public static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
+    {
+        int first = PlaceOf(args, "streams"u8) + 1;
+        int count = first > 1 ? (args.Count - first) / 2 : 0;
+        for (int i = 0; i < count; i++)
+            keys.Add(new KeyPosition(first + i, KeyFlags.ReadOnly | KeyFlags.Access));
+        return count > 0;
+    }
+
+    /// <summary>Whether the command is called with BLOCK.</summary>
+    public static bool HasBlock(CommandArgs args) => PlaceOf(args, "block"u8) > 0;
+
+    /// <summary>Whether the command reads only a few entries of one stream, and so takes microseconds.</summary>
+    public static bool AsksForFew(CommandArgs args) =>
+        PlaceOf(args, "count"u8) is > 0 and int place && Numbers.TryParseInteger(args[place + 1], out long count)
+            && count is > 0 and <= FewEntries && args.Is(args.Count - 3, "streams"u8);
+
+    /// <summary>
+    /// Rewrites the command with each $ resolved to an id, so that a rerun returns the entries added since it blocked.
+    /// </summary>
+    public byte[] FrameToWait(CommandArgs args, ReadOnlySpan<StreamId> behind)
+    {
+        List<byte[]> words = [];
+        for (int i = 0; i < args.Count; i++)
+        {
+            words.Add(Group == 0 && i >= FirstId && args[i] is [(byte)'$']
+                ? System.Text.Encoding.ASCII.GetBytes(behind[i - FirstId].ToString())
+                : args[i].ToArray());
+        }
+
+        return FrameRewriting.Build(words, args, args.Count);
+    }
+
+    /// <summary>Returns the index of an option that has a value, or 0 if it is absent.</summary>
+    private static int PlaceOf(CommandArgs args, ReadOnlySpan<byte> option)
+    {
+        int step;
+        for (int i = 1; i + 1 < args.Count; i += step)
+        {
+            if (args.Is(i, option))
+                return i;
+            if (args.Is(i, "streams"u8))
+                break;
+            step = args.Is(i, "group"u8) ? 3 : args.Is(i, "noack"u8) ? 1 : 2;
+        }
+
+        return 0;
+    }
+
+    private static bool Refuse(CommandContext context, ReadOnlySpan<byte> error)
+    {
+        context.Reply.Error(error);
+        return false;
+    }
+}

@@ -1,0 +1,181 @@
+namespace Redis.Server.Engine;
+
+/// <summary>XREAD and XREADGROUP: read the entries after an id, optionally blocking until there are some.</summary>
+internal static class StreamReadCommands
+{
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("xread", -4, CommandFlags.ReadOnly | CommandFlags.Blocking | CommandFlags.MovableKeys, AclCategories.Stream,
+            XRead,
+            Keys.BehindRange("STREAMS", 1, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
+        {
+            Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
+            QuickIf = StreamReadArguments.AsksForFew, ParsesKeys = StreamReadArguments.ParseKeys,
+        },
+        new("xreadgroup", -7, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.MovableKeys,
+            AclCategories.Stream, XReadGroup,
+            Keys.BehindRange("STREAMS", 4, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
+        {
+            Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
+            QuickIf = StreamReadArguments.AsksForFew, ParsesKeys = StreamReadArguments.ParseKeys,
+        },
+    ];
+
+    private static void XRead(CommandContext context, CommandArgs args)
+    {
+        if (!StreamReadArguments.TryParse(context, args, isGroup: false, out StreamReadArguments read))
+            return;
+        Span<StreamId> behind = read.KeyCount <= 16 ? stackalloc StreamId[16] : new StreamId[read.KeyCount];
+        for (int i = 0; i < read.KeyCount; i++)
+        {
+            if (!context.TryRead(args[read.FirstKey + i], out StreamValue? stream)
+                || !TryBehind(context, args[read.FirstId + i], stream, out behind[i]))
+            {
+                return;
+            }
+        }
+
+        RespWriter reply = context.Reply;
+        int place = reply.BeginDeferred();
+        int count = 0;
+        for (int i = 0; i < read.KeyCount; i++)
+        {
+            context.TryRead(args[read.FirstKey + i], out StreamValue? stream);
+            if (stream is null || behind[i] >= stream.LastId)
+                continue;
+            behind[i].TryNext(out StreamId first);
+            StreamCursor at = stream.Range(first, StreamId.Max);
+            if (!at.MoveNext())
+                continue;
+            BeginKey(reply, args[read.FirstKey + i]);
+            reply.EntriesFrom(ref at, read.Most);
+            count++;
+        }
+
+        if (count > 0)
+            EndKeys(reply, place, count);
+        else
+            Wait(context, args, read, behind);
+    }
+
+    /// <summary>Resolves the id after which XREAD starts. Returns false after replying with an error.</summary>
+    private static bool TryBehind(CommandContext context, ReadOnlySpan<byte> text, StreamValue? stream,
+        out StreamId behind)
+    {
+        behind = stream?.LastId ?? StreamId.Min;
+        switch (text)
+        {
+            case [(byte)'$']:
+                return true;
+            case [(byte)'+']:
+                if (stream is not null)
+                {
+                    StreamCursor last = stream.ReverseRange(StreamId.Min, StreamId.Max);
+                    behind = last.MoveNext() ? last.Id : behind; // the last one that was not deleted
+                }
+
+                _ = behind.TryPrevious(out StreamId previous);
+                behind = behind == StreamId.Min ? behind : previous;
+                return true;
+            case [(byte)'>']:
+                context.Reply.Error(
+                    "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option."u8);
+                return false;
+            default:
+                return StreamArguments.TryId(context, text, out behind);
+        }
+    }
+
+    private static void XReadGroup(CommandContext context, CommandArgs args)
+    {
+        if (!StreamReadArguments.TryParse(context, args, isGroup: true, out StreamReadArguments read))
+            return;
+        StreamValue? stream = null;
+        StreamGroup? group = null;
+        for (int i = 0; i < read.KeyCount; i++)
+        {
+            ReadOnlySpan<byte> key = args[read.FirstKey + i];
+            if (!context.TryWrite(key, out stream))
+                return;
+            context.Keyspace.Answered(key, isFound: stream is not null);
+            group = stream?.FindGroup(args[read.Group]);
+            if (group is null)
+            {
+                context.Reply.NoGroup(key, args[read.Group], " in XREADGROUP with GROUP option"u8);
+                return;
+            }
+
+            if (!TryHistory(context, args[read.FirstId + i], out _, out _))
+                return;
+        }
+
+        int place = context.Reply.BeginDeferred();
+        int count = 0;
+        for (int i = 0; i < read.KeyCount; i++)
+        {
+            ReadOnlySpan<byte> key = args[read.FirstKey + i];
+            if (read.KeyCount > 1)
+            {
+                context.TryWrite(key, out stream);
+                group = stream!.FindGroup(args[read.Group]);
+            }
+
+            TryHistory(context, args[read.FirstId + i], out StreamId behind, out bool isHistory);
+            StreamConsumer consumer = StreamDelivery.Consumer(context, key, group!, args[read.Group + 1]);
+            if (isHistory)
+                StreamDelivery.Repeat(context, key, stream!, group!, consumer, behind, read.Most);
+            else if (!StreamDelivery.TryDeliver(context, key, stream!, group!, consumer, read))
+                continue;
+            count++;
+        }
+
+        if (count > 0)
+            EndKeys(context.Reply, place, count);
+        else
+            Wait(context, args, read, []);
+    }
+
+    /// <summary>
+    /// Parses XREADGROUP's id: ">" for new entries, or an id to read the consumer's history after. Returns false after
+    /// replying with an error.
+    /// </summary>
+    private static bool TryHistory(CommandContext context, ReadOnlySpan<byte> text, out StreamId behind,
+        out bool isHistory)
+    {
+        behind = default;
+        isHistory = text is not [(byte)'>'];
+        if (!isHistory)
+            return true;
+        if (text is not ([(byte)'$'] or [(byte)'+']))
+            return StreamArguments.TryId(context, text, out behind);
+        context.Reply.Error([
+            .. "ERR The "u8, .. text,
+            .. " ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by "u8,
+            .. "specifying a proper ID, or use the > ID to get new messages. The "u8, .. text,
+            .. " ID would just return an empty result set."u8]);
+        return false;
+    }
+
+    /// <summary>Starts the reply for one key. The caller writes its entries.</summary>
+    public static void BeginKey(RespWriter reply, ReadOnlySpan<byte> key)
+    {
+        if (reply.Version != 3)
+            reply.ArrayHeader(2);
+        reply.BulkString(key);
+    }
+
+    private static void EndKeys(RespWriter reply, int place, int count) =>
+        reply.EndDeferred(place, reply.Version == 3 ? '%' : '*', count);
+
+    /// <summary>Blocks the command with its ids resolved, or replies with null if it must not block.</summary>
+    private static void Wait(CommandContext context, CommandArgs args, in StreamReadArguments read,
+        ReadOnlySpan<StreamId> behind)
+    {
+        if (!read.Waits
+            || !context.Waiting.TryWait(args, read.FirstKey, read.KeyCount, RedisType.Stream, read.Deadline,
+                frame: read.FrameToWait(args, behind)))
+        {
+            context.Reply.NullArray();
+        }
+    }
+}

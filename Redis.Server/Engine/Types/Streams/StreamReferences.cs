@@ -1,0 +1,71 @@
+namespace Redis.Server.Engine;
+
+/// <summary>How deleting an entry affects the groups in which it is pending.</summary>
+internal enum StreamReferences
+{
+    /// <summary>KEEPREF: it stays pending.</summary>
+    Keep,
+
+    /// <summary>DELREF: it is pending no longer.</summary>
+    Delete,
+
+    /// <summary>ACKED: only entries that all groups have read and acknowledged are deleted.</summary>
+    Acknowledged,
+}
+
+/// <summary>
+/// Deletes entries according to a <see cref="StreamReferences"/> policy, and records the effects for Redis replicas.
+/// </summary>
+internal static class StreamDeletion
+{
+    /// <summary>KEEPREF, DELREF or ACKED. False for another word.</summary>
+    public static bool TryParse(CommandArgs args, int index, out StreamReferences references)
+    {
+        references = args.Is(index, "delref"u8) ? StreamReferences.Delete
+            : args.Is(index, "acked"u8) ? StreamReferences.Acknowledged
+            : StreamReferences.Keep;
+        return references != StreamReferences.Keep || args.Is(index, "keepref"u8);
+    }
+
+    /// <summary>Trims the oldest entries and returns their number.</summary>
+    public static long Trim(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, in StreamTrim rule)
+    {
+        if (rule.References == StreamReferences.Keep)
+            return stream.Trim(rule);
+        List<StreamId> removed = [];
+        long count = stream.Trim(rule, removed);
+        foreach (StreamId id in removed)
+        {
+            if (rule.References == StreamReferences.Delete)
+                Forget(context, key, stream, id);
+            else
+                context.Effects?.Removed(id);
+        }
+
+        return count;
+    }
+
+    /// <summary>Deletes an entry if it exists. Returns false if the policy forbids it.</summary>
+    public static bool TryDelete(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamId id,
+        StreamReferences references, out bool isDeleted)
+    {
+        isDeleted = false;
+        if (references == StreamReferences.Acknowledged && !stream.IsAcknowledged(id))
+            return false;
+        if (references == StreamReferences.Delete)
+            Forget(context, key, stream, id);
+        isDeleted = stream.Delete(id);
+        if (isDeleted)
+            context.Effects?.Removed(id);
+        return true;
+    }
+
+    private static void Forget(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamId id)
+    {
+        foreach (StreamGroup group in stream.Groups)
+        {
+            if (group.Acknowledge(id))
+                context.Effects?.Dropped(key, group, id);
+        }
+    }
+}

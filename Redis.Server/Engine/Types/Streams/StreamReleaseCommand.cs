@@ -1,0 +1,140 @@
+namespace Redis.Server.Engine;
+
+/// <summary>XNACK of Redis 8.8: releases pending entries so that other consumers can claim them at once.</summary>
+internal static class StreamReleaseCommand
+{
+    private enum Reason
+    {
+        /// <summary>SILENT: the last delivery is not counted.</summary>
+        Silent,
+
+        /// <summary>FAIL: the delivery counts.</summary>
+        Fail,
+
+        /// <summary>FATAL: the delivery count is set to its maximum.</summary>
+        Fatal,
+    }
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("xnack", -7, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XNack,
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Redis88 },
+    ];
+
+    private static void XNack(CommandContext context, CommandArgs args)
+    {
+        if (!StreamGroupCommands.TryFindGroup(context, args, out StreamValue? stream, out StreamGroup? group))
+            return;
+        if (group is null)
+        {
+            context.Reply.NoGroup(args[1], args[2]);
+            return;
+        }
+
+        if (!TryParse(context, args, out Options options))
+            return;
+        Span<StreamId> ids = options.Count <= 16 ? stackalloc StreamId[16] : new StreamId[options.Count];
+        ids = ids[..options.Count];
+        if (!StreamArguments.TryIds(context, args, options.First, ids))
+            return;
+
+        int released = 0;
+        foreach (StreamId id in ids)
+        {
+            bool isPending = group.TryFindPending(id, out PendingEntry pending);
+            if (!isPending && !(options.AddsPending && stream!.Contains(id)))
+                continue;
+            context.Effects?.GivenBack(args[1], group, id, pending.ConsumerName, options.CountAfter(pending));
+            group.GiveBack(id, options.CountAfter(pending));
+            released++;
+        }
+
+        context.Reply.Integer(released);
+        if (released > 0)
+            context.Databases.Blocked.EntryAged(context.Keyspace.Number, args[1]);
+    }
+
+    private static bool TryParse(CommandContext context, CommandArgs args, out Options options)
+    {
+        options = new Options
+        {
+            Reason = args.Is(3, "silent"u8) ? Reason.Silent : args.Is(3, "fail"u8) ? Reason.Fail : Reason.Fatal,
+        };
+        if (options.Reason == Reason.Fatal && !args.Is(3, "fatal"u8))
+        {
+            context.Reply.Error("ERR mode must be SILENT, FAIL, or FATAL"u8);
+            return false;
+        }
+
+        for (int i = 4; i < args.Count; i++)
+        {
+            bool hasOperand = i + 1 < args.Count;
+            if (args.Is(i, "force"u8))
+            {
+                options.AddsPending = true;
+            }
+            else if (hasOperand && args.Is(i, "retrycount"u8))
+            {
+                if (!context.TryInteger(args[++i], out long count))
+                    return false;
+                if (count < 0)
+                {
+                    context.Reply.Error("ERR Invalid RETRYCOUNT value, must be >= 0"u8);
+                    return false;
+                }
+
+                options.Deliveries = count;
+            }
+            else if (hasOperand && options.Count == 0 && args.Is(i, "ids"u8))
+            {
+                if (!TryIds(context, args, i, ref options))
+                    return false;
+                i = options.First + options.Count - 1;
+            }
+            else
+            {
+                context.Reply.Error("ERR Unrecognized XNACK option '"u8, args[i], "'"u8);
+                return false;
+            }
+        }
+
+        if (options.Count == 0)
+            context.Reply.Error("ERR syntax error, expected IDS keyword"u8);
+        return options.Count > 0;
+    }
+
+    private static bool TryIds(CommandContext context, CommandArgs args, int at, ref Options options)
+    {
+        if (!context.TryInteger(args[at + 1], 1, int.MaxValue, out long count,
+            "ERR numids must be a positive integer"u8))
+        {
+            return false;
+        }
+
+        if (count > args.Count - at - 2)
+        {
+            context.Reply.Error("ERR number of IDs doesn't match numids"u8);
+            return false;
+        }
+
+        (options.First, options.Count) = (at + 2, (int)count);
+        return true;
+    }
+
+    private struct Options
+    {
+        public Reason Reason;
+        public int First;
+        public int Count;
+        public bool AddsPending;
+        public long? Deliveries;
+
+        /// <summary>Returns an entry's delivery count after its release.</summary>
+        public readonly long CountAfter(in PendingEntry pending) => Deliveries ?? Reason switch
+        {
+            Reason.Silent => Math.Max(0, pending.DeliveryCount - 1),
+            Reason.Fail => pending.DeliveryCount,
+            _ => long.MaxValue,
+        };
+    }
+}

@@ -1,0 +1,64 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Replies with ids and entries of streams.</summary>
+internal static class StreamReplies
+{
+    public static void StreamId(this RespWriter reply, StreamId id)
+    {
+        Span<byte> text = stackalloc byte[Engine.StreamId.MaxLength];
+        reply.BulkString(text[..id.Format(text)]);
+    }
+
+    /// <summary>The entry that the cursor is at: its id, and an array of its fields and values.</summary>
+    public static void Entry(this RespWriter reply, ref StreamCursor at)
+    {
+        if (reply.IsMuted)
+            return;
+        reply.ArrayHeader(2);
+        reply.EntryParts(ref at);
+    }
+
+    /// <summary>Writes an entry's id and fields without the enclosing array.</summary>
+    public static void EntryParts(this RespWriter reply, ref StreamCursor at)
+    {
+        reply.StreamId(at.Id);
+        reply.ArrayHeader(at.FieldCount * 2);
+        while (at.MoveNextField())
+        {
+            reply.BulkString(at.Field);
+            reply.BulkString(at.Value);
+        }
+    }
+
+    /// <summary>Writes an array of the cursor's next entries, at most <paramref name="most"/>.</summary>
+    public static void Entries(this RespWriter reply, StreamCursor at, long most)
+    {
+        if (at.MoveNext())
+            reply.EntriesFrom(ref at, most);
+        else
+            reply.EmptyArray();
+    }
+
+    /// <summary>As <see cref="Entries"/>, beginning with the entry that the cursor is at.</summary>
+    public static void EntriesFrom(this RespWriter reply, ref StreamCursor at, long most)
+    {
+        int place = reply.BeginDeferred();
+        int count = 0;
+        do
+        {
+            reply.Entry(ref at);
+            count++;
+        }
+        while (count < most && at.MoveNext());
+        reply.EndDeferred(place, '*', count);
+    }
+
+    /// <summary>The error of commands that need a key with a group.</summary>
+    public static void NoGroup(this RespWriter reply, ReadOnlySpan<byte> key, ReadOnlySpan<byte> group,
+        ReadOnlySpan<byte> where = default) =>
+        reply.Error([.. "NOGROUP No such key '"u8, .. key, .. "' or consumer group '"u8, .. group, .. "'"u8, .. where]);
+
+    /// <summary>The error of commands that found the key, but not the group.</summary>
+    public static void NoGroupFor(this RespWriter reply, ReadOnlySpan<byte> key, ReadOnlySpan<byte> group) =>
+        reply.Error([.. "NOGROUP No such consumer group '"u8, .. group, .. "' for key name '"u8, .. key, .. "'"u8]);
+}

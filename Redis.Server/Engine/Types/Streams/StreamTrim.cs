@@ -1,0 +1,26 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The MAXLEN or MINID rule of XTRIM and XADD.</summary>
+internal readonly record struct StreamTrim
+{
+    /// <summary>The number of entries to keep, or -1 to trim by <see cref="MinId"/>.</summary>
+    public long MaxLength { get; private init; }
+
+    /// <summary>The lowest id to keep.</summary>
+    public StreamId MinId { get; private init; }
+
+    /// <summary>Whether only whole nodes are removed (~).</summary>
+    public bool IsApproximate { get; private init; }
+
+    /// <summary>The most entries to remove, or 0 for no limit.</summary>
+    public long Limit { get; private init; }
+
+    /// <summary>How trimming treats the groups' pending references.</summary>
+    public StreamReferences References { get; init; }
+
+    public static StreamTrim ByLength(long maxLength, bool isApproximate = false, long limit = 0) =>
+        new() { MaxLength = maxLength, IsApproximate = isApproximate, Limit = limit };
+
+    public static StreamTrim ById(StreamId minId, bool isApproximate = false, long limit = 0) =>
+        new() { MaxLength = -1, MinId = minId, IsApproximate = isApproximate, Limit = limit };
+}

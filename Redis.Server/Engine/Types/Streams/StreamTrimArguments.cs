@@ -1,0 +1,117 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The options that XADD and XTRIM share: MAXLEN, MINID, LIMIT, KEEPREF, DELREF and ACKED.</summary>
+internal struct StreamTrimArguments
+{
+    private const long MaxDefaultLimit = 1_000_000;
+
+    private long _length;
+    private StreamId _minId;
+    private bool _isById;
+    private bool _isApproximate;
+    private long _limit;
+    private bool _hasLimit;
+    private StreamReferences _references;
+    private bool _hasReferences;
+
+    /// <summary>Whether there is MAXLEN or MINID.</summary>
+    public bool IsGiven { get; private set; }
+
+    /// <summary>
+    /// Parses the option at <paramref name="index"/> and advances past it. Returns false for any other argument, or
+    /// after replying with an error (<paramref name="isRefused"/>).
+    /// </summary>
+    public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool isRefused)
+    {
+        isRefused = false;
+        if (!_hasReferences && context.Version >= GroupVersion.Redis88
+            && StreamDeletion.TryParse(args, index, out _references))
+        {
+            index++;
+            return _hasReferences = true;
+        }
+
+        if (index + 1 == args.Count)
+            return false;
+        bool isLength = args.Is(index, "maxlen"u8);
+        if (isLength || args.Is(index, "minid"u8))
+            isRefused = !TryReadRule(context, args, ref index, isLength);
+        else if (args.Is(index, "limit"u8))
+            isRefused = !TryReadLimit(context, args, ref index);
+        else
+            return false;
+        return !isRefused;
+    }
+
+    /// <summary>
+    /// Validates the options and combines them into a rule. Returns false after replying with an error.
+    /// </summary>
+    public readonly bool TryFinish(CommandContext context, out StreamTrim rule, bool isNeeded = false)
+    {
+        rule = default;
+        if (!IsGiven && (isNeeded || _limit > 0))
+        {
+            context.Reply.Error(_limit > 0
+                ? "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"u8
+                : "ERR syntax error, XTRIM must be called with a trimming strategy"u8);
+            return false;
+        }
+
+        // A Redis master propagates an exact trim ("=") whose threshold already reflects the limit.
+        bool isDone = context.IsFromSource && !_isApproximate;
+        if (_hasLimit && !_isApproximate && !isDone)
+        {
+            context.Reply.Error("ERR syntax error, LIMIT cannot be used without the special ~ option"u8);
+            return false;
+        }
+
+        long limit = isDone ? 0 : _hasLimit || !_isApproximate ? _limit : DefaultLimit(context.Options);
+        rule = (_isById ? StreamTrim.ById(_minId, _isApproximate, limit)
+            : StreamTrim.ByLength(_length, _isApproximate, limit)) with
+        { References = _references };
+        return true;
+    }
+
+    /// <summary>The default limit is a hundred nodes, which keeps one trim short.</summary>
+    private static long DefaultLimit(DataOptions options) =>
+        options.StreamNodeMaxEntries <= 0
+            ? 10_000 : Math.Min(options.StreamNodeMaxEntries, MaxDefaultLimit / 100) * 100;
+
+    private bool TryReadRule(CommandContext context, CommandArgs args, ref int index, bool isLength)
+    {
+        if (IsGiven)
+        {
+            context.Reply.Error("ERR syntax error, MAXLEN and MINID options at the same time are not compatible"u8);
+            return false;
+        }
+
+        index++;
+        if (index + 1 < args.Count && args[index] is [(byte)'~'] or [(byte)'='])
+            _isApproximate = args[index++] is [(byte)'~'];
+        IsGiven = true;
+        _isById = !isLength;
+        if (!isLength)
+            return StreamArguments.TryId(context, args[index++], out _minId);
+        if (!context.TryInteger(args[index++], out _length))
+            return false;
+        if (_length >= 0)
+            return true;
+        context.Reply.Error("ERR The MAXLEN argument must be >= 0."u8);
+        return false;
+    }
+
+    private bool TryReadLimit(CommandContext context, CommandArgs args, ref int index)
+    {
+        if (!context.TryInteger(args[index + 1], out _limit))
+            return false;
+        if (_limit < 0)
+        {
+            context.Reply.Error("ERR The LIMIT argument must be >= 0."u8);
+            return false;
+        }
+
+        _hasLimit = true;
+        index += 2;
+        return true;
+    }
+}

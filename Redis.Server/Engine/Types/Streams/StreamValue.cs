@@ -1,0 +1,448 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A stream: entries in the order of their ids, packed into nodes as Redis packs them, so that a DUMP of the same
+/// history is the same bytes; and groups of consumers. Unlike other collections it stays when it becomes empty.
+/// </summary>
+internal sealed class StreamValue : RedisObject
+{
+    /// <summary>The maximum total size of an entry's fields and values.</summary>
+    public const long MaxEntryBytes = 1 << 30;
+
+    private const int OwnBytes = 200;
+
+    private readonly MemoryTally _tally = new();
+    private readonly IdTable<StreamNode> _nodes;
+    private readonly NodeBlocks _blocks;
+    private readonly NameTable<StreamGroup> _groups;
+    private int _count;
+    private long _nodeBytes;
+    private long _removals;
+
+    public StreamValue()
+    {
+        _nodes = new IdTable<StreamNode>(_tally);
+        _blocks = new NodeBlocks(_nodes);
+        _groups = new NameTable<StreamGroup>();
+    }
+
+    private StreamValue(StreamValue other)
+    {
+        other._blocks.Share();
+        _nodes = other._nodes.Share(_tally);
+        _blocks = new NodeBlocks(_nodes);
+        _groups = new NameTable<StreamGroup>(other._groups.Select(group => group.Share(_tally)));
+        _count = other._count;
+        _nodeBytes = other._nodeBytes;
+        Producers = other.Producers?.Share(_tally);
+        (FirstId, LastId, MaxDeletedId, EntriesAdded) =
+            (other.FirstId, other.LastId, other.MaxDeletedId, other.EntriesAdded);
+    }
+
+    public override RedisType Type => RedisType.Stream;
+
+    public override ValueForms Forms => StreamForms.Instance;
+
+    public override string Encoding => "stream";
+
+    public override int Count => _count;
+
+    public override long MemoryBytes => OwnBytes + _nodeBytes + _tally.Bytes;
+
+    /// <summary>The id of the first entry; 0-0 when there is none.</summary>
+    public StreamId FirstId { get; private set; }
+
+    /// <summary>The highest id so far: the next entry's is higher.</summary>
+    public StreamId LastId { get; set; }
+
+    /// <summary>The highest id of a deleted entry; trimming does not count.</summary>
+    public StreamId MaxDeletedId { get; set; }
+
+    /// <summary>How many entries were ever added.</summary>
+    public long EntriesAdded { get; set; }
+
+    /// <summary>The state of idempotent producers, or null if there is none.</summary>
+    public StreamProducers? Producers { get; private set; }
+
+    /// <summary>Nodes in which the entries are packed.</summary>
+    public int NodeCount => _nodes.Count;
+
+    /// <summary>The consumer groups, sorted by name.</summary>
+    public IReadOnlyList<StreamGroup> Groups => _groups;
+
+    /// <summary>The nodes, for RDB files.</summary>
+    public IdTable<StreamNode> Nodes => _nodes;
+
+    /// <summary>Adds an entry. Its id has to be higher than <see cref="LastId"/>.</summary>
+    /// <param name="id">The new entry's id.</param>
+    /// <param name="pairs">Alternating fields and values, at most <see cref="MaxEntryBytes"/> in total.</param>
+    /// <param name="options">The node size limits.</param>
+    public void Append(StreamId id, CommandArgs pairs, DataOptions options)
+    {
+        if (_nodes.Count == 0 || _nodes.ValueAt(_nodes.Last).IsFull(pairs.TotalLength, options))
+            BeginNode(id, pairs);
+        IdPlace last = _nodes.Last;
+        StreamId master = _nodes.IdAt(last);
+        ref StreamNode node = ref Change(last);
+        node.Append(unchecked((long)(id.Milliseconds - master.Milliseconds)),
+            unchecked((long)(id.Sequence - master.Sequence)), pairs);
+        _nodeBytes += node.MemoryBytes;
+        if (++_count == 1)
+            FirstId = id;
+        LastId = id;
+        EntriesAdded++;
+    }
+
+    /// <summary>Returns <see cref="Producers"/>, creating it if needed.</summary>
+    public StreamProducers MakeProducers() => Producers ??= new StreamProducers(_tally);
+
+    /// <summary>An empty stream with the configured limits for producers.</summary>
+    public static StreamValue Create(DataOptions options)
+    {
+        StreamValue stream = new();
+        if (options.StreamIdmp != (StreamProducers.DefaultDuration, StreamProducers.DefaultMost))
+            stream.MakeProducers().Configure(options.StreamIdmp.Duration, options.StreamIdmp.MaxSize);
+        return stream;
+    }
+
+    /// <summary>Discards the producer state if it holds only defaults.</summary>
+    public void DropIdleProducers() => Producers = Producers is { IsIdle: true } ? null : Producers;
+
+    /// <summary>Deletes an entry; false when there is none.</summary>
+    public bool Delete(StreamId id)
+    {
+        if (!Remove(id))
+            return false;
+        if (id > MaxDeletedId)
+            MaxDeletedId = id;
+        return true;
+    }
+
+    /// <summary>Whether all groups have read and acknowledged an entry.</summary>
+    public bool IsAcknowledged(StreamId id)
+    {
+        foreach (StreamGroup group in _groups)
+        {
+            if (id > group.LastDeliveredId || group.TryFindPending(id, out _))
+                return false;
+        }
+
+        return true;
+    }
+
+    private bool Remove(StreamId id)
+    {
+        StreamCursor at = Range(id, id);
+        if (!at.MoveNext())
+            return false;
+        if (_nodes.ValueAt(at.Node).Entries == 1)
+            RemoveNode(at.Node);
+        else
+            DeleteWithin(at.Node, at.Position);
+        _count--;
+        if (id == FirstId)
+            FindFirst();
+        return true;
+    }
+
+    /// <summary>Trims the oldest entries, adds their ids to the optional list, and returns their number.</summary>
+    public long Trim(in StreamTrim rule, List<StreamId>? removed = null)
+    {
+        int before = _count;
+        if (rule.References == StreamReferences.Acknowledged)
+            TrimAcknowledged(rule, removed!);
+        else
+            TrimAll(rule, removed);
+        if (_count < before)
+            FindFirst();
+        return before - _count;
+    }
+
+    public bool Contains(StreamId id) => Range(id, id).MoveNext();
+
+    /// <summary>The entries between two ids, both included.</summary>
+    public StreamCursor Range(StreamId from, StreamId to) => new(_nodes, from, to, isReverse: false);
+
+    /// <summary>The entries that are new to a group.</summary>
+    public StreamCursor NewTo(StreamGroup group)
+    {
+        StreamMark reached = group.Reached;
+        if (!group.LastDeliveredId.TryNext(out StreamId first))
+            return Range(StreamId.Max, StreamId.Min);
+        return reached.Id == group.LastDeliveredId && reached.Removals == _removals
+            && _nodes.IsAt(reached.Place, reached.Node)
+            ? new StreamCursor(_nodes, first, reached) : Range(first, StreamId.Max);
+    }
+
+    /// <summary>Skips the fields of a cursor's current entry and returns a mark for it.</summary>
+    public StreamMark Mark(ref StreamCursor at) => at.Mark(_removals);
+
+    /// <summary>The entries between two ids, inclusive, newest first.</summary>
+    public StreamCursor ReverseRange(StreamId from, StreamId to) => new(_nodes, from, to, isReverse: true);
+
+    public StreamGroup? FindGroup(ReadOnlySpan<byte> name) => _groups.Find(name);
+
+    /// <summary>A new group; null when there is one of this name.</summary>
+    public StreamGroup? AddGroup(ReadOnlySpan<byte> name, StreamId lastDelivered, long entriesRead)
+    {
+        if (_groups.Find(name) is not null)
+            return null;
+        StreamGroup added = new(name, _tally) { LastDeliveredId = lastDelivered, EntriesRead = entriesRead };
+        _groups.TryAdd(added);
+        return added;
+    }
+
+    public bool RemoveGroup(ReadOnlySpan<byte> name)
+    {
+        StreamGroup? removed = _groups.Remove(name);
+        removed?.Release();
+        return removed is not null;
+    }
+
+    /// <summary>
+    /// Whether an entry at or after <paramref name="id"/> may have been deleted from the middle of the stream, which
+    /// makes read counts unreliable.
+    /// </summary>
+    public bool HasDeletedFrom(StreamId id) => _count > 0 && FirstId <= MaxDeletedId && id <= MaxDeletedId;
+
+    /// <summary>
+    /// How many entries were added up to this id, as far as that can be told without counting; otherwise -1.
+    /// </summary>
+    public long EntriesReadAt(StreamId id)
+    {
+        if (EntriesAdded == 0)
+            return 0;
+        if (id == LastId || (_count == 0 && id < LastId))
+            return EntriesAdded;
+        bool isWhole = MaxDeletedId == StreamId.Min || MaxDeletedId < FirstId;
+        return id > LastId || !isWhole || id > FirstId ? StreamGroup.UnknownCount
+            : id == FirstId ? EntriesAdded - _count + 1
+            : EntriesAdded - _count;
+    }
+
+    /// <summary>
+    /// How many entries the group has still to read, as far as that can be told without counting; otherwise -1.
+    /// </summary>
+    public long LagOf(StreamGroup group, int groupVersion = GroupVersion.Newest)
+    {
+        if (EntriesAdded == 0 || _count == 0)
+            return 0;
+        if (group.LastDeliveredId < FirstId && MaxDeletedId < FirstId)
+            return _count;
+        long read = group.EntriesRead != StreamGroup.UnknownCount && !HasDeletedFrom(group.LastDeliveredId)
+            ? group.EntriesRead
+            : EntriesReadAt(group.LastDeliveredId);
+        // XSETID can lower the count of added entries below what the group has read.
+        if (read > EntriesAdded && groupVersion >= GroupVersion.Redis88Details)
+            return group.LastDeliveredId >= LastId ? 0 : StreamGroup.UnknownCount;
+        return read == StreamGroup.UnknownCount ? StreamGroup.UnknownCount : EntriesAdded - read;
+    }
+
+    /// <summary>Adds a node as an RDB file has it; false when its id is there.</summary>
+    public bool TryLoadNode(StreamId id, ListPack pack)
+    {
+        StreamNode node = new(pack, _nodes.Edition);
+        _nodeBytes += node.MemoryBytes;
+        _count += node.Entries;
+        return _nodes.TryAdd(id, node);
+    }
+
+    /// <summary>Recomputes <see cref="FirstId"/>.</summary>
+    public void FindFirst()
+    {
+        StreamCursor first = Range(StreamId.Min, StreamId.Max);
+        FirstId = first.MoveNext() ? first.Id : StreamId.Min;
+    }
+
+    public override RedisObject Clone() => new StreamValue(this);
+
+    public override RedisObject Freeze() => new StreamValue(this);
+
+    public override void AddTo(ref Digest digest)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        for (StreamCursor at = Range(StreamId.Min, StreamId.Max); at.MoveNext();)
+        {
+            Add(ref digest, at.Id);
+            digest.Add(at.FieldCount);
+            while (at.MoveNextField())
+            {
+                digest.Add(at.Field.AsText(scratch));
+                digest.Add(at.Value.AsText(scratch));
+            }
+        }
+
+        Add(ref digest, LastId);
+        Add(ref digest, MaxDeletedId);
+        digest.Add(EntriesAdded);
+        foreach (StreamGroup group in _groups)
+            Add(ref digest, group);
+        if (Producers is not null)
+            Add(ref digest, Producers);
+    }
+
+    private static void Add(ref Digest digest, StreamProducers producers)
+    {
+        digest.Add(producers.Duration);
+        digest.Add(producers.Most);
+        digest.Add(producers.Added);
+        digest.Add(producers.Duplicates);
+        for (IdPlace at = producers.All.First; !producers.All.IsNone(at); at = producers.All.Next(at))
+        {
+            Add(ref digest, producers.All.IdAt(at));
+            digest.Add(producers.All.ValueAt(at).Producer);
+            digest.Add(producers.All.ValueAt(at).Id);
+        }
+    }
+
+    private static void Add(ref Digest digest, StreamGroup group)
+    {
+        digest.Add(group.Name);
+        Add(ref digest, group.LastDeliveredId);
+        digest.Add(group.EntriesRead);
+        foreach (StreamConsumer consumer in group.Consumers)
+        {
+            digest.Add(consumer.Name);
+            digest.Add(consumer.SeenTime);
+            digest.Add(consumer.ActiveTime);
+        }
+
+        for (StreamGroup.PendingCursor at = group.Pending(StreamId.Min, StreamId.Max); at.MoveNext();)
+        {
+            Add(ref digest, at.Current.Id);
+            digest.Add(at.Current.ConsumerName);
+            digest.Add(at.Current.DeliveryTime);
+            digest.Add(at.Current.DeliveryCount);
+        }
+    }
+
+    private static void Add(ref Digest digest, StreamId id)
+    {
+        digest.Add(unchecked((long)id.Milliseconds));
+        digest.Add(unchecked((long)id.Sequence));
+    }
+
+    /// <summary>Returns a node for modification and subtracts its memory, which the caller must add back.</summary>
+    private ref StreamNode Change(IdPlace place)
+    {
+        ref StreamNode node = ref _nodes.ForChange(place);
+        _nodeBytes -= node.MemoryBytes;
+        node.Own(_nodes.Edition);
+        return ref node;
+    }
+
+    private void BeginNode(StreamId id, CommandArgs pairs)
+    {
+        ListPack pack = ListPack.Create();
+        if (_nodes.Count > 0)
+        {
+            ref StreamNode full = ref Change(_nodes.Last);
+            _blocks.Close(ref full);
+            _nodeBytes += full.MemoryBytes;
+            pack = _blocks.Begin(pairs.TotalLength, _nodeBytes);
+        }
+
+        StreamNode begun = StreamNode.Begin(pairs, _nodes.Edition, pack);
+        _nodeBytes += begun.MemoryBytes;
+        _nodes.TryAdd(id, begun);
+    }
+
+    private void RemoveNode(IdPlace place)
+    {
+        StreamId id = _nodes.IdAt(place);
+        StreamNode gone = _nodes.ValueAt(place);
+        _nodeBytes -= gone.MemoryBytes;
+        _nodes.RemoveAt(place);
+        _nodeBytes += _blocks.Remove(id, gone, _nodeBytes);
+        _removals++;
+    }
+
+    /// <summary>The id of a node's last entry, deleted or not, which Redis also uses to trim by MINID.</summary>
+    private StreamId LastIdOf(IdPlace place) => _nodes.ValueAt(place).LastIdFrom(_nodes.IdAt(place));
+
+    private void DeleteWithin(IdPlace place, int position)
+    {
+        ref StreamNode node = ref Change(place);
+        node.Mark(position);
+        node.CountDeleted(1);
+        _nodeBytes += node.MemoryBytes;
+    }
+
+    private void TrimAll(in StreamTrim rule, List<StreamId>? removed)
+    {
+        int before = _count;
+        while (_nodes.Count > 0 && (rule.MaxLength < 0 || _count > rule.MaxLength))
+        {
+            int entries = _nodes.ValueAt(_nodes.First).Entries;
+            if (rule.Limit > 0 && before - _count + entries > rule.Limit)
+                break;
+            if (MayGo(_nodes.First, entries, rule))
+            {
+                for (StreamCursor at = Range(StreamId.Min, StreamId.Max); removed is not null && at.MoveNext()
+                    && at.Node == _nodes.First;)
+                {
+                    removed.Add(at.Id);
+                }
+
+                RemoveNode(_nodes.First);
+                _count -= entries;
+                continue;
+            }
+
+            // With a reference policy other than KEEPREF, Redis trims entry by entry even with ~.
+            if (!rule.IsApproximate || rule.References != StreamReferences.Keep)
+                TrimWithin(rule, removed);
+            break;
+        }
+    }
+
+    /// <summary>Whether the rule allows removing a whole node with this many entries.</summary>
+    private bool MayGo(IdPlace node, int entries, in StreamTrim rule) =>
+        rule.MaxLength >= 0 ? _count - entries >= rule.MaxLength : LastIdOf(node) < rule.MinId;
+
+    /// <summary>Trims with ACKED, skipping the entries that a group still needs.</summary>
+    private void TrimAcknowledged(in StreamTrim rule, List<StreamId> removed)
+    {
+        StreamId next = StreamId.Min;
+        for (IdPlace node = _nodes.First; !_nodes.IsNone(node); node = _nodes.Seek(next))
+        {
+            StreamId id = _nodes.IdAt(node);
+            int entries = _nodes.ValueAt(node).Entries;
+            if (rule.Limit > 0 && removed.Count + entries > rule.Limit)
+                break;
+
+            int done = removed.Count;
+            for (StreamCursor at = Range(id, StreamId.Max); at.MoveNext() && at.Node == node;)
+            {
+                if (rule.MaxLength >= 0 ? _count - (removed.Count - done) <= rule.MaxLength : at.Id >= rule.MinId)
+                    break;
+                if (IsAcknowledged(at.Id))
+                    removed.Add(at.Id);
+            }
+
+            for (int i = done; i < removed.Count; i++)
+                Remove(removed[i]);
+            if ((rule.MaxLength >= 0 && _count <= rule.MaxLength) || !id.TryNext(out next))
+                break;
+        }
+    }
+
+    /// <summary>Deletes the entries of the first node that the rule selects.</summary>
+    private void TrimWithin(in StreamTrim rule, List<StreamId>? removed)
+    {
+        IdPlace first = _nodes.First;
+        ref StreamNode node = ref Change(first);
+        int marked = 0;
+        for (StreamCursor at = Range(StreamId.Min, StreamId.Max); at.MoveNext() && at.Node == first; marked++)
+        {
+            if (rule.MaxLength >= 0 ? _count - marked <= rule.MaxLength : at.Id >= rule.MinId)
+                break;
+            node.Mark(at.Position);
+            removed?.Add(at.Id);
+        }
+
+        node.CountDeleted(marked);
+        _nodeBytes += node.MemoryBytes;
+        _count -= marked;
+    }
+}

@@ -1,0 +1,170 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The options of INCREX. Each may occur at most once.</summary>
+internal ref struct IncrementOptions
+{
+    private ReadOnlySpan<byte> _lowest;
+    private ReadOnlySpan<byte> _highest;
+    private bool _hasLowest;
+    private bool _hasHighest;
+    private bool _hasIncrement;
+    private ExpiryArgument _expiry;
+
+    /// <summary>BYFLOAT: by <see cref="Float"/>, not by <see cref="Integer"/>.</summary>
+    public bool IsFloat { get; private set; }
+
+    public long Integer { get; private set; }
+
+    public LongDouble Float { get; private set; }
+
+    /// <summary>SATURATE: clamps the result to the bound instead of leaving the value unchanged.</summary>
+    public bool Saturates { get; private set; }
+
+    /// <summary>PERSIST: removes the expiry.</summary>
+    public bool Persists { get; private set; }
+
+    /// <summary>ENX: sets the expiry only if the key has none.</summary>
+    public bool OnlyWithoutExpiry { get; private set; }
+
+    public readonly bool HasExpiry => _expiry.IsGiven;
+
+    /// <summary>The expiry is a point in time, which may have passed.</summary>
+    public readonly bool IsAbsolute => _expiry.IsAbsolute;
+
+    /// <summary>Parses the options. Returns false after replying with an error.</summary>
+    public static bool TryParse(CommandContext context, CommandArgs args, out IncrementOptions options)
+    {
+        options = new IncrementOptions { Integer = 1 };
+        for (int i = 2; i < args.Count; i++)
+        {
+            if (options.TryFlag(args, i))
+                continue;
+            bool isRefused = false;
+            if (i + 1 < args.Count && options.TryOperand(context, args, i, out isRefused))
+            {
+                i++;
+                continue;
+            }
+
+            if (!isRefused)
+                context.Reply.Error(Errors.Syntax);
+            return false;
+        }
+
+        return true;
+    }
+
+    /// <summary>Parses LBOUND and UBOUND as integers. Returns false after replying with an error.</summary>
+    public readonly bool TryBounds(CommandContext context, out long lowest, out long highest)
+    {
+        (lowest, highest) = (long.MinValue, long.MaxValue);
+        return (!_hasLowest || context.TryInteger(_lowest, long.MinValue, long.MaxValue, out lowest,
+                "ERR LBOUND is not an integer or out of range"u8))
+            && (!_hasHighest || context.TryInteger(_highest, long.MinValue, long.MaxValue, out highest,
+                "ERR UBOUND is not an integer or out of range"u8))
+            && AreInOrder(context, lowest <= highest);
+    }
+
+    /// <summary>Parses LBOUND and UBOUND as floats. Returns false after replying with an error.</summary>
+    public readonly bool TryBounds(CommandContext context, out LongDouble lowest, out LongDouble highest)
+    {
+        (lowest, highest) = (LongDouble.MaxValue.Negated, LongDouble.MaxValue);
+        return (!_hasLowest || TryFloat(context, _lowest, out lowest, "ERR LBOUND is not a valid float"u8))
+            && (!_hasHighest || TryFloat(context, _highest, out highest, "ERR UBOUND is not a valid float"u8))
+            && AreInOrder(context, lowest.CompareTo(highest) <= 0);
+    }
+
+    /// <summary>Computes the absolute expiry, if one was given. Returns false after replying with an error.</summary>
+    public readonly bool TryGetExpiry(CommandContext context, out long at)
+    {
+        at = 0;
+        if (HasExpiry)
+            return _expiry.TryGetTime(context, "increx", out at);
+        if (OnlyWithoutExpiry)
+            context.Reply.Error("ERR ENX flag requires an expiration"u8);
+        return !OnlyWithoutExpiry;
+    }
+
+    private static bool AreInOrder(CommandContext context, bool areThey)
+    {
+        if (!areThey)
+            context.Reply.Error("ERR LBOUND can't be greater than UBOUND"u8);
+        return areThey;
+    }
+
+    private static bool TryFloat(CommandContext context, ReadOnlySpan<byte> text, out LongDouble value,
+        ReadOnlySpan<byte> error)
+    {
+        if (LongDouble.TryParse(text, out value))
+            return true;
+        context.Reply.Error(error);
+        return false;
+    }
+
+    private bool TryFlag(CommandArgs args, int i)
+    {
+        if (!Saturates && args.Is(i, "saturate"u8))
+            return Saturates = true;
+        if (!Persists && !OnlyWithoutExpiry && !HasExpiry && args.Is(i, "persist"u8))
+            return Persists = true;
+        if (!OnlyWithoutExpiry && !Persists && args.Is(i, "enx"u8))
+            return OnlyWithoutExpiry = true;
+        return false;
+    }
+
+    private bool TryOperand(CommandContext context, CommandArgs args, int i, out bool isRefused)
+    {
+        isRefused = false;
+        ReadOnlySpan<byte> operand = args[i + 1];
+        if (!_hasIncrement && (args.Is(i, "byint"u8) || args.Is(i, "byfloat"u8)))
+        {
+            _hasIncrement = true;
+            IsFloat = args.Is(i, "byfloat"u8);
+            isRefused = !TryIncrement(context, operand);
+            return !isRefused;
+        }
+
+        if (!_hasLowest && args.Is(i, "lbound"u8))
+        {
+            _lowest = operand;
+            return _hasLowest = true;
+        }
+
+        if (!_hasHighest && args.Is(i, "ubound"u8))
+        {
+            _highest = operand;
+            return _hasHighest = true;
+        }
+
+        bool isSeconds = args.Is(i, "ex"u8) || args.Is(i, "exat"u8);
+        bool isAbsolute = args.Is(i, "exat"u8) || args.Is(i, "pxat"u8);
+        if (HasExpiry || Persists || !(isSeconds || isAbsolute || args.Is(i, "px"u8)))
+            return false;
+        _expiry = new ExpiryArgument
+        {
+            IsGiven = true,
+            Text = operand,
+            IsSeconds = isSeconds,
+            IsAbsolute = isAbsolute
+        };
+        return true;
+    }
+
+    private bool TryIncrement(CommandContext context, ReadOnlySpan<byte> operand)
+    {
+        if (!IsFloat)
+        {
+            bool isInteger = context.TryInteger(operand, long.MinValue, long.MaxValue, out long integer,
+                "ERR Increment is not an integer or out of range"u8);
+            Integer = integer;
+            return isInteger;
+        }
+
+        if (!TryFloat(context, operand, out LongDouble increment, "ERR Increment is not a valid float"u8))
+            return false;
+        Float = increment;
+        if (increment.IsInfinite)
+            context.Reply.Error("ERR BYFLOAT increment cannot be Infinity"u8);
+        return !increment.IsInfinite;
+    }
+}

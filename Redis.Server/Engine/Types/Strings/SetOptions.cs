@@ -1,0 +1,126 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The options of SET, GETEX and MSETEX, which share their parser in Redis too (parseExtendedStringArgumentsOrReply).
+/// </summary>
+internal ref struct SetOptions
+{
+    private readonly CallKind _caller;
+
+    private SetOptions(CallKind caller) => _caller = caller;
+
+    private enum CallKind
+    {
+        Set,
+
+        /// <summary>SET at a group version that supports IFEQ and the other conditions.</summary>
+        SetIf,
+        GetEx,
+        MSetEx,
+    }
+
+    public bool IfAbsent { get; private set; }
+
+    public bool IfPresent { get; private set; }
+
+    public bool ReturnOld { get; private set; }
+
+    public bool KeepExpiry { get; private set; }
+
+    public bool Persist { get; private set; }
+
+    /// <summary>The condition on the previous value.</summary>
+    public ValueCondition Condition { get; private set; }
+
+    public ExpiryArgument Expiry { get; private set; }
+
+    /// <summary>Parses SET's options, from argument 3 on. False for a syntax error.</summary>
+    public static bool TryParseSet(CommandArgs args, int groupVersion, out SetOptions options)
+    {
+        options = new SetOptions(groupVersion >= GroupVersion.Redis88 ? CallKind.SetIf : CallKind.Set);
+        return options.TryParse(args, 3);
+    }
+
+    /// <summary>Parses GETEX's options, from argument 2 on. False for a syntax error.</summary>
+    public static bool TryParseGetEx(CommandArgs args, out SetOptions options)
+    {
+        options = new SetOptions(CallKind.GetEx);
+        return options.TryParse(args, 2);
+    }
+
+    /// <summary>Parses the options after MSETEX's values. Returns false for a syntax error.</summary>
+    public static bool TryParseMSetEx(CommandArgs args, int first, out SetOptions options)
+    {
+        options = new SetOptions(CallKind.MSetEx);
+        return options.TryParse(args, first);
+    }
+
+    /// <summary>Whether NX or XX allows the write, given whether the key exists.</summary>
+    public readonly bool Allows(bool isThere) => IfAbsent ? !isThere : !IfPresent || isThere;
+
+    private bool TryParse(CommandArgs args, int first)
+    {
+        for (int i = first; i < args.Count; i++)
+        {
+            if (TryFlag(args, i))
+                continue;
+            if (i + 1 == args.Count || !(TryCondition(args, i) || TryExpiry(args, i)))
+                return false;
+            i++;
+        }
+
+        return true;
+    }
+
+    private bool TryFlag(CommandArgs args, int i)
+    {
+        bool sets = _caller != CallKind.GetEx;
+        if (sets && !IfPresent && args.Is(i, "nx"u8))
+            return IfAbsent = true;
+        if (sets && !IfAbsent && args.Is(i, "xx"u8))
+            return IfPresent = true;
+        if (sets && _caller != CallKind.MSetEx && args.Is(i, "get"u8))
+            return ReturnOld = true;
+        if (sets && !Expiry.IsGiven && args.Is(i, "keepttl"u8))
+            return KeepExpiry = true;
+        if (!sets && !Expiry.IsGiven && args.Is(i, "persist"u8))
+            return Persist = true;
+        return false;
+    }
+
+    /// <summary>
+    /// Parses a value condition. As in Redis, NX or XX may follow it but not precede it, and if it is repeated the last
+    /// one counts.
+    /// </summary>
+    private bool TryCondition(CommandArgs args, int i)
+    {
+        if (_caller != CallKind.SetIf || IfAbsent || IfPresent
+            || !ValueCondition.TryParse(args[i], args[i + 1], out ValueCondition condition)
+            || (Condition.Kind != ComparisonKind.None && Condition.Kind != condition.Kind))
+        {
+            return false;
+        }
+
+        Condition = condition;
+        return true;
+    }
+
+    private bool TryExpiry(CommandArgs args, int i)
+    {
+        bool isSeconds = args.Is(i, "ex"u8) || args.Is(i, "exat"u8);
+        bool isAbsolute = args.Is(i, "exat"u8) || args.Is(i, "pxat"u8);
+        if (KeepExpiry || Persist || !(isSeconds || isAbsolute || args.Is(i, "px"u8)))
+            return false;
+        // The same option twice is allowed, the last one counts.
+        if (Expiry.IsGiven && (Expiry.IsSeconds != isSeconds || Expiry.IsAbsolute != isAbsolute))
+            return false;
+        Expiry = new ExpiryArgument
+        {
+            IsGiven = true,
+            Text = args[i + 1],
+            IsSeconds = isSeconds,
+            IsAbsolute = isAbsolute
+        };
+        return true;
+    }
+}

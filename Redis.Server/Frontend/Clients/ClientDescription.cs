@@ -1,0 +1,64 @@
+using System.Globalization;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>A client's line in CLIENT LIST. https://redis.io/docs/latest/commands/client-list/</summary>
+internal static class ClientDescription
+{
+    // Redis has a buffer of this size for replies and a list for what goes beyond it: obl and omem. Ours is one queue.
+    private const int ReplyBuffer = 16 * 1024;
+
+    /// <summary>Shows the last command that was read from the client.</summary>
+    public static string Of(ClientConnection client) => Of(client, client.Session.LastCommand);
+
+    /// <summary>Shows the command that runs now; the client may have sent others behind it.</summary>
+    public static string AtItsTurn(ClientConnection client) =>
+        Of(client, client.Requests.TryPeek(out InFlightRequest request) && request.Command is { } command
+            ? command.FullName : client.Session.LastCommand);
+
+    private static string Of(ClientConnection client, string command)
+    {
+        ClientSession session = client.Session;
+        Subscriptions subscriptions = client.Local.Subscriptions;
+        TransactionQueue transaction = client.Transaction;
+        long now = Platform.TickCount;
+        (int used, int free) = client.QueryBuffer;
+        Traffic traffic = client.Traffic;
+        long waiting = client.Output.Waiting;
+        long beyond = Math.Max(0, waiting - ReplyBuffer);
+        (int multi, long multiBytes) = transaction.IsOpen
+            ? (transaction.Frames.Count, transaction.Bytes) : transaction.UnderWay;
+        return string.Create(CultureInfo.InvariantCulture,
+            $"id={session.Id} addr={session.Address} laddr={session.LocalAddress} fd={client.Handle} name={session.Name} age={session.AgeSeconds} " +
+            $"idle={(now - session.LastActiveAt) / 1000} flags={Flags(client)} db={client.Requests.Database} sub={subscriptions.Count(SubscriptionKind.Channel)} " +
+            $"psub={subscriptions.Count(SubscriptionKind.Pattern)} ssub={subscriptions.Count(SubscriptionKind.ShardChannel)} multi={multi} " +
+            $"watch={client.Requests.Watches?.Count ?? 0} qbuf={used} qbuf-free={free} argv-mem={client.Local.ArgumentBytes} multi-mem={multiBytes} rbs={ReplyBuffer} rbp={Math.Min(waiting, ReplyBuffer)} " +
+            $"obl={Math.Min(waiting, ReplyBuffer)} oll={(beyond + ReplyBuffer - 1) / ReplyBuffer} omem={beyond} " +
+            $"omem-shared=0 omem-unshared={beyond} tot-mem={client.MemoryBytes} events={(waiting > 0 ? "rw" : "r")} " +
+            $"cmd={command} user={session.User.Name} redir={client.Requests.Tracking?.Redirect ?? -1} " +
+            $"resp={client.Requests.ProtocolVersion} lib-name={session.LibraryName} lib-ver={session.LibraryVersion} " +
+            $"io-thread=0 tot-net-in={traffic.BytesIn} tot-net-out={traffic.BytesOut} tot-cmds={traffic.Requests} " +
+            $"read-events={traffic.Reads} avg-pipeline-len-sum={traffic.Requests} avg-pipeline-len-cnt={traffic.Reads}");
+    }
+
+    /// <summary>In Redis's order.</summary>
+    private static string Flags(ClientConnection client)
+    {
+        string flags = string.Concat(
+            client.IsReplica ? "S" : "",
+            client.Local.IsMonitor ? "O" : "",
+            client.Local.Subscriptions.Total > 0 ? "P" : "",
+            client.Transaction.IsOpen || client.Transaction.UnderWay.Count >= 0 ? "x" : "",
+            client.IsHeldBack || client.Requests.Awaited is not null || client.Requests.Wait is not null ? "b" : "",
+            client.Requests.Tracking is not null ? "t" : "",
+            client.Requests.Tracking is { IsRedirectBroken: true } ? "R" : "",
+            client.Requests.Tracking?.Has(TrackingModes.Broadcast) == true ? "B" : "",
+            client.Requests.Watches is { IsDirty: true } ? "d" : "",
+            client.Session.IsOnUnixSocket ? "U" : "",
+            client.Requests.TakesFollowerReads ? "r" : "",
+            client.Session.IsExemptFromEviction ? "e" : "",
+            client.Requests.LeavesAccessTimes ? "T" : "");
+        return flags.Length > 0 ? flags : "N";
+    }
+}

@@ -1,0 +1,40 @@
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// maxmemory-clients: when all clients' buffers together take more, those that take most are disconnected until the
+/// rest fits. https://redis.io/docs/latest/develop/reference/clients/#client-eviction
+/// </summary>
+internal sealed class ClientEviction(ClientRegistry registry, ServerOptions options, ILogger logger)
+{
+    /// <summary>Bytes for all clients; 0: no limit. A percentage is one of maxmemory.</summary>
+    private long Limit => options.MaxMemoryClients switch
+    {
+        < 0 and long percent => options.Data.MaxMemory / 100 * -percent,
+        long bytes => bytes,
+    };
+
+    public void Run()
+    {
+        if (Limit is not (> 0 and long limit))
+            return;
+
+        List<(ClientConnection Client, long Bytes)> all =
+            [.. registry.InAnyOrder.Select(client => (client, client.MemoryBytes))];
+        long total = all.Sum(one => one.Bytes);
+        foreach ((ClientConnection client, long bytes) in all.Where(one => !one.Client.Session.IsExemptFromEviction)
+            .OrderByDescending(one => one.Bytes))
+        {
+            if (total <= limit)
+                return;
+
+            logger.LogWarning(
+                "Client {Id} at {Address} closed: its buffers take {Bytes} bytes, and those of all clients exceed maxmemory-clients",
+                client.Session.Id, client.Session.Address, bytes);
+            registry.CountEvicted();
+            client.Kill();
+            total -= bytes;
+        }
+    }
+}

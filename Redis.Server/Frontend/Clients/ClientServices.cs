@@ -1,0 +1,166 @@
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Modules.Backups;
+using Redis.Server.Modules.RedisReplication;
+using Redis.Server.Modules.Sharding;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>What all connections of a node share.</summary>
+internal sealed class ClientServices
+{
+    // So much may wait behind MULTI even where maxmemory is smaller.
+    private const long LeastQueue = 16 << 20;
+
+    public required ServerOptions Options { get; init; }
+
+    /// <summary>The commands, under the names that rename-command gave them.</summary>
+    public required CommandTable Commands { get; init; }
+
+    public required RaftHost Host { get; init; }
+
+    public required Databases Databases { get; init; }
+
+    /// <summary>The groups that share the slots.</summary>
+    public required ShardState Shards { get; init; }
+
+    public SlotQuestions SlotQuestions => field ??= new SlotQuestions(Host.Application, Host.Consensus, Options.Raft);
+
+    public ReportedRole Role => field ??= new ReportedRole(this);
+
+    public KeyMigration Migration => field ??= new KeyMigration(
+        Host.Application, Host.NodeClient, Host.ShardProposals, Shards, Databases[0], GroupClocks, Options, Logger);
+
+    public GroupClocks GroupClocks => field ??= new GroupClocks(() => Host.NextEntryTime, Options.Raft, Logger);
+
+    /// <summary>The keys that clients cache (CLIENT TRACKING).</summary>
+    public required Invalidations Invalidations { get; init; }
+
+    public ClientPause Pause { get; } = new();
+
+    public required Channels Channels { get; init; }
+
+    /// <summary>Subscriptions that are about to begin.</summary>
+    public SubscriptionStarts SubscriptionStarts =>
+        field ??= new SubscriptionStarts(Host.Application, Host.Consensus, () => Options.Raft.ProxyResponseTimeout);
+
+    public required Scripts Scripts { get; init; }
+
+    /// <summary>The Redis that the cluster follows.</summary>
+    public required Following Following { get; init; }
+
+    /// <summary>The connection to it, on the leader.</summary>
+    public required SourceFollower SourceFollower { get; init; }
+
+    /// <summary>When the cluster was last backed up.</summary>
+    public required BackupTimes BackupTimes { get; init; }
+
+    public required Restoring Restoring { get; init; }
+
+    public SourceOrders SourceOrders =>
+        field ??= new SourceOrders(Host.Consensus, Host.Self, Host.NodeClient, Options, Logger);
+
+    /// <summary>The plain replicas that this node feeds.</summary>
+    public required Replicas Replicas { get; init; }
+
+    /// <summary>The replicated state. Apply thread only, unless a member says otherwise.</summary>
+    public required CommandContext Context { get; init; }
+
+    public InfoRows InfoRows { get; } = new();
+
+    public required ILoggerFactory Loggers { get; init; }
+
+    public required ILogger Logger { get; init; }
+
+    /// <summary>Asks the process to end (SHUTDOWN); true: at once, without handing leadership over.</summary>
+    public required Action<bool> RequestShutdown { get; init; }
+
+    /// <summary>Compares what the nodes demand of clients, such as passwords.</summary>
+    public required AccessComparison Access { get; init; }
+
+    public required Joining Joining { get; init; }
+
+    public required Bootstrapping Bootstrapping { get; init; }
+
+    public ForeignClusters ForeignClusters => Bootstrapping.ForeignClusters;
+
+    public required NodeHealth Health { get; init; }
+
+    /// <summary>What clients of sentinel-port can call.</summary>
+    public required CommandTable SentinelTable { get; init; }
+
+    /// <summary>What they can subscribe to: news of the leader, and nothing that applications publish.</summary>
+    public Channels SentinelChannels { get; } = new();
+
+    /// <summary>What the folders above keep for this node.</summary>
+    public PartsOf<ClientServices> Parts => field ??= new PartsOf<ClientServices>(this);
+
+    public CommandMeter Meter => Host.Meter;
+
+    public SecretArguments Secrets => field ??= new SecretArguments(Options.Table);
+
+    public required TlsEndpoint Tls { get; init; }
+
+    public required UserDirectory Users { get; init; }
+
+    public ProtectedMode ProtectedMode => field ??= new ProtectedMode(Options, Users);
+
+    public NodeLogin NodeLogin => field ??= new NodeLogin(Options.Raft, Users);
+
+    /// <summary>ACL SETUSER and DELUSER in the form in which they enter the log.</summary>
+    public required UserEntries UserEntries { get; init; }
+
+    /// <summary>Whether changes of users concern the whole cluster.</summary>
+    public bool SharesUsers => !Users.UsesFile && Host.Admission.State != NodeState.Uninitialized;
+
+    /// <summary>
+    /// Whether there are other nodes in the cluster. A member that still reads its log does not know, and must not lock
+    /// them out.
+    /// </summary>
+    public bool HasPeers =>
+        Host.Mesh.Links.Count > 0 || (Host.Admission.State == NodeState.Loading && !Host.Consensus.IsStarted);
+
+    /// <summary>Logs a new or reset connection in if, as far as this node knows, that needs no password.</summary>
+    public void Admit(ClientSession session)
+    {
+        session.IsAuthenticated = Users.LetsAnyoneIn;
+        session.AdmittedAt = session.IsAuthenticated && SharesUsers ? Host.ReadTime() : 0;
+    }
+
+    public AclLog AclLog => field ??= new AclLog(() => Options.Security.AclLogMaxLength);
+
+    public CrossProtocolScripting CrossProtocol => field ??= new CrossProtocolScripting(Logger);
+
+    public PeerRefusals Refusals => field ??= new PeerRefusals(Options, () => Platform.TickCount, Logger);
+
+    public ClientRegistry Clients { get; } = new();
+
+    public ReplyTimes ReplyTimes { get; } = new();
+
+    public long StartedAt { get; } = RaftClock.Now;
+
+    /// <summary>For local commands, which run one at a time on the application's turn.</summary>
+    public RequestParser LocalParser { get; } = new() { MaxBulkLength = int.MaxValue };
+
+    /// <summary>What maxmemory limits: keys, values and their tables, scripts and functions.</summary>
+    public long UsedMemory => Host.UsedMemory;
+
+    /// <summary>Whether that exceeds maxmemory.</summary>
+    public bool IsOutOfMemory => Host.IsOutOfMemory;
+
+    /// <summary>
+    /// Whether MULTI may not queue the command, as memory is short: one that may add data when the data would exceed
+    /// maxmemory with all that clients have queued; any other when what they have queued is as large by itself.
+    /// </summary>
+    /// <param name="command">The command.</param>
+    /// <param name="mayHaveRun">Its transaction may have taken place before: what it would add counts later.</param>
+    public bool HasQueuedTooMuch(Command command, bool mayHaveRun) => Options.Data.MaxMemory is > 0 and long limit
+        && (command.Has(CommandFlags.DenyOom) && !mayHaveRun
+            ? UsedMemory + Clients.QueuedBytes > limit
+            : Clients.QueuedBytes > Math.Max(limit, LeastQueue));
+
+    /// <summary>The limits for a script that begins now.</summary>
+    public ScriptLimits ScriptLimits =>
+        new(Options.Data.ScriptMaxInstructions, Options.Data.ScriptMaxMemory, IsOutOfMemory);
+}

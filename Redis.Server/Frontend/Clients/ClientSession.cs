@@ -1,0 +1,86 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>What CLIENT LIST tells of a connection besides its traffic.</summary>
+internal sealed class ClientSession
+{
+    private bool _lastInfoWasReplication;
+    private bool _hasStackExchangeHandshake;
+
+    /// <summary>CLIENT ID: rising, never used again.</summary>
+    public required long Id { get; init; }
+
+    /// <summary>host:port of the client, or the Unix socket's path with :0.</summary>
+    public required string Address { get; init; }
+
+    /// <summary>host:port of this end.</summary>
+    public required string LocalAddress { get; init; }
+
+    public long CreatedAt { get; } = Platform.TickCount;
+
+    public long AgeSeconds => (Platform.TickCount - CreatedAt) / 1000;
+
+    public long LastActiveAt { get; set; } = Platform.TickCount;
+
+    public string Name { get; set; } = "";
+
+    public string LibraryName { get; set; } = "";
+
+    public string LibraryVersion { get; set; } = "";
+
+    public string LastCommand { get; set; } = "NULL";
+
+    /// <summary>How it logged in.</summary>
+    public required ClientLogin Login { get; set; }
+
+    /// <summary>The user whose rights count.</summary>
+    public AclUser User => Login.User;
+
+    /// <summary>
+    /// Set if it logged in with this node's own raft.cluster-user and password: then it may also do what nodes do.
+    /// </summary>
+    public AclUser? Node { get; set; }
+
+    /// <summary>AUTH succeeded, or no password was needed when the client connected.</summary>
+    public bool IsAuthenticated { get; set; }
+
+    /// <summary>
+    /// When it was logged in without a password, by the leader's clock (<see cref="SharedUsers.LocksOut"/>); else 0.
+    /// </summary>
+    public long AdmittedAt { get; set; }
+
+    /// <summary>
+    /// ACL rules with the hash of a password, as they stand in the log, and as its last ACL SETUSER had them.
+    /// </summary>
+    public Dictionary<string, string> HiddenRules { get; set; } = [];
+
+    public bool IsExemptFromEviction { get; set; }
+
+    /// <summary>The role that it was last told; null: it never asked. Apply thread only.</summary>
+    public (RoleQuery Query, bool IsMaster)? ReportedRole { get; set; }
+
+    /// <summary>It has got the nodes and their roles from CLUSTER NODES, SLOTS or SHARDS.</summary>
+    public bool KnowsTopology { get; set; }
+
+    /// <summary>Whether the client is StackExchange.Redis, by its library name or by its handshake.</summary>
+    public bool IsStackExchange =>
+        _hasStackExchangeHandshake || LibraryName.StartsWith("SE.Redis", StringComparison.Ordinal);
+
+    /// <summary>It connected to sentinel-port, so this node is a Redis Sentinel to it.</summary>
+    public bool IsOnSentinelPort { get; init; }
+
+    /// <summary>It came over the Unix socket.</summary>
+    public bool IsOnUnixSocket { get; init; }
+
+    /// <summary>
+    /// Recognizes StackExchange.Redis where it sends no library name, or a custom one: it names its connection, and
+    /// then sends INFO replication and INFO server.
+    /// </summary>
+    public void OnInfo(HashSet<string> sections)
+    {
+        bool isSingle = sections.Count == 1 && Name.Length > 0;
+        _hasStackExchangeHandshake |= _lastInfoWasReplication && isSingle && sections.Contains("server");
+        _lastInfoWasReplication = isSingle && sections.Contains("replication");
+    }
+}

@@ -1,0 +1,398 @@
+using System.Globalization;
+using System.Text;
+using Raft.Storage;
+using Redis.Server.Modules.RedisReplication;
+using Redis.Server.Modules.Sharding;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// CLUSTER: each group is a shard whose master is its leader, so that cluster clients find the leaders. One group alone
+/// has all slots.
+/// </summary>
+internal static class ClusterCommands
+{
+    private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
+    private const int LastSlot = KeySlot.Count - 1;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("cluster", -2, CommandFlags.None, AclCategories.None,
+        [
+            HelpRow.Of("CLUSTER"),
+            AboutSlots("slots", Topology(Slots)),
+            AboutSlots("shards", Topology(Shards)),
+            AboutSlots("nodes", Topology(Nodes)),
+            new LocalCommand("replicas", 3, Flags | CommandFlags.Admin, AclCategories.None, Member(Replicas)),
+            new LocalCommand("slaves", 3, Flags | CommandFlags.Admin, AclCategories.None, Member(Replicas)),
+            AboutSlots("info", Info),
+            LocalCommand.OfNode("myid", 2, Flags, AclCategories.None, Alike(MyId)),
+            LocalCommand.OfNode("myshardid", 2, Flags, AclCategories.None, Alike(MyShardId)),
+            LocalCommand.OfNode("keyslot", 3, Flags, AclCategories.None, Alike(KeySlotOf)),
+            AboutKeys("countkeysinslot", 3, CommandFlags.Stale, CountKeysInSlot),
+            AboutKeys("getkeysinslot", 4, CommandFlags.Stale, GetKeysInSlot),
+            AboutKeys("slot-stats", -4, Flags, SlotStats),
+        ]),
+        new LocalCommand("readonly", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
+            (client, _, reply) => SwitchReads(client, true, reply)),
+        new LocalCommand("readwrite", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
+            (client, _, reply) => SwitchReads(client, false, reply)),
+        new LocalCommand("asking", 1, CommandFlags.Fast, AclCategories.Connection, Ask) { IsNeverQueued = true },
+    ];
+
+    private delegate void GroupHandler(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply);
+
+    private delegate void AlikeHandler(ClientServices services, GroupView group, CommandArgs args, RespWriter reply);
+
+    private static void Ask(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        client.IsAsking = true;
+        reply.Ok();
+    }
+
+    /// <summary>READONLY, READWRITE: whether this client takes reads from a follower.</summary>
+    private static void SwitchReads(ClientConnection client, bool takesFollowerReads, RespWriter reply)
+    {
+        client.Requests.TakesFollowerReads = takesFollowerReads;
+        reply.Ok();
+    }
+
+    /// <summary>For subcommands that need a cluster.</summary>
+    private static LocalReplyHandler Member(GroupHandler handler) => (client, args, reply) =>
+    {
+        if (!IsRefused(client.Services, reply))
+            handler(client, client.Services.Host.Group, args, reply);
+    };
+
+    /// <summary>For those that tell all clients the same, and scripts too.</summary>
+    private static NodeReplyHandler Alike(AlikeHandler handler) => (services, args, reply) =>
+    {
+        if (!IsRefused(services, reply))
+            handler(services, services.Host.Group, args, reply);
+    };
+
+    /// <summary>For those from which cluster clients learn the nodes and their roles.</summary>
+    private static GroupHandler Topology(GroupHandler handler) => (client, group, args, reply) =>
+    {
+        if (client.Services.Role.HidesTopology(client.Session))
+        {
+            reply.Error("ERR This instance has cluster support disabled"u8);
+            return;
+        }
+
+        client.Session.KnowsTopology = true;
+        handler(client, group, args, reply);
+    };
+
+    /// <summary>For those that tell, without arguments, who has which slots.</summary>
+    private static LocalCommand AboutSlots(string name, GroupHandler handler)
+    {
+        return new LocalCommand(name, 2, Flags, AclCategories.None, Ask)
+        {
+            InTransaction = (client, args, reply) =>
+            {
+                Member(handler)(client, args, reply);
+                return true;
+            },
+        };
+
+        bool Ask(ClientConnection client, CommandArgs args, RespWriter reply) =>
+            IsRefused(client.Services, reply) || client.Services.SlotQuestions.Answer(
+                client, reply, answer => handler(client, client.Services.Host.Group, default, answer));
+    }
+
+    /// <summary>
+    /// For those about the keys of a slot. The index of them may have to be made first, which lets others in between.
+    /// </summary>
+    private static LocalCommand AboutKeys(string name, int arity, CommandFlags flags, GroupHandler handler)
+    {
+        LocalReplyHandler answer = Member(handler);
+        return new LocalCommand(name, arity, flags, AclCategories.None, Ask)
+        {
+            InTransaction = (client, args, reply) =>
+            {
+                answer(client, args, reply);
+                return true;
+            },
+        };
+
+        bool Ask(ClientConnection client, CommandArgs args, RespWriter reply)
+        {
+            if (IndexOf(client).IsComplete)
+            {
+                answer(client, args, reply);
+                return true;
+            }
+
+            byte[] frame = args.Frame.ToArray();
+            Extend(client, late =>
+            {
+                RequestParser parser = new();
+                parser.Parse(frame, out _);
+                answer(client, parser.Args(frame), late);
+            });
+            return false;
+        }
+
+        // from another thread each time, as the network's has no time for all of it
+        static void Extend(ClientConnection client, Action<RespWriter> answer) => ThreadPool.UnsafeQueueUserWorkItem(_ =>
+        {
+            IApplyLoop application = client.Services.Host.Application;
+            application.Post(() =>
+            {
+                client.Services.Shards.ExtendIndex();
+                if (client.Services.Shards.IsIndexing)
+                    Extend(client, answer);
+                else
+                    application.Complete(client.Requests, answer);
+            });
+        }, null);
+    }
+
+    private static SlotIndex IndexOf(ClientConnection client) =>
+        client.Services.Shards.AskIndex(Platform.TickCount);
+
+    private static bool IsRefused(ClientServices services, RespWriter reply)
+    {
+        Admission admission = services.Host.Admission;
+        if (admission.State is not (NodeState.Uninitialized or NodeState.Joining))
+            return false;
+
+        reply.Raw(admission.Refusal(null)!);
+        return true;
+    }
+
+    private static void Slots(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    {
+        if (group.Leader is null)
+        {
+            reply.Raw(Admission.NoLeader);
+            return;
+        }
+
+        IReadOnlyList<ShardView> shards = [.. ShardsOf(client, group).Where(shard => shard.Nodes.Count > 0)];
+        reply.ArrayHeader(shards.Sum(shard => shard.Shown.Count()));
+        foreach (ShardView shard in shards)
+        {
+            foreach (SlotRange range in shard.Shown)
+            {
+                reply.ArrayHeader(2 + shard.Nodes.Count);
+                reply.Integer(range.First);
+                reply.Integer(range.Last);
+                foreach (NodeView node in shard.Nodes)
+                {
+                    (string host, int port) = ClientPorts.PlaceOf(node.Address, client);
+                    reply.ArrayHeader(4);
+                    reply.BulkString(host);
+                    reply.Integer(port);
+                    reply.BulkString(node.Id);
+                    reply.MapHeader(0);
+                }
+            }
+        }
+    }
+
+    private static IReadOnlyList<ShardView> ShardsOf(ClientConnection client, GroupView group) =>
+        ShardView.Of(group, client.Services.Shards.Table, client.Services.Host.Mesh);
+
+    private static void Shards(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    {
+        IReadOnlyList<ShardView> shards = ShardsOf(client, group);
+        reply.ArrayHeader(shards.Count);
+        foreach (ShardView shard in shards)
+        {
+            SlotRange[] ranges = [.. shard.Shown];
+            reply.MapHeader(2);
+            reply.BulkString("slots"u8);
+            reply.ArrayHeader(2 * ranges.Length);
+            foreach (SlotRange range in ranges)
+            {
+                reply.Integer(range.First);
+                reply.Integer(range.Last);
+            }
+
+            reply.BulkString("nodes"u8);
+            reply.ArrayHeader(shard.Nodes.Count);
+            foreach (NodeView node in shard.Nodes)
+                ShowNode(node, client.Services.Options, reply);
+        }
+    }
+
+    private static void ShowNode(in NodeView node, ServerOptions options, RespWriter reply)
+    {
+        bool hasBoth = ClientPorts.HasBoth(options);
+        (string host, int port) = ClientPorts.PlaceOf(node.Address, options, withTls: !hasBoth && options.PeersUseTls);
+        reply.MapHeader(hasBoth ? 8 : 7);
+        reply.BulkString("id"u8);
+        reply.BulkString(node.Id);
+        reply.BulkString("port"u8);
+        reply.Integer(port);
+        if (hasBoth)
+        {
+            reply.BulkString("tls-port"u8);
+            reply.Integer(ClientPorts.PlaceOf(node.Address, options, withTls: true).Port);
+        }
+
+        reply.BulkString("ip"u8);
+        reply.BulkString(host);
+        reply.BulkString("endpoint"u8);
+        reply.BulkString(host);
+        reply.BulkString("role"u8);
+        reply.BulkString(node.Leads ? "master" : "replica");
+        reply.BulkString("replication-offset"u8);
+        reply.Integer(0);
+        reply.BulkString("health"u8);
+        reply.BulkString(node.HasFailed ? "fail"u8 : "online"u8);
+    }
+
+    private static void Nodes(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    {
+        StringBuilder text = new();
+        foreach (ShardView shard in ShardsOf(client, group))
+        {
+            foreach (NodeView node in shard.Nodes)
+            {
+                text.Append(Describe(client, node, shard, group));
+                if (node.Leads)
+                    AppendSlots(text, shard, IsSelf(node, group) ? client.Services.Shards.Table : null);
+
+                text.Append('\n'); // no CR, which clients would take for a part of the slots
+            }
+        }
+
+        reply.VerbatimString("txt"u8, Encoding.UTF8.GetBytes(text.ToString()));
+    }
+
+    /// <summary>CLUSTER REPLICAS node-id: the followers of a leader, as NODES shows them.</summary>
+    private static void Replicas(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    {
+        string id = Encoding.Latin1.GetString(args[2]);
+        if (ShardsOf(client, group).FirstOrDefault(shard => shard.Nodes.Any(node => node.Id == id)) is not { } shard)
+        {
+            reply.Error("ERR Unknown node "u8, args[2], ""u8);
+            return;
+        }
+
+        if (!shard.Nodes.Any(node => node.Id == id && node.Leads))
+        {
+            reply.Error("ERR The specified node is not a master"u8);
+            return;
+        }
+
+        NodeView[] replicas = [.. shard.Nodes.Where(node => !node.Leads)];
+        reply.ArrayHeader(replicas.Length);
+        foreach (NodeView node in replicas)
+            reply.BulkString(Describe(client, node, shard, group));
+    }
+
+    /// <summary>A node's line in NODES, up to its slots.</summary>
+    private static string Describe(ClientConnection client, in NodeView node, ShardView shard, GroupView group)
+    {
+        (string host, int port) = ClientPorts.PlaceOf(node.Address, client);
+        string flags =
+            $"{(IsSelf(node, group) ? "myself," : "")}{(node.Leads ? "master" : "slave")}{(node.HasFailed ? ",fail" : "")}";
+        string leader = node.Leads ? "-" : shard.Nodes.FirstOrDefault(one => one.Leads).Id ?? "-";
+        string link = node.IsDisconnected ? "disconnected" : "connected";
+        return string.Create(CultureInfo.InvariantCulture,
+            $"{node.Id} {host}:{port}@{port} {flags} {leader} 0 0 {(shard.IsOwn ? group.Term : 0)} {link}");
+    }
+
+    private static bool IsSelf(in NodeView node, GroupView group) => node.Id == group.NameOf(group.Self);
+
+    /// <summary>The slots of a leader. The node that is asked also tells which ones are moving, and where.</summary>
+    private static void AppendSlots(StringBuilder text, ShardView shard, ShardTable? moves)
+    {
+        foreach (SlotRange range in shard.Shown)
+        {
+            text.Append(CultureInfo.InvariantCulture, $" {range.First}");
+            text.Append(range.Last > range.First ? $"-{range.Last}" : "");
+        }
+
+        foreach (SlotRange range in moves is null ? [] : shard.Ranges.Where(range => range.Role != SlotRole.Stable))
+        {
+            (SlotRole other, string arrow) = range.Role == SlotRole.Migrating
+                ? (SlotRole.Importing, "->-") : (SlotRole.Migrating, "-<-");
+            for (int slot = range.First; slot <= range.Last; slot++)
+            {
+                if (moves!.Owner(slot, other) is { Nodes: [{ Id: var node }, ..] })
+                    text.Append(CultureInfo.InvariantCulture, $" [{slot}{arrow}{node}]");
+            }
+        }
+    }
+
+    private static void Info(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    {
+        IReadOnlyList<ShardView> shards = ShardsOf(client, group);
+        int assigned = client.Services.Shards.Table?.Assigned ?? KeySlot.Count;
+        string state = group.Leader is null || assigned < KeySlot.Count ? "fail" : "ok";
+        string text = string.Create(CultureInfo.InvariantCulture,
+            $"cluster_state:{state}\r\ncluster_slots_assigned:{assigned}\r\ncluster_slots_ok:{assigned}\r\ncluster_slots_pfail:0\r\n" +
+            $"cluster_slots_fail:0\r\ncluster_known_nodes:{shards.Sum(shard => shard.Nodes.Count)}\r\ncluster_size:{shards.Count(shard => shard.Shown.Any())}\r\n" +
+            $"cluster_current_epoch:{group.Term}\r\ncluster_my_epoch:{group.Term}\r\ncluster_stats_messages_sent:0\r\n" +
+            $"cluster_stats_messages_received:0\r\ntotal_cluster_links_buffer_limit_exceeded:0\r\n");
+        reply.VerbatimString("txt"u8, Encoding.UTF8.GetBytes(text));
+    }
+
+    private static void MyId(ClientServices services, GroupView group, CommandArgs args, RespWriter reply) =>
+        reply.BulkString(group.NameOf(group.Self));
+
+    /// <summary>All members are one shard. Its number is 0, which no member has.</summary>
+    private static void MyShardId(ClientServices services, GroupView group, CommandArgs args, RespWriter reply) =>
+        reply.BulkString(group.NameOf(0));
+
+    private static void KeySlotOf(ClientServices services, GroupView group, CommandArgs args, RespWriter reply) =>
+        reply.Integer(KeySlot.Of(args[2]));
+
+    private static void CountKeysInSlot(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    {
+        if (!TryInteger(args[2], reply, out long slot))
+            return;
+
+        if (slot is < 0 or > LastSlot)
+        {
+            reply.Error("ERR Invalid slot"u8);
+            return;
+        }
+
+        SlotIndex index = IndexOf(client);
+        index.Complete();
+        reply.Integer(index.CountOf((int)slot));
+    }
+
+    private static void GetKeysInSlot(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    {
+        if (!TryInteger(args[2], reply, out long slot) || !TryInteger(args[3], reply, out long count))
+            return;
+
+        if (slot is < 0 or > LastSlot || count < 0)
+        {
+            reply.Error("ERR Invalid slot or number of keys"u8);
+            return;
+        }
+
+        Keyspace keyspace = client.Services.Databases[0];
+        SlotIndex index = IndexOf(client);
+        index.Complete();
+        int[] keys = [.. index.Of((int)slot).Where(i => !keyspace.IsDueAt(i)).Take((int)Math.Min(count, int.MaxValue))];
+        reply.ArrayHeader(keys.Length);
+        foreach (int key in keys)
+            reply.BulkString(keyspace.KeyAt(key));
+    }
+
+    private static void SlotStats(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    {
+        SlotIndex index = IndexOf(client);
+        index.Complete();
+        SlotStatistics.Reply(ShardsOf(client, group).Where(static shard => shard.IsOwn).SelectMany(shard => shard.Shown),
+            index, args, reply);
+    }
+
+    private static bool TryInteger(ReadOnlySpan<byte> text, RespWriter reply, out long number)
+    {
+        bool isInteger = Numbers.TryParseInteger(text, out number);
+        if (!isInteger)
+            reply.Error(Errors.NotInteger);
+
+        return isInteger;
+    }
+}

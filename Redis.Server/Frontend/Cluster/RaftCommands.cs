@@ -1,0 +1,223 @@
+using System.Text;
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>RAFT.CLUSTER, and commands for the leader, as in RedisRaft.</summary>
+internal static class RaftCommands
+{
+    private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
+        CommandFlags.Loading | CommandFlags.Stale;
+    private const int ClusterIdLength = 32;
+
+    private static readonly TimeSpan LookInterval = TimeSpan.FromMilliseconds(50);
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new LocalCommand("raft.cluster", -2, Flags, AclCategories.None, Cluster),
+        new LocalCommand("raft.transfer_leader", -1, Flags, AclCategories.None, TransferLeader),
+        new LocalCommand("raft.timeout_now", 1, Flags, AclCategories.None, TimeoutNow),
+    ];
+
+    private static bool Cluster(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (RaftHelp.TryWrite("RAFT.CLUSTER", args, reply))
+            return true;
+
+        if (args.Is(1, "init"u8))
+            return Init(client, args, reply);
+
+        if (!args.Is(1, "join"u8))
+        {
+            reply.Error("ERR RAFT.CLUSTER supports INIT / JOIN only"u8);
+            return true;
+        }
+
+        if (args.Count < 3)
+        {
+            reply.Error("ERR wrong number of arguments for 'raft.cluster' command"u8);
+            return true;
+        }
+
+        List<string> addresses = [];
+        for (int i = 2; i < args.Count; i++)
+        {
+            string address = Encoding.Latin1.GetString(args[i]);
+            if (!HostPort.TryParse(address, out _, out _))
+            {
+                reply.Error("ERR invalid node address"u8);
+                return true;
+            }
+
+            addresses.Add(address);
+        }
+
+        if (!IsFree(client.Services, reply))
+            return true;
+
+        _ = JoinAsync(client, addresses);
+        return false;
+    }
+
+    private static bool Init(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        string? id = args.Count > 2 ? Encoding.Latin1.GetString(args[2]) : null;
+        if (args.Count > 3)
+        {
+            reply.Error("ERR wrong number of arguments for 'raft.cluster' command"u8);
+        }
+        else if (id is not null && id.Length != ClusterIdLength)
+        {
+            reply.Error("ERR cluster id must be 32 characters"u8);
+        }
+        else if (id is not null && !Words.IsOne(id))
+        {
+            reply.Error("ERR cluster id must have no spaces or control characters"u8);
+        }
+        else if (IsFree(client.Services, reply))
+        {
+            _ = InitAsync(client, id);
+            return false;
+        }
+
+        return true;
+    }
+
+    private static async Task InitAsync(ClientConnection client, string? wanted)
+    {
+        RaftHost host = client.Services.Host;
+        try
+        {
+            string id = await host.States.InitAsync(wanted).ConfigureAwait(false);
+            host.Application.Complete(client.Requests,
+                reply => reply.SimpleString(Encoding.Latin1.GetBytes("OK " + id)));
+        }
+        catch (StorageException exception)
+        {
+            host.Application.Complete(client.Requests, reply => reply.Error($"ERR {exception.Message}"));
+        }
+    }
+
+    /// <summary>
+    /// Whether this node can become a member: it belongs to no cluster, and has an address for the others.
+    /// </summary>
+    private static bool IsFree(ClientServices services, RespWriter reply)
+    {
+        RaftHost host = services.Host;
+        if (host.Admission.State == NodeState.Uninitialized)
+        {
+            try
+            {
+                return services.Options.AdvertisedAddress.Length > 0;
+            }
+            catch (IOException exception)
+            {
+                reply.Error($"ERR {exception.Message}");
+                return false;
+            }
+        }
+
+        if (host.Admission.State == NodeState.Joining)
+            reply.Raw(host.Admission.Refusal(null)!);
+        else
+            reply.Error("ERR Already cluster member"u8);
+
+        return false;
+    }
+
+    /// <summary>
+    /// Tries to join for as long as the client waits. If the client gives up, the node is free for INIT.
+    /// </summary>
+    private static async Task JoinAsync(ClientConnection client, List<string> addresses)
+    {
+        using CancellationTokenSource gone = new();
+        Task<string?> joining = client.Services.Joining.RunAsync(addresses, gone.Token);
+        while (await Task.WhenAny(joining, Platform.Delay(LookInterval)).ConfigureAwait(false) != joining)
+        {
+            if (client.Requests.HasEnded)
+            {
+                await gone.CancelAsync().ConfigureAwait(false);
+                break;
+            }
+        }
+
+        string? failure = await joining.ConfigureAwait(false);
+        client.Services.Host.Application.Complete(client.Requests, reply =>
+        {
+            if (failure is null)
+                reply.Ok();
+            else
+                reply.Error($"ERR {failure}");
+        });
+    }
+
+    private static bool TransferLeader(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        RaftHost host = client.Services.Host;
+        long target = 0;
+        if (args.Count > 2)
+        {
+            reply.Error("ERR wrong number of arguments for 'raft.transfer_leader' command"u8);
+            return true;
+        }
+
+        if (args.Count == 2 && (!Numbers.TryParseInteger(args[1], out target) || target is <= 0 or > int.MaxValue))
+        {
+            reply.Error("ERR invalid node id"u8);
+            return true;
+        }
+
+        if (!host.Consensus.IsStarted)
+        {
+            reply.Raw(host.Admission.Refusal(null)!);
+            return true;
+        }
+
+        (bool leads, bool exists, bool isUnderWay) = host.Consensus.Read(
+            (server, _) =>
+                (server.Role == RaftRole.Leader, target == 0
+                    || server.Configuration.Find((int)target) is { IsVoter: true }, server.Status().IsTransferring),
+            (false, false, false));
+        if (!leads || !exists)
+        {
+            reply.Error(leads ? "ERR invalid node id"u8 : "ERR not leader"u8);
+            return true;
+        }
+
+        if (target == host.Self.NodeId || isUnderWay)
+        {
+            reply.Error(isUnderWay ? "ERR transfer already in progress"u8 : "ERR invalid node id"u8);
+            return true;
+        }
+
+        _ = TransferAsync(client, (int)target);
+        return false;
+    }
+
+    private static async Task TransferAsync(ClientConnection client, int target)
+    {
+        RaftHost host = client.Services.Host;
+        string? failure = await host.Transfer.RunAsync(target).ConfigureAwait(false);
+        host.Application.Complete(client.Requests, reply =>
+        {
+            if (failure is null)
+                reply.Ok();
+            else
+                reply.Error($"ERR {failure}");
+        });
+    }
+
+    private static void TimeoutNow(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        RaftHost host = client.Services.Host;
+        if (!host.Consensus.IsStarted)
+        {
+            reply.Raw(host.Admission.Refusal(null)!);
+            return;
+        }
+
+        host.Consensus.Step(server => server.Campaign());
+        reply.Ok();
+    }
+}

@@ -1,0 +1,69 @@
+using System.Text;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>The HELP subcommand of the RAFT.* commands. It omits what only nodes send to each other.</summary>
+internal static class RaftHelp
+{
+    private static readonly Dictionary<string, (string Syntax, string Summary)[]> Subcommands = new()
+    {
+        ["RAFT.CLUSTER"] =
+        [
+            ("INIT [<id>]", "Bootstrap a cluster with this node as its only member."),
+            ("JOIN <host:port> [<host:port> ...]", "Join the cluster of these members."),
+        ],
+        ["RAFT.NODE"] =
+        [
+            ("ADD <id> <host:port> [LEARNER]", "Register a node before it joins. Id 0 takes the next free one."),
+            ("REMOVE <id> [FORCE]", "Remove a member; with FORCE even if the rest has no majority that answers."),
+            ("MOVE <id> <host:port>", "Change the address of a member."),
+            ("ROLE <id> LEARNER|VOTER", "Make a member a learner or a voter."),
+            ("REPLACE <old> <new> [<old> <new> ...]", "Give the votes of old members to learners, in one step."),
+        ],
+        ["RAFT.CONFIG"] =
+        [
+            ("GET <pattern>", "Return raft.* options, named without the prefix."),
+            ("SET <name> <value>", "Set a raft.* option on this node."),
+        ],
+        ["RAFT.SHARDGROUP"] =
+        [
+            ("GET", "Describe this group: its id, slots and nodes."),
+            ("LINK <host:port>", "Add the group of that node."),
+            ("ADD <group>", "Add a group, described as by GET."),
+            ("REPLACE <count> <group> [<group> ...]", "Replace the table of all groups."),
+            ("MIGRATE <slots>", "Move some keys of migrating slots to their new group."),
+        ],
+        ["RAFT.DEBUG"] =
+        [
+            ("COMPACT [<async>]", "Take a snapshot and compact the log."),
+            ("DIGEST", "Return a digest of all replicated data."),
+            ("NODECFG <id> [-voting|+voting]", "Show, take or return the vote of a member."),
+            ("SENDSNAPSHOT <id>", "Send the latest snapshot to a member."),
+            ("USED_NODE_IDS", "Return all node ids that were ever used."),
+            ("COMMANDSPEC <name>", "Show how a command is treated."),
+            ("EXEC <command> [<arg> ...]", "Run a command on this node alone. This can make nodes differ."),
+            ("DISABLE_APPLY 0|1", "Set raft.log-disable-apply."),
+            ("DELAY_APPLY <microseconds>", "Set raft.log-delay-apply."),
+        ],
+    };
+
+    /// <summary>Replies with the help, in Redis's layout, if that is what the request asks for.</summary>
+    public static bool TryWrite(string command, CommandArgs args, RespWriter reply)
+    {
+        if (args.Count != 2 || !args.Is(1, "help"u8))
+            return false;
+
+        string[] lines =
+        [
+            $"{command} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+            .. Subcommands[command].SelectMany(one => (string[])[one.Syntax, $"    {one.Summary}"]),
+            "HELP",
+            "    Print this help.",
+        ];
+        reply.ArrayHeader(lines.Length);
+        foreach (string line in lines)
+            reply.SimpleString(Encoding.ASCII.GetBytes(line));
+
+        return true;
+    }
+}

@@ -1,0 +1,67 @@
+using System.Text;
+using Raft.Core;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// RAFT.DEBUG NODECFG id "-voting" or "+voting": takes a member's vote, and gives it back. In RedisRaft this changes
+/// only the node that is asked; here it is a change of members that the cluster agrees on, because two nodes with
+/// different ideas of the majority could both lead.
+/// </summary>
+internal static class RaftVoteCommands
+{
+    public static bool Configure(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        RaftHost host = client.Services.Host;
+        if (!host.Consensus.IsStarted)
+        {
+            reply.Raw(host.Admission.Refusal(null)!);
+            return true;
+        }
+
+        if (!Numbers.TryParseInteger(args[2], out long id))
+        {
+            reply.Error("ERR invalid node id"u8);
+            return true;
+        }
+
+        if (host.Consensus.Read((server, _) => server.Configuration.Find((int)id), null) is not { } member)
+        {
+            reply.Error("ERR node does not exist"u8);
+            return true;
+        }
+
+        if (host.Consensus.RefusalUnlessLeader() is { } refusal)
+        {
+            reply.Raw(refusal);
+            return true;
+        }
+
+        switch (Encoding.ASCII.GetString(args[3]).Trim().ToLowerInvariant())
+        {
+            case "+voting" when member.Role == MemberRole.Learner:
+                reply.Error($"ERR the node is a learner: RAFT.NODE ROLE {member.Id} VOTER");
+                return true;
+            case "+voting":
+                host.Consensus.Step(server => server.AllowPromotion(member.Id));
+                reply.Ok();
+                return true;
+            case "-voting" when !member.IsVoter:
+                reply.Ok();
+                return true;
+            case "-voting" when LivingMajority.LastVoice(host.Consensus, member.Id) is { } objection:
+                reply.Error($"ERR {objection}");
+                return true;
+            case "-voting":
+                _ = MemberCommands.ChangeUnlessAsync(
+                    client,
+                    MemberCommands.MajorityWithout(client, member.Id),
+                    (RaftServer server, out EntryId entry) => server.DemoteMember(member.Id, out entry),
+                    done => done.Ok());
+                return false;
+            default:
+                reply.Error("ERR invalid nodecfg option"u8);
+                return true;
+        }
+    }
+}

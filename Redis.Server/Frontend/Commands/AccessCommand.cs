@@ -1,0 +1,19 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>RAFT.ACCESS: tells other nodes what this one demands of clients.</summary>
+internal static class AccessCommand
+{
+    private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
+        CommandFlags.Loading | CommandFlags.Stale;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new LocalCommand("raft.access", 1, Flags, AclCategories.None, (client, _, reply) =>
+        {
+            IReadOnlyList<string> words = client.Services.Access.Own.Words;
+            reply.ArrayHeader(words.Count);
+            foreach (string word in words)
+                reply.BulkString(System.Text.Encoding.ASCII.GetBytes(word));
+        }),
+    ];
+}

@@ -1,0 +1,268 @@
+using System.Text;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>The connection itself: https://redis.io/docs/latest/commands/?group=connection</summary>
+internal static class ConnectionCommands
+{
+    private const CommandFlags Always = CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale;
+    private const CommandFlags NoAuth = Always | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.AllowBusy;
+
+    /// <summary>The first command of another node, which makes the connection a link between nodes.</summary>
+    public static Command Peer { get; } = new(
+        PeerHandshake.CommandName, -6,
+        CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Local, AclCategories.None,
+        handler: null);
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new LocalCommand("ping", -1, CommandFlags.Fast, AclCategories.Connection, Ping) { IsTransparent = true,
+            IsAllowedToSubscribers = true },
+        new LocalCommand("echo", 2, Always, AclCategories.Connection,
+            (_, args, reply) => reply.BulkString(args[1])) { IsTransparent = true },
+        new LocalCommand("select", 2, Always, AclCategories.Connection, Select)
+        {
+            IsTransparent = true,
+            Ahead = SelectAhead,
+            Handler = DatabaseCommands.Select,
+            Traits = CommandTraits.Selects,
+        },
+        new LocalCommand("auth", -2, NoAuth, AclCategories.Connection, Auth),
+        new LocalCommand("hello", -1, NoAuth, AclCategories.Connection, Hello),
+        new LocalCommand("reset", 1, NoAuth, AclCategories.Connection, Reset)
+        {
+            IsAllowedToSubscribers = true,
+            IsNeverQueued = true,
+        },
+        new LocalCommand("quit", -1, CommandFlags.AllowBusy | NoAuth, AclCategories.Connection, Quit)
+        {
+            IsAllowedToSubscribers = true,
+            IsNeverQueued = true,
+        },
+        Peer,
+    ];
+
+    private static void Ping(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (args.Count > 2)
+        {
+            reply.Error("ERR wrong number of arguments for 'ping' command"u8);
+        }
+        else if (client.IsInSubscribedMode)
+        {
+            reply.ArrayHeader(2);
+            reply.BulkString("pong"u8);
+            reply.BulkString(args.Count == 2 ? args[1] : []);
+        }
+        else if (args.Count == 2)
+        {
+            reply.BulkString(args[1]);
+        }
+        else
+        {
+            reply.SimpleString("PONG"u8);
+        }
+    }
+
+    private static void Quit(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        reply.Ok();
+        client.CloseAfterReply();
+    }
+
+    private static void Select(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (!Numbers.TryParseInteger(args[1], out long number))
+        {
+            reply.Error(Errors.NotInteger);
+        }
+        else if (number is < int.MinValue or > int.MaxValue)
+        {
+            reply.Error(Errors.NotInt32);
+        }
+        else if (number > 0 && client.Services.Shards.Table is not null)
+        {
+            reply.Error(Errors.NoSelectInCluster);
+        }
+        else if (!IsDatabase(client, number))
+        {
+            reply.Error(Errors.NoSuchDatabase);
+        }
+        else
+        {
+            client.Requests.Database = (int)number;
+            reply.Ok();
+        }
+    }
+
+    private static byte[]? SelectAhead(ClientConnection client, CommandArgs args)
+    {
+        if (!Numbers.TryParseInteger(args[1], out long number) || !IsDatabase(client, number)
+            || (number > 0 && client.Services.Shards.Table is not null))
+        {
+            return null; // the same error comes when its turn comes
+        }
+
+        if (number > 0 && client.Services.Host.IsHeldBack)
+            return [(byte)'-', .. Errors.OnlyFirstDatabase, (byte)'\r', (byte)'\n'];
+
+        client.NextDatabase = (int)number;
+        return null;
+    }
+
+    /// <summary>Whether there is such a database. A Redis that the cluster has followed may have had more.</summary>
+    private static bool IsDatabase(ClientConnection client, long number) => number >= 0
+        && (number < client.Services.Options.Data.Databases || client.Services.Databases.HasKeysIn(number));
+
+    private static void Auth(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (args.Count > 3)
+        {
+            reply.Error(Errors.Syntax);
+            return;
+        }
+
+        if (args.Count == 2 && client.Services.Users.Default.Rights.NeedsNoPassword)
+        {
+            reply.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"u8);
+            return;
+        }
+
+        if (TryAuthenticate(client, args[0], args.Count == 3 ? args[1] : "default"u8, args[^1], reply))
+            reply.Ok();
+    }
+
+    private static bool TryAuthenticate(ClientConnection client, ReadOnlySpan<byte> command, ReadOnlySpan<byte> user,
+        ReadOnlySpan<byte> password, RespWriter reply)
+    {
+        AclUser? node = client.Services.NodeLogin.Find(user, password);
+        if ((client.Services.Users.Authenticate(user, password) ?? node) is not { } account)
+        {
+            client.Services.Refusals.NoteLogin(client.Session.Address, AclText.Of(user));
+            client.Services.AclLog.Add(
+                new AclLogEntry(AclReason.Auth, client.Transaction.IsOpen ? AclContext.Multi : AclContext.TopLevel,
+                    AclText.Of(command), AclText.Of(user), ClientDescription.Of(client)));
+            reply.Error("WRONGPASS invalid username-password pair or user is disabled."u8);
+            return false;
+        }
+
+        client.Session.IsAuthenticated = true;
+        client.Session.AdmittedAt = 0;
+        client.Session.Login = new ClientLogin(account, AclPassword.Hash(password), client.Services.Users.Table);
+        client.Session.Node = node;
+        return true;
+    }
+
+    private static void Hello(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        int version = client.Requests.ProtocolVersion;
+        if (args.Count > 1)
+        {
+            if (!Numbers.TryParseInteger(args[1], out long wanted))
+            {
+                reply.Error("ERR Protocol version is not an integer or out of range"u8);
+                return;
+            }
+
+            if (wanted is < 2 or > 3)
+            {
+                reply.Error("NOPROTO unsupported protocol version"u8);
+                return;
+            }
+
+            version = (int)wanted;
+        }
+
+        // Nothing takes effect before all options are read, and the last one of a kind counts.
+        int login = 0;
+        string? ownName = null;
+        for (int i = 2; i < args.Count; i++)
+        {
+            int more = args.Count - 1 - i;
+            if (args.Is(i, "auth"u8) && more >= 2)
+            {
+                login = i + 1;
+                i += 2;
+            }
+            else if (args.Is(i, "setname"u8) && more >= 1)
+            {
+                string name = Encoding.Latin1.GetString(args[++i]);
+                if (!ClientCommands.IsValidName(name))
+                {
+                    reply.Error("ERR Client names cannot contain spaces, newlines or special characters."u8);
+                    return;
+                }
+
+                ownName = name;
+            }
+            else
+            {
+                reply.Error("ERR Syntax error in HELLO option '"u8, args[i], "'"u8);
+                return;
+            }
+        }
+
+        if (login > 0 && !TryAuthenticate(client, args[0], args[login], args[login + 1], reply))
+            return;
+
+        if (!client.Session.IsAuthenticated && !client.Services.Users.LetsAnyoneIn)
+        {
+            reply.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"u8);
+            return;
+        }
+
+        client.Session.Name = ownName ?? client.Session.Name;
+        client.Requests.ProtocolVersion = version;
+        Greet(client, version, reply);
+    }
+
+    private static void Greet(ClientConnection client, int version, RespWriter reply)
+    {
+        reply.Version = version;
+        bool isSentinel = client.Session.IsOnSentinelPort;
+        reply.MapHeader(isSentinel ? 6 : 7);
+        reply.BulkString("server"u8);
+        reply.BulkString("redis"u8);
+        reply.BulkString("version"u8);
+        reply.BulkString(RedisVersion.Of(client.Services.Host.GroupVersion));
+        reply.BulkString("proto"u8);
+        reply.Integer(version);
+        reply.BulkString("id"u8);
+        reply.Integer(client.Session.Id);
+        reply.BulkString("mode"u8);
+        reply.BulkString(isSentinel ? "sentinel" : client.Services.Shards.Mode);
+        if (!isSentinel)
+        {
+            reply.BulkString("role"u8);
+            bool isReplica = client.Services.Role.IsFollower(client.Session, RoleQuery.Routing)
+                || client.Services.Following.Source is not null;
+            reply.BulkString(isReplica ? "replica"u8 : "master"u8);
+        }
+
+        reply.BulkString("modules"u8);
+        reply.EmptyArray();
+    }
+
+    private static void Reset(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        client.Transaction.Close();
+        if (client.Requests.Watches is { } watches)
+            client.Services.Host.Application.Unwatch(watches);
+
+        client.Requests.Watches = null;
+        client.Local.EndPushes();
+        client.Requests.ReplyMode = ReplyMode.On;
+        reply.IsMuted = client.Requests.IsMuted;
+        client.Session.IsExemptFromEviction = false;
+        client.Requests.LeavesAccessTimes = false;
+        client.Session.Name = "";
+        client.Session.Login = client.Services.Users.Anonymous;
+        client.Session.Node = null;
+        client.Services.Admit(client.Session);
+        client.Requests.TakesFollowerReads = false;
+        client.Requests.Database = 0;
+        client.IsAsking = false;
+        client.Requests.ProtocolVersion = 2;
+        reply.SimpleString("RESET"u8);
+    }
+}

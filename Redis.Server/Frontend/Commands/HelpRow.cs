@@ -1,0 +1,9 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>The HELP subcommand of a container.</summary>
+internal static class HelpRow
+{
+    public static LocalCommand Of(string container, AclCategories categories = AclCategories.None) =>
+        LocalCommand.OfNode("help", 2, CommandFlags.Loading | CommandFlags.Stale, categories,
+            (_, _, reply) => HelpReply.Write(reply, container), isTransparent: true);
+}

@@ -1,0 +1,65 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>HOTKEYS of Redis 8.6: which keys cost most on this node.</summary>
+internal static class HotKeysCommands
+{
+    private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("hotkeys", -2, CommandFlags.None, AclCategories.None,
+        [
+            new LocalCommand("get", 2, Admin, AclCategories.None, Get),
+            HelpRow.Of("HOTKEYS"),
+            new LocalCommand("reset", 2, Admin, AclCategories.None, Reset),
+            new LocalCommand("start", -2, Admin, AclCategories.None, Start),
+            new LocalCommand("stop", 2, Admin, AclCategories.None, Stop),
+        ]),
+    ];
+
+    private static void Start(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (client.Services.Meter.HotKeys is { IsActive: true })
+        {
+            reply.Error("ERR hotkey tracking session already in progress"u8);
+        }
+        else if (HotKeyOptions.Parse(args, client.Services.Shards.Mode == "cluster", reply) is { } options)
+        {
+            client.Services.Meter.HotKeys = new HotKeySearch(options);
+            reply.Ok();
+        }
+    }
+
+    private static void Stop(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (client.Services.Meter.HotKeys is { IsActive: true } search)
+        {
+            search.Stop();
+            reply.Ok();
+        }
+        else
+        {
+            reply.Null();
+        }
+    }
+
+    private static void Get(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (client.Services.Meter.HotKeys is { } search)
+            search.Write(reply);
+        else
+            reply.Null();
+    }
+
+    private static void Reset(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (client.Services.Meter.HotKeys is { IsActive: true })
+        {
+            reply.Error("ERR hotkey tracking session in progress, stop tracking first"u8);
+            return;
+        }
+
+        client.Services.Meter.HotKeys = null;
+        reply.Ok();
+    }
+}

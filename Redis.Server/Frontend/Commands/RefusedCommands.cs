@@ -1,0 +1,52 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>Commands that make no sense in a Raft cluster. Their error begins as RedisRaft's.</summary>
+internal static class RefusedCommands
+{
+    private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
+    private const string Modules = "modules cannot be loaded";
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        Row("failover", -1, Admin | CommandFlags.Stale, "hand leadership over with RAFT.TRANSFER_LEADER"),
+        new("module", -2, CommandFlags.None, AclCategories.None,
+        [
+            new LocalCommand("list", 2, Admin, AclCategories.None, List),
+            HelpRow.Of("MODULE"),
+            Row("load", -3, Admin | CommandFlags.NoAsyncLoading, Modules),
+            Row("loadex", -3, Admin | CommandFlags.NoAsyncLoading, Modules),
+            Row("unload", 3, Admin | CommandFlags.NoAsyncLoading, Modules),
+        ]),
+    ];
+
+    /// <summary>Whether the command is one of these (RAFT.DEBUG COMMANDSPEC).</summary>
+    public static bool Includes(Command command) =>
+        Rows.Contains(command) || (command.Container is { } container && Rows.Contains(container));
+
+    private static LocalCommand Row(
+        string name, int arity, CommandFlags flags, string because, AclCategories categories = AclCategories.None,
+        params IReadOnlyList<KeySpec> keys)
+    {
+        string refusal = $"ERR not supported by RedisRaft: {because}";
+        return new(name, arity, flags, categories, (_, _, reply) => reply.Error(refusal),
+            keys)
+        { Refusal = _ => refusal };
+    }
+
+    /// <summary>
+    /// MODULE LIST names the module that orchestrators of RedisRaft look for, although it is built in here.
+    /// </summary>
+    private static void List(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        reply.ArrayHeader(1);
+        reply.MapHeader(4);
+        reply.BulkString("name"u8);
+        reply.BulkString("raft"u8);
+        reply.BulkString("ver"u8);
+        reply.Integer(1);
+        reply.BulkString("path"u8);
+        reply.BulkString(""u8);
+        reply.BulkString("args"u8);
+        reply.EmptyArray();
+    }
+}

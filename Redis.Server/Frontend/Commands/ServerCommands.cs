@@ -1,0 +1,200 @@
+using System.Text;
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Modules.RedisReplication;
+using Redis.Server.Modules.Sentinel;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>The server: https://redis.io/docs/latest/commands/?group=server</summary>
+internal static class ServerCommands
+{
+    private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
+        CommandFlags.Stale;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new LocalCommand("time", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale, AclCategories.None,
+            Time) { IsTransparent = true },
+        new LocalCommand("info", -1, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Dangerous, Info)
+        {
+            InScript = (services, args, reply) =>
+                Describe(services.Info.Write(SectionsIn(args), services.Host.IsFollower), reply),
+        },
+        new LocalCommand("role", 1,
+            CommandFlags.Fast | CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale,
+            AclCategories.Admin | AclCategories.Dangerous, Role),
+        LocalCommand.OfNode("lolwut", -1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.None, Lolwut),
+        new LocalCommand("shutdown", -1, Admin | CommandFlags.NoMulti | CommandFlags.AllowBusy, AclCategories.None,
+            Shutdown),
+    ];
+
+    private static void Time(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        long microseconds = (Platform.UtcNow - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
+        reply.ArrayHeader(2);
+        reply.BulkInteger(microseconds / 1_000_000);
+        reply.BulkInteger(microseconds % 1_000_000);
+    }
+
+    /// <summary>LOLWUT without its pictures.</summary>
+    private static void Lolwut(ClientServices services, CommandArgs args, RespWriter reply)
+    {
+        if (args.Count > 2 && args.Is(1, "version"u8) && !Numbers.TryParseInteger(args[2], out _))
+            reply.Error(Errors.NotInteger);
+        else
+            reply.VerbatimString("txt"u8, Encoding.ASCII.GetBytes($"Redis ver. {RedisVersion.Of(services.Host.GroupVersion)}\n"));
+    }
+
+    private static void Info(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        HashSet<string> sections = SectionsIn(args);
+        ClientSession session = client.Session;
+        session.OnInfo(sections);
+        ReportedRole role = client.Services.Role;
+        bool isFollower = sections.Contains("replication")
+            ? role.Report(session, RoleQuery.Routing) : role.IsFollower(session, RoleQuery.Topology);
+        Describe(client.Services.Info.Write(sections, isFollower, session.IsOnSentinelPort), reply);
+    }
+
+    private static HashSet<string> SectionsIn(CommandArgs args)
+    {
+        HashSet<string> sections = new(StringComparer.OrdinalIgnoreCase);
+        for (int i = 1; i < args.Count; i++)
+            sections.Add(Encoding.Latin1.GetString(args[i]));
+        return sections;
+    }
+
+    private static void Describe(string info, RespWriter reply) => reply.VerbatimString("txt"u8, ByteText.Bytes(info));
+
+    /// <summary>
+    /// SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. Everything acknowledged is in the log: SAVE only makes the next
+    /// start quicker. NOW does not wait for another leader.
+    /// </summary>
+    private static bool Shutdown(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        bool saves = false, savesNot = false, isHurried = false, isForced = false, aborts = false;
+        for (int i = 1; i < args.Count; i++)
+        {
+            saves |= args.Is(i, "save"u8);
+            savesNot |= args.Is(i, "nosave"u8);
+            isHurried |= args.Is(i, "now"u8);
+            isForced |= args.Is(i, "force"u8);
+            aborts |= args.Is(i, "abort"u8);
+            if (!(args.Is(i, "save"u8) || args.Is(i, "nosave"u8) || args.Is(i, "now"u8) || args.Is(i, "force"u8)
+                || args.Is(i, "abort"u8)))
+            {
+                reply.Error(Errors.Syntax);
+                return true;
+            }
+        }
+
+        if ((saves && savesNot) || (aborts && (saves || savesNot || isHurried || isForced)))
+        {
+            reply.Error(Errors.Syntax);
+            return true;
+        }
+
+        if (aborts)
+        {
+            reply.Error("ERR No shutdown in progress."u8);
+            return true;
+        }
+
+        if (!savesNot && client.Services.Scripts.Watch.BusyError is { } busy)
+        {
+            reply.Raw(busy);
+            return true;
+        }
+
+        _ = EndAsync(client, saves, isHurried, isForced);
+        return false; // the client sees the end of its connection instead
+    }
+
+    private static async Task EndAsync(ClientConnection client, bool saves, bool isHurried, bool isForced)
+    {
+        ClientServices services = client.Services;
+        if (saves && services.Host.Consensus.IsStarted
+            && await services.Host.SnapshotOrders.TakeAsync(keepsTail: true, waits: true).ConfigureAwait(false) is not null
+            && !isForced)
+        {
+            services.Host.Application.Complete(client.Requests,
+                reply => reply.Error("ERR Errors trying to SHUTDOWN. Check logs."u8));
+            return;
+        }
+
+        services.RequestShutdown(isHurried);
+    }
+
+    /// <summary>
+    /// ROLE: the group in Redis's words, as in INFO replication; offsets are those of <see cref="ReplicationScale"/>.
+    /// </summary>
+    private static void Role(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (client.Session.IsOnSentinelPort)
+        {
+            SentinelCommands.Role(client.Services.Sentinel, reply);
+            return;
+        }
+
+        RaftHost host = client.Services.Host;
+        RaftStatus? status = host.Consensus.Read((server, _) => server.Status(), null);
+        ReplicationScale scale = new(client.Services.Replicas, status, host.Self, host.Application, host.Consensus);
+        if (client.Services.Role.Report(client.Session, RoleQuery.Topology))
+        {
+            (string leader, int port) = status?.Configuration.Find(status.Leader) is { } found
+                ? HostPort.Parse(found.Address) : ("", 0);
+            reply.ArrayHeader(5);
+            reply.BulkString("slave"u8);
+            reply.BulkString(leader);
+            reply.Integer(port);
+            reply.BulkString(status is not { Leader: not 0 } ? "connect"u8 : host.Admission.State == NodeState.Loading
+                ? "sync"u8 : "connected"u8);
+            reply.Integer(scale.Applied);
+            return;
+        }
+
+        if (client.Services.Following.Source is { } source)
+        {
+            reply.ArrayHeader(5);
+            reply.BulkString("slave"u8);
+            reply.BulkString(source.Host);
+            reply.Integer(source.Port);
+            reply.BulkString(client.Services.SourceFollower.Link?.State switch
+            {
+                SourceLinkState.Connected => "connected"u8,
+                SourceLinkState.Copying => "sync"u8,
+                SourceLinkState.Connecting => "connecting"u8,
+                _ => "connect"u8,
+            });
+            reply.Integer(source.Offset);
+            return;
+        }
+
+        IReadOnlyList<PeerStatus> peers = status?.Peers ?? [];
+        ReplicaFeeding[] replicas =
+        [
+            .. client.Services.Replicas.All.Where(replica => replica.Description.State == ReplicaState.Online),
+        ];
+        reply.ArrayHeader(3);
+        reply.BulkString("master"u8);
+        reply.Integer(scale.Last);
+        reply.ArrayHeader(peers.Count + replicas.Length);
+        foreach (PeerStatus peer in peers)
+        {
+            (string address, int port) = HostPort.Parse(peer.Address);
+            reply.ArrayHeader(3);
+            reply.BulkString(address);
+            reply.BulkInteger(port);
+            reply.BulkInteger(scale.Of(peer.Match));
+        }
+
+        foreach (ReplicaFeeding replica in replicas)
+        {
+            reply.ArrayHeader(3);
+            reply.BulkString(replica.Host);
+            reply.BulkInteger(replica.Description.Port);
+            reply.BulkInteger(replica.Description.Offset);
+        }
+    }
+}

@@ -1,0 +1,154 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// SUBSCRIBE and its variants, the same on every node. https://redis.io/docs/latest/develop/interact/pubsub/
+/// </summary>
+internal static class SubscribeCommands
+{
+    private const CommandFlags Flags = CommandFlags.PubSub | CommandFlags.NoScript | CommandFlags.Loading |
+        CommandFlags.Stale;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        Begins("subscribe", SubscriptionKind.Channel),
+        Begins("psubscribe", SubscriptionKind.Pattern),
+        Begins("ssubscribe", SubscriptionKind.ShardChannel, Keys.Range(1, -1, KeyFlags.NotKey)),
+        Ends("unsubscribe", SubscriptionKind.Channel),
+        Ends("punsubscribe", SubscriptionKind.Pattern),
+        Ends("sunsubscribe", SubscriptionKind.ShardChannel, Keys.Range(1, -1, KeyFlags.NotKey)),
+    ];
+
+    /// <summary>SUBSCRIBE and its variants are answered when the subscription begins.</summary>
+    private static LocalCommand Begins(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
+        new(name, -2, Flags | CommandFlags.DenyOom, AclCategories.None,
+            (client, args, reply) => Begin(client, args, reply, kind), keys)
+        {
+            IsBarredFromMulti = true,
+            IsAllowedToSubscribers = true,
+            Traits = CommandTraits.NamesChannels | (kind == SubscriptionKind.Pattern ? CommandTraits.NamesPatterns : 0),
+        };
+
+    private static LocalCommand Ends(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
+        new(name, -1, Flags, AclCategories.None, (client, args, reply) => End(client, args, reply, kind), keys)
+        { IsAllowedToSubscribers = true };
+
+    private static bool Begin(ClientConnection client, CommandArgs args, RespWriter reply, SubscriptionKind kind)
+    {
+        if (client.Services.Host.Admission.State is (NodeState.Uninitialized or NodeState.Joining)
+            && !client.Session.IsOnSentinelPort)
+        {
+            reply.Raw(client.Services.Host.Consensus.RefusalUnlessLeader()!);
+            return true;
+        }
+
+        byte[][] names = new byte[args.Count - 1][];
+        for (int i = 0; i < names.Length; i++)
+            names[i] = args[i + 1].ToArray();
+        if (kind == SubscriptionKind.ShardChannel && client.Services.Shards.RefusalOf(names) is { } refusal)
+        {
+            reply.Error(refusal);
+            return true;
+        }
+
+        if (client.Session.IsOnSentinelPort)
+        {
+            // news of a Sentinel do not come from the log, so there is nothing to wait for
+            Tell(client, reply, () => Subscribe(client, names, reply, kind));
+            return true;
+        }
+
+        client.Services.SubscriptionStarts.Add(client, late =>
+        {
+            if (LateRefusal(client, names, kind) is { } error)
+                late.Error(error);
+            else
+                Tell(client, late, () => Subscribe(client, names, late, kind));
+        });
+        return false;
+    }
+
+    /// <summary>Users may have changed while the node caught up, and messages are not checked one by one.</summary>
+    private static string? LateRefusal(ClientConnection client, byte[][] names, SubscriptionKind kind)
+    {
+        if (client.Services.Users.Shared.LocksOut(client.Session.AdmittedAt))
+            return "NOAUTH Authentication required.";
+
+        AclRights rights = client.Session.User.Rights;
+        if (Array.Find(names, name => !rights.AllowsChannel(name, kind == SubscriptionKind.Pattern)) is not { } denied)
+            return null;
+
+        client.Local.Denied(AclReason.Channel, AclContext.TopLevel, AclText.Of(denied));
+        return "NOPERM No permissions to access a channel";
+    }
+
+    private static bool End(ClientConnection client, CommandArgs args, RespWriter reply, SubscriptionKind kind)
+    {
+        byte[][] names = new byte[args.Count - 1][];
+        for (int i = 0; i < names.Length; i++)
+            names[i] = args[i + 1].ToArray();
+        Tell(client, reply, () => Unsubscribe(client, names, reply, kind));
+        return true;
+    }
+
+    /// <summary>Writes messages, which CLIENT REPLY OFF does not hold back.</summary>
+    private static void Tell(ClientConnection client, RespWriter reply, Action write)
+    {
+        if (!client.Requests.HasEnded)
+        {
+            bool wasMuted = reply.IsMuted;
+            reply.IsMuted = client.Requests.IsMuted;
+            write();
+            reply.IsMuted = wasMuted;
+        }
+    }
+
+    private static void Subscribe(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
+    {
+        ReadOnlySpan<byte> word = kind switch
+        {
+            SubscriptionKind.Channel => "subscribe"u8,
+            SubscriptionKind.Pattern => "psubscribe"u8,
+            _ => "ssubscribe"u8,
+        };
+        foreach (byte[] name in names)
+        {
+            client.Local.Channels.Subscribe(client.Local, kind, name);
+            Confirm(reply, word);
+            reply.BulkString(name);
+            reply.Integer(client.Local.Subscriptions.CountShownWith(kind));
+        }
+    }
+
+    private static void Unsubscribe(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
+    {
+        ReadOnlySpan<byte> word = kind switch
+        {
+            SubscriptionKind.Channel => "unsubscribe"u8,
+            SubscriptionKind.Pattern => "punsubscribe"u8,
+            _ => "sunsubscribe"u8,
+        };
+        if (names.Length == 0)
+            names = client.Local.Subscriptions.NamesOf(kind);
+
+        if (names.Length == 0)
+        {
+            Confirm(reply, word);
+            reply.Null();
+            reply.Integer(client.Local.Subscriptions.CountShownWith(kind));
+        }
+
+        foreach (byte[] name in names)
+        {
+            client.Local.Channels.Unsubscribe(client.Local, kind, name);
+            Confirm(reply, word);
+            reply.BulkString(name);
+            reply.Integer(client.Local.Subscriptions.CountShownWith(kind));
+        }
+    }
+
+    private static void Confirm(RespWriter reply, ReadOnlySpan<byte> word)
+    {
+        reply.PushHeader(3);
+        reply.BulkString(word);
+    }
+}

@@ -1,0 +1,142 @@
+using Raft.Storage;
+using Redis.Server.Modules.RedisReplication;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// WAIT and WAITAOF. A write is answered once a majority has it on disk; these tell, or wait for, how many others have
+/// what was applied when they were called: nodes on disk, learners too, and the plain replicas of this one in memory.
+/// They are those that INFO replication and ROLE list.
+/// </summary>
+internal static class WaitCommands
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new LocalCommand("wait", 3, CommandFlags.Blocking, AclCategories.Connection, Wait)
+        {
+            InTransaction = WaitInTransaction, AtLeader = (Wait, WaitInTransaction),
+            InScriptsSince = GroupVersion.Streams,
+        },
+        new LocalCommand("waitaof", 4, CommandFlags.Blocking, AclCategories.Connection, Wait)
+        {
+            InTransaction = WaitInTransaction, AtLeader = (Wait, WaitInTransaction),
+            InScriptsSince = GroupVersion.Streams,
+        },
+    ];
+
+    /// <summary>
+    /// CLIENT UNBLOCK: ends the client's WAIT, also one that is still behind unanswered writes. False if there is none.
+    /// Application's turn.
+    /// </summary>
+    public static bool End(RequestStream client, UnblockReason reason)
+    {
+        if (client.Wait is null
+            && client.LastUnderWay is { Kind: RequestKind.Local, Command: { } command }
+            && Rows.Contains(command))
+        {
+            client.Wait = new TaskCompletionSource<UnblockReason>();
+        }
+
+        return client.Wait?.TrySetResult(reason) == true;
+    }
+
+    private static bool Wait(IGroupClient client, CommandArgs args, RespWriter reply)
+    {
+        if (TryParse(client, args, reply, out Wanted wanted))
+            return Begin(client, wanted, reply);
+
+        client.Requests.Wait = null;
+        return true;
+    }
+
+    /// <summary>Inside MULTI nothing waits.</summary>
+    private static bool WaitInTransaction(IGroupClient client, CommandArgs args, RespWriter reply)
+    {
+        if (TryParse(client, args, reply, out Wanted wanted))
+            wanted.Reply(reply, Count(client, wanted));
+
+        return true;
+    }
+
+    private static bool Begin(IGroupClient client, Wanted wanted, RespWriter reply)
+    {
+        (bool IsLocal, int Others) has = Count(client, wanted);
+        if (wanted.IsMetBy(has))
+        {
+            client.Requests.Wait = null;
+            wanted.Reply(reply, has);
+            return true;
+        }
+
+        // Replicas tell how far they are every second, and when they are asked.
+        if (client.Services.Replicas.All.Count > 0)
+            client.Services.Replicas.Propose();
+
+        _ = WaitAsync(client, wanted, client.Requests.Wait ??= new TaskCompletionSource<UnblockReason>());
+        return false;
+    }
+
+    private static async Task WaitAsync(IGroupClient client, Wanted wanted,
+        TaskCompletionSource<UnblockReason> unblocked)
+    {
+        (bool IsLocal, int Others) has;
+        do
+        {
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
+            has = Count(client, wanted);
+        }
+        while (!wanted.IsMetBy(has) && Platform.TickCount < wanted.Deadline && !client.Requests.HasEnded
+            && !unblocked.Task.IsCompleted);
+        client.Requests.Wait = null;
+        bool fails = !unblocked.TrySetCanceled() && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
+        client.Services.Host.Application.Complete(client.Requests, reply =>
+        {
+            if (fails)
+                reply.Error(Errors.Unblocked);
+            else
+                wanted.Reply(reply, has);
+        });
+    }
+
+    private static (bool IsLocal, int Others) Count(IGroupClient client, Wanted wanted)
+    {
+        (bool isLocal, int others) = client.Services.Host.Consensus.HowManyHold(wanted.Index);
+        return (isLocal, others + client.Services.Replicas.All.Count(
+            replica => replica.Description.Has(wanted.Offset, wanted.Arguments.IsAof)));
+    }
+
+    private static bool TryParse(IGroupClient client, CommandArgs args, RespWriter reply, out Wanted wanted)
+    {
+        RaftHost host = client.Services.Host;
+        wanted = default;
+        if (!host.AnswersClients && host.Consensus.RefusalUnlessLeader() is { } refusal)
+        {
+            reply.Raw(refusal);
+            return false;
+        }
+
+        long now = Platform.UtcNow.ToUnixTimeMilliseconds();
+        if (!WaitArguments.TryParse(args, now, reply, out WaitArguments arguments))
+            return false;
+
+        long deadline = arguments.Timeout == 0 ? long.MaxValue
+            : Platform.TickCount + Math.Min(arguments.Timeout, long.MaxValue / 2);
+        wanted = new Wanted(arguments, deadline, host.Application.AppliedIndex, client.Services.Replicas.Backlog.End);
+        return true;
+    }
+
+    /// <summary>
+    /// What is waited for: so many nodes that have the entry with this index on disk, or plain replicas that have come
+    /// to the offset behind it.
+    /// </summary>
+    private readonly record struct Wanted(WaitArguments Arguments, long Deadline, long Index, long Offset)
+    {
+        public bool IsMetBy((bool IsLocal, int Others) has) =>
+            has.Others >= Arguments.Others && (Arguments.Local == 0 || has.IsLocal);
+
+        public void Reply(RespWriter reply, (bool IsLocal, int Others) has) =>
+            Arguments.Reply(reply, has.IsLocal, has.Others);
+    }
+}

@@ -1,0 +1,344 @@
+using System.Text.RegularExpressions;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Directives of Redis and Valkey that have no meaning in this server. They are checked, kept and answered by CONFIG
+/// GET like in Redis, so that existing configuration files and tools work.
+/// </summary>
+internal sealed class AcceptedOptions
+{
+    private static readonly string[] Policies =
+        ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "volatile-lrm", "allkeys-lru",
+            "allkeys-lfu", "allkeys-random", "allkeys-lrm", "noeviction"];
+
+    private const string TitleVariables = "title|listen-addr|server-mode|port|tls-port|unixsocket|config-file";
+
+    private static readonly string[] ShutdownModes = ["default", "save", "nosave", "now", "force", "safe", "failover"];
+
+    private readonly OptionTable _table;
+
+    private AcceptedOptions(OptionTable table) => _table = table;
+
+    public static void AddTo(OptionTable table)
+    {
+        AcceptedOptions rows = new(table);
+        rows.AddSettled();
+        table.Begin(OptionSection.Accepted);
+        rows.AddGeneral();
+        rows.AddPersistence();
+        rows.AddReplication();
+        rows.AddCluster();
+        rows.AddMemory();
+        rows.AddTls();
+        rows.AddValkey();
+    }
+
+    /// <summary>Those of which a Raft cluster can work with one value only.</summary>
+    private void AddSettled()
+    {
+        _table.Begin(OptionSection.General);
+        _table.Add(new YesNoOption("cluster-enabled", false, OptionFlags.Immutable, "Redis Cluster; only no.")
+        {
+            MustBe = (false, "Redis Cluster and a Raft cluster exclude each other"),
+        });
+        _table.Add(new WordsOption("replicaof", [], ' ', "empty", OptionFlags.Immutable,
+            "Only empty; use the command REPLICAOF to follow another Redis.")
+        {
+            Alias = "slaveof",
+            Adjust = words =>
+                string.Join(' ', words).Equals("no one", StringComparison.OrdinalIgnoreCase) ? [] : words,
+            MustBe = ([], "nodes join with RAFT.CLUSTER JOIN, and the command REPLICAOF makes their cluster follow a Redis"),
+        });
+
+        _table.Begin(OptionSection.Data);
+        _table.Add(new ChoiceOption("maxmemory-policy", "noeviction", Policies, OptionFlags.None,
+            "What happens at maxmemory; only noeviction, which refuses writes.")
+        {
+            MustBe = ("noeviction", "nodes of a Raft cluster evict nothing"),
+        });
+        _table.Add(new WordsOption("save", [], ' ', "empty", OptionFlags.None,
+            "Snapshots by time; only \"\", because the Raft log decides when a snapshot is due.", SavePoints.Check)
+        {
+            MustBe = ([], "the Raft log decides when a snapshot is due"),
+        });
+        _table.Add(new YesNoOption("appendonly", false, OptionFlags.None,
+            "Append-only file; only no, because the Raft log takes its place.")
+        {
+            MustBe = (false, "the Raft log takes the place of the append-only file"),
+        });
+
+        _table.Begin(OptionSection.Tls);
+        _table.Add(new ChoiceOption("tls-auth-clients-user", "off", ["CN", "URI", "off"], OptionFlags.None,
+            "Log in by a field of the client's certificate; only off.")
+        {
+            MustBe = ("off", "a certificate does not log a client in: give its user a password for AUTH"),
+        });
+
+        _table.Begin(OptionSection.Network);
+        _table.Add(new TextOption("unixsocketgroup", "", OptionFlags.Immutable | OptionFlags.Hidden,
+            "Valkey's group of the Unix socket; only empty.")
+        {
+            MustBe = ("", "put the socket into a directory of that group with the setgid bit"),
+        });
+        _table.Add(new IntegerOption("rdma-port", 0, 0, 65535, "", OptionFlags.Hidden,
+            "Valkey's port for RDMA; only 0.")
+        {
+            MustBe = (0, "clients connect over TCP or a Unix socket"),
+        });
+    }
+
+    private void AddGeneral()
+    {
+        YesNo("always-show-logo", false, Fixed);
+        Text("aof-rewrite-cpulist", "", Fixed, "aof_rewrite_cpulist");
+        Text("bgsave-cpulist", "", Fixed, "bgsave_cpulist");
+        Text("bind-source-addr", "", Free);
+        Text("bio-cpulist", "", Fixed, "bio_cpulist");
+        YesNo("crash-log-enabled", true, Free);
+        YesNo("crash-memcheck-enabled", true, Free);
+        YesNo("disable-thp", true, Fixed);
+        YesNo("dynamic-hz", true, Free);
+        Choice("enable-module-command", "no", ["no", "yes", "local"], Fixed);
+        YesNo("hide-user-data-from-log", false, Free);
+        Number("hz", 10, 0, int.MaxValue, Free, adjust: hz => Math.Clamp(hz, 1, 500));
+        Words("ignore-warnings", [], Free);
+        Number("io-threads", 1, 1, 256, Fixed);
+        YesNo("io-threads-do-reads", false, Fixed);
+        YesNo("lazyexpire-nested-arbitrary-keys", true, Hidden);
+        Number("loading-process-events-interval-bytes", 524288, 1024, int.MaxValue, Hidden);
+        Text("locale-collate", "", Free, check: CheckLocale);
+        Number("lookahead", 16, 1, int.MaxValue, Free);
+        YesNo("lua-enable-deprecated-api", false, Hidden | Fixed);
+        Number("max-new-connections-per-cycle", 10, 1, 1000, Free);
+        Number("max-new-tls-connections-per-cycle", 1, 1, 1000, Free);
+        Choice("oom-score-adj", "no", ["no", "yes", "relative", "absolute"], Free);
+        Words("oom-score-adj-values", ["0", "200", "800"], Free, CheckScores);
+        Number("prefetch-batch-max-size", 16, 0, 128, Hidden);
+        Text("proc-title-template", "{title} {listen-addr} {server-mode}", Free, check: CheckTitle);
+        Choice("propagation-error-behavior", "ignore", ["ignore", "panic", "panic-on-replicas"], Free);
+        Text("server-cpulist", "", Fixed, "server_cpulist");
+        YesNo("set-proc-title", true, Fixed);
+        Choice("shutdown-on-sigint", "default", ShutdownModes, Free | OptionFlags.MultiWord, CheckShutdown);
+        Choice("shutdown-on-sigterm", "default", ShutdownModes, Free | OptionFlags.MultiWord, CheckShutdown);
+        Number("socket-mark-id", 0, 0, uint.MaxValue, Fixed);
+        Choice("supervised", "no", ["upstart", "systemd", "auto", "no"], Fixed);
+        YesNo("use-exit-on-panic", false, Hidden);
+        YesNo("vset-force-single-threaded-execution", false, Free);
+        Number("watchdog-period", 0, 0, int.MaxValue, Hidden,
+            adjust: period => period > 0 ? Math.Max(period, 200) : 0);
+    }
+
+    private void AddPersistence()
+    {
+        YesNo("aof-disable-auto-gc", false, Free);
+        Number("aof-load-corrupt-tail-max-size", 0, 0, long.MaxValue, Free);
+        YesNo("aof-load-truncated", true, Free);
+        YesNo("aof-rewrite-incremental-fsync", true, Free);
+        YesNo("aof-timestamp-enabled", false, Free);
+        YesNo("aof-use-rdb-preamble", true, Free);
+        Text("appenddirname", "appendonlydir", Fixed);
+        Text("appendfilename", "appendonly.aof", Fixed);
+        Choice("appendfsync", "everysec", ["everysec", "always", "no"], Free);
+        Bytes("auto-aof-rewrite-min-size", 64 << 20, Free);
+        Number("auto-aof-rewrite-percentage", 100, 0, int.MaxValue, Free);
+        YesNo("no-appendfsync-on-rewrite", false, Free);
+        YesNo("rdb-del-sync-files", false, Free);
+        YesNo("rdb-save-incremental-fsync", true, Free);
+        YesNo("rdbchecksum", true, Fixed);
+        YesNo("rdbcompression", true, Free);
+        Choice("sanitize-dump-payload", "no", ["no", "yes", "clients"], Free);
+        YesNo("stop-writes-on-bgsave-error", true, Free);
+    }
+
+    private void AddReplication()
+    {
+        Number("min-replicas-max-lag", 10, 0, int.MaxValue, Free, "min-slaves-max-lag");
+        Number("min-replicas-to-write", 0, 0, int.MaxValue, Free, "min-slaves-to-write");
+        Number("repl-backlog-ttl", 3600, 0, long.MaxValue, Free);
+        YesNo("repl-disable-tcp-nodelay", false, Free);
+        Choice("repl-diskless-load", "disabled", ["disabled", "on-empty-db", "swapdb", "flushdb", "flush-before-load"],
+            Free);
+        YesNo("repl-diskless-sync", true, Free);
+        Number("repl-diskless-sync-delay", 5, 0, int.MaxValue, Free);
+        Number("repl-diskless-sync-max-replicas", 0, 0, int.MaxValue, Free);
+        Number("repl-ping-replica-period", 10, 1, int.MaxValue, Free, "repl-ping-slave-period");
+        YesNo("repl-rdb-channel", true, Hidden);
+        Text("replica-announce-ip", "", Free, "slave-announce-ip");
+        Number("replica-announce-port", 0, 0, 65535, Free, "slave-announce-port");
+        YesNo("replica-announced", true, Free);
+        Bytes("replica-full-sync-buffer-limit", 0, Free);
+        YesNo("replica-ignore-disk-write-errors", false, Free);
+        YesNo("replica-ignore-maxmemory", true, Free, "slave-ignore-maxmemory");
+        YesNo("replica-lazy-flush", false, Free, "slave-lazy-flush");
+        Number("replica-priority", 100, 0, int.MaxValue, Free, "slave-priority");
+        YesNo("replica-read-only", true, Free, "slave-read-only");
+        YesNo("replica-serve-stale-data", true, Free, "slave-serve-stale-data");
+    }
+
+    private void AddCluster()
+    {
+        YesNo("cluster-allow-pubsubshard-when-down", true, Free);
+        YesNo("cluster-allow-reads-when-down", false, Free);
+        YesNo("cluster-allow-replica-migration", true, Free);
+        Number("cluster-announce-bus-port", 0, 0, 65535, Free);
+        Text("cluster-announce-hostname", "", Free, check: CheckHostName);
+        Text("cluster-announce-human-nodename", "", Free, check: CheckNodeName);
+        Text("cluster-announce-ip", "", Free);
+        Number("cluster-announce-port", 0, 0, 65535, Free);
+        Number("cluster-announce-tls-port", 0, 0, 65535, Free);
+        Number("cluster-compatibility-sample-ratio", 0, 0, 100, Free);
+        Text("cluster-config-file", "nodes.conf", Fixed);
+        Bytes("cluster-link-sendbuf-limit", 0, Free);
+        Number("cluster-migration-barrier", 1, 0, int.MaxValue, Free);
+        Number("cluster-node-timeout", 15000, 0, long.MaxValue, Free);
+        Number("cluster-ping-interval", 0, 0, long.MaxValue, Hidden);
+        Number("cluster-port", 0, 0, 65535, Fixed);
+        Choice("cluster-preferred-endpoint-type", "ip", ["ip", "hostname", "unknown-endpoint"], Free);
+        YesNo("cluster-replica-no-failover", false, Free, "cluster-slave-no-failover");
+        Number("cluster-replica-validity-factor", 10, 0, int.MaxValue, Free, "cluster-slave-validity-factor");
+        YesNo("cluster-require-full-coverage", true, Free);
+        Bytes("cluster-slot-migration-handoff-max-lag-bytes", 1 << 20, Free);
+        Number("cluster-slot-migration-max-archived-tasks", 32, 1, int.MaxValue, Hidden);
+        Number("cluster-slot-migration-sync-buffer-drain-timeout", 60000, 0, long.MaxValue, Hidden);
+        Number("cluster-slot-migration-write-pause-timeout", 10000, 0, long.MaxValue, Free);
+        Choice("cluster-slot-stats-enabled", "no", ["no", "yes", "cpu", "net", "mem"], Free | OptionFlags.MultiWord);
+    }
+
+    private void AddMemory()
+    {
+        Number("active-defrag-cycle-max", 25, 1, 99, Free);
+        Number("active-defrag-cycle-min", 1, 1, 99, Free);
+        Bytes("active-defrag-ignore-bytes", 100 << 20, Free, 1);
+        Number("active-defrag-max-scan-fields", 1000, 1, long.MaxValue, Free);
+        Number("active-defrag-threshold-lower", 10, 0, 1000, Free);
+        Number("active-defrag-threshold-upper", 100, 0, 1000, Free);
+        Number("active-expire-effort", 1, 1, 10, Free);
+        YesNo("activedefrag", false, Free);
+        YesNo("activerehashing", true, Free);
+        Number("array-slice-size", 4096, 256, 65536, Free);
+        Number("array-sparse-kmax", 10, 0, 256, Free);
+        Number("array-sparse-kmin", 5, 0, 256, Free);
+        YesNo("jemalloc-bg-thread", true, Free);
+        YesNo("key-memory-histograms", false, Free);
+        YesNo("lazyfree-lazy-eviction", false, Free);
+        YesNo("lazyfree-lazy-expire", false, Free);
+        YesNo("lazyfree-lazy-server-del", false, Free);
+        YesNo("lazyfree-lazy-user-del", false, Free);
+        YesNo("lazyfree-lazy-user-flush", false, Free);
+        Number("lfu-decay-time", 1, 0, int.MaxValue, Free);
+        Number("lfu-log-factor", 10, 0, int.MaxValue, Free);
+        Number("list-compress-depth", 0, 0, int.MaxValue, Free);
+        Number("maxmemory-eviction-tenacity", 10, 0, 100, Free);
+        Number("maxmemory-samples", 5, 1, int.MaxValue, Free);
+    }
+
+    private void AddTls()
+    {
+        Text("tls-dh-params-file", "", Free);
+        Number("tls-session-cache-size", 20480, 0, int.MaxValue, Free);
+        Number("tls-session-cache-timeout", 300, 0, int.MaxValue, Free);
+        YesNo("tls-session-caching", true, Free);
+        YesNo("tls-prefer-server-ciphers", false, Free);
+    }
+
+    /// <summary>Those that only Valkey has. They are hidden, so that CONFIG GET * lists what Redis lists.</summary>
+    private void AddValkey()
+    {
+        Number("active-defrag-cycle-us", 500, 0, 100000, Hidden);
+        Text("availability-zone", "", Hidden);
+        Text("cluster-announce-client-ipv4", "", Hidden);
+        Text("cluster-announce-client-ipv6", "", Hidden);
+        Number("cluster-announce-client-port", 0, 0, 65535, Hidden);
+        Number("cluster-announce-client-tls-port", 0, 0, 65535, Hidden);
+        Number("cluster-blacklist-ttl", 60, 0, long.MaxValue, Hidden);
+        Choice("cluster-config-save-behavior", "sync", ["sync", "best-effort"], Hidden);
+        Number("cluster-databases", 1, 1, int.MaxValue, Hidden | Fixed);
+        Number("cluster-manual-failover-timeout", 5000, 1, int.MaxValue, Hidden);
+        Number("cluster-message-gossip-perc", 10, 1, 100, Hidden);
+        Number("cluster-slot-migration-log-max-len", 1000, 0, long.MaxValue, Hidden);
+        Number("commandlog-large-reply-max-len", 128, 0, long.MaxValue, Hidden);
+        Number("commandlog-large-request-max-len", 128, 0, long.MaxValue, Hidden);
+        Number("commandlog-reply-larger-than", 1 << 20, -1, long.MaxValue, Hidden);
+        Number("commandlog-request-larger-than", 1 << 20, -1, long.MaxValue, Hidden);
+        Text("debug-context", "", Hidden);
+        YesNo("dual-channel-replication-enabled", false, Hidden);
+        YesNo("enable-debug-assert", false, Hidden | Fixed);
+        Number("events-per-io-thread", 2, 0, int.MaxValue, Hidden);
+        YesNo("extended-redis-compatibility", false, Hidden);
+        Text("hash-seed", "", Hidden | Fixed);
+        YesNo("import-mode", false, Hidden);
+        YesNo("io-threads-always-active", false, Hidden);
+        Choice("log-format", "legacy", ["legacy", "logfmt", "json"], Hidden);
+        Choice("log-timestamp-format", "legacy", ["legacy", "iso8601", "milliseconds"], Hidden);
+        YesNo("lua-enable-insecure-api", false, Hidden | Fixed);
+        Number("min-io-threads-avoid-copy-reply", 7, 0, int.MaxValue, Hidden);
+        Number("min-string-size-avoid-copy-reply", 16384, 0, int.MaxValue, Hidden);
+        Number("min-string-size-avoid-copy-reply-threaded", 65536, 0, int.MaxValue, Hidden);
+        YesNo("mptcp", false, Hidden | Fixed);
+        Choice("rdb-version-check", "strict", ["strict", "relaxed"], Hidden);
+        Words("rdma-bind", [], Hidden);
+        Number("rdma-completion-vector", -1, -1, 1024, Hidden | Fixed);
+        Number("rdma-rx-size", 1 << 20, 64 << 10, 16 << 20, Hidden | Fixed);
+        YesNo("repl-mptcp", false, Hidden | Fixed);
+        Text("slot-migration-max-failover-repl-bytes", "0", Hidden,
+            check: size => size == "-1" || MemorySize.TryParse(size, out _) ? null : "argument must be a memory value");
+        Number("tls-auto-reload-interval", 0, 0, int.MaxValue, Hidden);
+    }
+
+    private const OptionFlags Free = OptionFlags.NoEffect;
+    private const OptionFlags Hidden = OptionFlags.NoEffect | OptionFlags.Hidden;
+    private const OptionFlags Fixed = OptionFlags.NoEffect | OptionFlags.Immutable;
+
+    private void YesNo(string name, bool initial, OptionFlags flags, string? alias = null) =>
+        _table.Add(new YesNoOption(name, initial, flags, "") { Alias = alias });
+
+    private void Number(string name, long initial, long min, long max, OptionFlags flags, string? alias = null,
+        Func<long, long>? adjust = null) =>
+        _table.Add(new IntegerOption(name, initial, min, max, "", flags, "") { Alias = alias, Adjust = adjust });
+
+    private void Bytes(string name, long initial, OptionFlags flags, long min = 0) =>
+        _table.Add(new MemoryOption(name, initial, min, flags, ""));
+
+    private void Text(string name, string initial, OptionFlags flags, string? alias = null,
+        Func<string, string?>? check = null) =>
+        _table.Add(new TextOption(name, initial, flags, "", check) { Alias = alias });
+
+    private void Words(string name, IReadOnlyList<string> initial, OptionFlags flags,
+        Func<IReadOnlyList<string>, string?>? check = null) =>
+        _table.Add(new WordsOption(name, initial, ' ', "words", flags, "", check));
+
+    private static string? CheckScores(IReadOnlyList<string> words) => words.Count != 3 ? "wrong number of arguments"
+        : words.All(word => int.TryParse(word, out int score) && score is >= -2000 and <= 2000) ? null
+        : "Invalid oom-score-adj-values, elements must be between -2000 and 2000.";
+
+    private static string? CheckShutdown(IReadOnlyList<string> words) =>
+        words.Contains("save", StringComparer.OrdinalIgnoreCase)
+            && words.Contains("nosave", StringComparer.OrdinalIgnoreCase)
+            ? "shutdown options SAVE and NOSAVE can't be used simultaneously"
+            : null;
+
+    /// <summary>Something of the title has to be left; {{ stands for one brace.</summary>
+    private static string? CheckTitle(string template)
+    {
+        string title = Regex.Replace(template, $@"\{{\{{|\{{({TitleVariables})\}}", "x");
+        return string.IsNullOrWhiteSpace(title) || title.Contains('{', StringComparison.Ordinal)
+            ? "template format is invalid or contains unknown variables" : null;
+    }
+
+    private static string? CheckHostName(string name) =>
+        name.Length > 255 ? "Hostnames must be less than 256 characters"
+        : name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.') ? null
+        : "Hostnames may only contain alphanumeric characters, hyphens or dots";
+
+    private static string? CheckNodeName(string name) =>
+        name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.') ? null
+        : "Announced human node name contained invalid character";
+
+    /// <summary>Nothing here depends on a locale, so only C's own are accepted.</summary>
+    private static string? CheckLocale(string name) => name is "" or "C" or "POSIX" ? null : "Invalid locale name";
+
+    private void Choice(string name, string initial, IReadOnlyList<string> choices, OptionFlags flags,
+        Func<IReadOnlyList<string>, string?>? check = null) =>
+        _table.Add(new ChoiceOption(name, initial, choices, flags, "", check));
+}

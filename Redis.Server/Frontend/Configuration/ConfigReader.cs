@@ -1,0 +1,75 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Reads redis.conf syntax: one directive a line, # comments, quotes, include. As in Redis, a relative path of an
+/// include begins at the working directory, and behind a dir directive there.
+/// </summary>
+internal sealed class ConfigReader
+{
+    private const int MaxIncludeDepth = 16;
+
+    private string _directory = Environment.CurrentDirectory;
+
+    /// <summary>The directives of a file and of what it includes, in order.</summary>
+    public IEnumerable<Directive> ReadFile(string path) => ReadFile(path, 0);
+
+    /// <summary>
+    /// The directives of a text, such as standard input; <paramref name="source"/> names it in errors.
+    /// </summary>
+    public IEnumerable<Directive> ReadText(string source, string text) => ReadText(source, text, 0);
+
+    /// <summary>The directive itself, or those of the files that it includes.</summary>
+    public IEnumerable<Directive> Resolve(Directive directive) => Resolve(directive, 0);
+
+    private IEnumerable<Directive> ReadFile(string path, int depth)
+    {
+        string text;
+        try
+        {
+            if (Directory.Exists(path))
+                throw new IOException("it is a directory. include DIRECTORY/*.conf takes the files in it");
+            text = WrittenText.ReadFile(path);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new ConfigurationException(path, 0, path, $"can't open the config file: {e.Message}");
+        }
+        return ReadText(path, text, depth);
+    }
+
+    private IEnumerable<Directive> ReadText(string source, string text, int depth)
+    {
+        int number = 0;
+        foreach (string raw in WrittenText.Lines(text))
+        {
+            number++;
+            string line = raw.Trim(' ', '\t');
+            if (line.Length == 0 || line[0] == '#')
+                continue;
+            foreach (Directive directive in Resolve(new(source, number, line, Words.SplitLine(line) ?? []), depth))
+                yield return directive;
+        }
+    }
+
+    private IEnumerable<Directive> Resolve(Directive directive, int depth)
+    {
+        if (directive.Is("include"))
+            return Include(directive, depth + 1);
+        if (directive.Is("dir") && directive.Words.Count == 2)
+            _directory = PathOf(directive.Words[1]);
+        return [directive];
+    }
+
+    private IEnumerable<Directive> Include(Directive directive, int depth)
+    {
+        if (directive.Words.Count != 2 || directive.Words[1].Length == 0)
+            throw directive.Refused("wrong number of arguments");
+        if (depth > MaxIncludeDepth)
+            throw directive.Refused("files include each other");
+        string path = PathOf(directive.Words[1]);
+        return FilePattern.IsPattern(path) ? FilePattern.Find(path).SelectMany(file => ReadFile(file, depth))
+            : ReadFile(path, depth);
+    }
+
+    private string PathOf(string path) => Path.GetFullPath(path, _directory);
+}

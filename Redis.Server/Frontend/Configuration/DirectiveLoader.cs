@@ -1,0 +1,97 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Applies the directives of a start, in order: options of the table, and the few that are not options.
+/// </summary>
+internal static class DirectiveLoader
+{
+    // Directives that are no options.
+    private static readonly string[] Others = ["include", "loadmodule", "rename-command", "user"];
+
+    /// <param name="options">Gets the values.</param>
+    /// <param name="directives">In their order.</param>
+    /// <param name="refusals">Gets what is unknown or wrong.</param>
+    public static void Load(ServerOptions options, IEnumerable<Directive> directives, Refusals refusals)
+    {
+        List<(Option Option, Directive Line)> given = [];
+        foreach (Directive line in directives)
+        {
+            refusals.Try(() =>
+            {
+                foreach (Directive directive in LoadedModule.WithOptions(line, options))
+                    Take(options, directive, given);
+            });
+        }
+
+        foreach (Option option in options.Table.All)
+        {
+            if (option.Objection is { } objection)
+                refusals.Add(given.FindLast(one => one.Option == option).Line.Refused(objection));
+        }
+
+        if (!refusals.AreNone)
+            return; // a value that was refused may have been the right one beside another
+
+        foreach (OptionPair pair in options.Table.Pairs)
+        {
+            if (pair.Objection() is { } objection)
+                refusals.Add(given.FindLast(one => pair.Has(one.Option)).Line.Refused(objection));
+        }
+    }
+
+    private static void Take(
+        ServerOptions options, Directive directive, List<(Option Option, Directive Line)> given)
+    {
+        // A mistyped option may be one with a password, so its value is not shown.
+        Directive shown = options.Table.Find(directive.NameAlone)?.Has(OptionFlags.Sensitive) == false
+            ? directive : directive.Hidden;
+        if (directive.IsUnbalanced)
+            throw shown.Refused("Unbalanced quotes in configuration line");
+        if (ByteText.HasBytes(directive.Text))
+            options.NotUtf8.Add($"{directive.Source}, line {directive.Line}");
+        if (TakeSpecial(options, directive))
+            return;
+        if (options.Table.Find(directive.Name) is not { } option)
+            throw shown.Refused($"Bad directive or wrong number of arguments{Guess(options, directive.NameAlone)}");
+        if (directive.Words.Count < 2 && !option.Has(OptionFlags.MultiWord))
+            throw shown.Refused("wrong number of arguments");
+        if (option.Load(directive.ArgumentsFor(option)) is { } reason)
+            throw shown.Refused(reason);
+        given.Add((option, shown));
+    }
+
+    private static string Guess(ServerOptions options, string name) =>
+        options.Table.Find(name) is not null ? ". Write a space between an option and its value"
+        : NameGuess.Find(name, options.Table.All.Select(option => option.Name).Concat(Others)) is { } meant
+            ? $". Did you mean {meant}?" : "";
+
+    private static bool TakeSpecial(ServerOptions options, Directive directive)
+    {
+        IReadOnlyList<string> arguments = directive.Arguments;
+        switch (directive.Name.ToLowerInvariant())
+        {
+            case "loadmodule":
+                if (arguments.Count == 0)
+                    throw directive.Refused("wrong number of arguments");
+                options.LoadedModules.Add(arguments[0]);
+                return true;
+            case "user":
+                if (arguments.Count == 0)
+                    throw directive.Refused("wrong number of arguments");
+                options.Security.Users.Add(directive);
+                return true;
+            case "rename-command":
+                if (arguments.Count != 2)
+                    throw directive.Hidden.Refused("wrong number of arguments");
+                options.Security.RenamedCommands.Add(directive);
+                return true;
+            case "list-max-ziplist-entries" or "list-max-ziplist-value" or "lua-replicate-commands":
+                // Options of Redis 2.6 to 6.2, which redis-server 7.0 ignores as well.
+                if (arguments.Count != 1)
+                    throw directive.Refused("wrong number of arguments");
+                return true;
+            default:
+                return false;
+        }
+    }
+}

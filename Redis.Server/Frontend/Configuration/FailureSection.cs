@@ -1,0 +1,71 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>Hidden options that slow down or break parts of a node, for tests of failure.</summary>
+internal sealed class FailureSection(OptionTable table)
+{
+    private const OptionFlags Hidden = OptionFlags.Hidden;
+
+    private readonly IntegerOption _clockOffset = table.Begin(OptionSection.Failures).Add(new IntegerOption(
+        "raft.clock-offset", 0, int.MinValue, int.MaxValue, "ms", Hidden,
+        "How far this node's clock is ahead of the machine's."));
+
+    /// <summary>In milliseconds: as if an operator had set the clock of the machine.</summary>
+    public long ClockOffset => _clockOffset.Value;
+
+    private readonly IntegerOption _logDelayApply = table.Add(new IntegerOption(
+        "raft.log-delay-apply", 0, 0, int.MaxValue, "µs", Hidden, "Sleep before each entry is applied."));
+
+    public TimeSpan LogDelayApply => TimeSpan.FromMicroseconds(_logDelayApply.Value);
+
+    private readonly YesNoOption _logDisableApply = table.Add(new YesNoOption(
+        "raft.log-disable-apply", false, Hidden, "Apply no entries."));
+
+    public bool LogDisableApply => _logDisableApply.Value;
+
+    private readonly IntegerOption _snapshotDelay = table.Add(new IntegerOption(
+        "raft.snapshot-delay", 0, 0, int.MaxValue, "s", Hidden, "Sleep before a snapshot is finished."));
+
+    public TimeSpan SnapshotDelay => TimeSpan.FromSeconds(_snapshotDelay.Value);
+
+    private readonly YesNoOption _snapshotFail = table.Add(new YesNoOption(
+        "raft.snapshot-fail", false, Hidden, "Let every snapshot fail."));
+
+    public bool SnapshotFail => _snapshotFail.Value;
+
+    private readonly YesNoOption _snapshotDisable = table.Add(new YesNoOption(
+        "raft.snapshot-disable", false, Hidden, "Take no snapshots."));
+
+    public bool SnapshotDisable => _snapshotDisable.Value;
+
+    private readonly YesNoOption _snapshotDisableLoad = table.Add(new YesNoOption(
+        "raft.snapshot-disable-load", false, Hidden, "Refuse snapshots from the leader."));
+
+    public bool SnapshotDisableLoad => _snapshotDisableLoad.Value;
+
+    private readonly EnumOption<MigrationFailure> _migrationDebug = table.Add(new EnumOption<MigrationFailure>(
+        "raft.migration-debug", MigrationFailure.None, MigrationFailures, Hidden, "The step at which MIGRATE fails."));
+
+    public MigrationFailure MigrationDebug => _migrationDebug.Value;
+
+    private readonly IntegerOption _keyLoadDelay = table.Add(new IntegerOption(
+        "key-load-delay", 0, int.MinValue, int.MaxValue, "µs", Hidden,
+        "Sleep after each key of a snapshot that is loaded; -N: 1 µs after N keys."));
+
+    /// <summary>Microseconds a key.</summary>
+    public double KeyLoadDelay => MicrosecondsAKey(_keyLoadDelay.Value);
+
+    private readonly IntegerOption _keySaveDelay = table.Add(new IntegerOption(
+        "rdb-key-save-delay", 0, int.MinValue, int.MaxValue, "µs", Hidden,
+        "Sleep for each key of a snapshot before it is finished; -N: 1 µs for N keys."));
+
+    /// <summary>Microseconds a key.</summary>
+    public double KeySaveDelay => MicrosecondsAKey(_keySaveDelay.Value);
+
+    private static (string, MigrationFailure)[] MigrationFailures =>
+    [
+        ("none", MigrationFailure.None), ("fail-connect", MigrationFailure.Connect),
+        ("fail-import", MigrationFailure.Import), ("fail-unlock", MigrationFailure.Unlock),
+    ];
+
+    private static double MicrosecondsAKey(long value) => value < 0 ? -1.0 / value : value;
+}

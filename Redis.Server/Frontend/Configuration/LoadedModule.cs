@@ -1,0 +1,41 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// A loadmodule directive. RedisRaft is built in, so what stands behind its name are options of this server:
+/// raft.addr=VALUE, addr=VALUE, raft-addr=VALUE, or a name and a value.
+/// </summary>
+internal static class LoadedModule
+{
+    private const string Prefix = "raft.";
+
+    /// <summary>Whether the file of a module is RedisRaft's.</summary>
+    public static bool IsRedisRaft(string path) =>
+        Path.GetFileName(path).StartsWith("redisraft", StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>The directive, and the options that it sets as directives of their own.</summary>
+    /// <param name="directive">Any directive.</param>
+    /// <param name="options">Where the options are; it notes names that it does not know.</param>
+    public static IEnumerable<Directive> WithOptions(Directive directive, ServerOptions options)
+    {
+        yield return directive;
+        if (!directive.Is("loadmodule") || directive.Words.Count < 3 || !IsRedisRaft(directive.Words[1]))
+            yield break;
+        for (int i = 2; i < directive.Words.Count; i++)
+        {
+            string[] parts = directive.Words[i].Split('=', 2);
+            if (Find(parts[0].TrimStart('-'), options.Table) is not { } option)
+                options.UnknownModuleArguments.Add(parts[0]);
+            else if (parts.Length == 2 || i + 1 < directive.Words.Count)
+                yield return Set(directive, option, parts.Length == 2 ? parts[1] : directive.Words[++i]);
+            else
+                throw directive.Hidden.Refused($"{option.Name} has no value");
+        }
+    }
+
+    private static Option? Find(string name, OptionTable table) =>
+        table.Find(name.StartsWith("raft", StringComparison.OrdinalIgnoreCase) && name.Length > Prefix.Length
+            ? Prefix + name[Prefix.Length..] : Prefix + name);
+
+    private static Directive Set(Directive line, Option option, string value) =>
+        new(line.Source, line.Line, $"{option.Name} {Words.Quote(value)}", [option.Name, value]);
+}

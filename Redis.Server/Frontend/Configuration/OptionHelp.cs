@@ -1,0 +1,63 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>The texts of --help, made from the option table.</summary>
+internal static class OptionHelp
+{
+    private const string Usage = """
+        Usage: redis-raft-server [/path/to/redis.conf] [options] [-]
+               redis-raft-server local-cluster [--nodes 3] [--groups 1] [--port 5001] [--dir ./local-cluster] [options for every node]
+               redis-raft-server status host:port [--watch] [--json] [--password PASSWORD]
+               redis-raft-server reshard host:port [host:port of a new group ...] [--slots 0-99 --to GROUP | --back]
+               redis-raft-server rebalance host:port [host:port of a new group ...] [--weight GROUP=1.5 ...] [--dry-run]
+               redis-raft-server backup host:port --to DIRECTORY|PROGRAM [--keep 7] | backup list --from DIRECTORY|PROGRAM
+               redis-raft-server restore host:port[,host:port ...] [...] --from DIRECTORY|PROGRAM|FILE [--replace] [--dry-run]
+               redis-raft-server recover --dir DIRECTORY [--yes] [options of the node]
+               redis-raft-server log show FILE|DIRECTORY... [--command NAME] [--grep TEXT] | log verify DIRECTORY
+               redis-raft-server --check-config [/path/to/redis.conf] [options]
+               redis-raft-server --version | --help | SUBCOMMAND --help
+
+        Options are those of redis.conf and raft.*: one per line in the file, or --name value here, which overrides the
+        file. "-" as the first or last argument reads more lines from standard input. Sizes take k, kb, m, mb, g, gb.
+        """;
+
+    public static void Write(IReadOnlyList<ServerModule> modules, TextWriter output)
+    {
+        OptionTable table = new ServerOptions(modules).Table;
+        output.WriteLine(Usage);
+        foreach (IGrouping<OptionSection, Option> section in table.All.GroupBy(o => o.Section))
+        {
+            if (section.Key is OptionSection.Failures or OptionSection.Accepted)
+                continue;
+            output.WriteLine();
+            output.WriteLine($"{section.Key} options");
+            foreach (Option option in section)
+                WriteOption(output, option);
+        }
+        output.WriteLine();
+        output.WriteLine("Accepted as in Redis, without effect");
+        output.WriteLine(
+            Fold(string.Join(' ', table.All.Where(o => o.Section == OptionSection.Accepted).Select(o => o.Name)),
+                "  "));
+    }
+
+    private static void WriteOption(TextWriter output, Option option)
+    {
+        string initial = option.Name == "dir" ? "the current one" : option.DefaultText.Length > 0
+            ? option.DefaultText : "empty";
+        output.WriteLine($"  --{option.Name} <{option.Accepts}>  (default: {initial})");
+        output.WriteLine(Fold(option.Summary, "      "));
+    }
+
+    private static string Fold(string text, string indent)
+    {
+        const int Width = 110;
+        List<string> lines = [indent];
+        foreach (string word in text.Split(' '))
+        {
+            if (lines[^1].Length + word.Length > Width)
+                lines.Add(indent);
+            lines[^1] += lines[^1].Length == indent.Length ? word : " " + word;
+        }
+        return string.Join(Environment.NewLine, lines);
+    }
+}

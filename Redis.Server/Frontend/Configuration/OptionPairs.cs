@@ -1,0 +1,67 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Two options whose values have to fit together. Together they are checked at the start and with each CONFIG SET.
+/// </summary>
+/// <param name="One">Its name.</param>
+/// <param name="Other">And that of the other one.</param>
+/// <param name="Objection">Why their present values cannot work, naming both; null if they can.</param>
+internal sealed record OptionPair(string One, string Other, Func<string?> Objection)
+{
+    public bool Has(Option option) => option.Name == One || option.Name == Other;
+}
+
+/// <summary>All such pairs.</summary>
+internal static class OptionPairs
+{
+    /// <summary>
+    /// The options that name a file of the server's own. The data directory holds them where they are relative.
+    /// </summary>
+    private static readonly string[] Files =
+        ["raft.log-filename", "dbfilename", "aclfile", "logfile", "pidfile", "unixsocket"];
+
+    private static readonly string[] Ports = ["port", "tls-port", "sentinel-port"];
+
+    public static IEnumerable<OptionPair> Of(ServerOptions options)
+    {
+        RaftSection raft = options.Raft;
+        yield return Longer("raft.election-timeout", () => raft.ElectionTimeout, "raft.request-timeout",
+            () => raft.RequestTimeout);
+        yield return Longer("raft.election-timeout", () => raft.ElectionTimeout, "raft.periodic-interval",
+            () => raft.PeriodicInterval);
+        foreach (string tls in (string[])["tls-cluster", "raft.tls-enabled"])
+        {
+            yield return new OptionPair(tls, "tls-port", () => options.PeersUseTls && options.Tls.Port == 0
+                ? $"{tls} needs a tls-port at which the other nodes reach this one" : null);
+        }
+
+        foreach ((string one, string other) in Combinations(Ports))
+        {
+            yield return new OptionPair(one, other, () => TextOf(one) is var port && port != "0" && port == TextOf(other)
+                ? $"{one} and {other} cannot both be {port}" : null);
+        }
+
+        foreach ((string one, string other) in Combinations(Files))
+        {
+            yield return new OptionPair(one, other, () => PathOf(one) is { } path && path == PathOf(other)
+                ? $"{one} and {other} name the same file, {path}" : null);
+        }
+
+        string TextOf(string name) => options.Table.Find(name)!.Text;
+
+        // /dev/null may take several
+        string? PathOf(string name) =>
+            TextOf(name) is { Length: > 0 } path && !path.StartsWith("/dev/", StringComparison.Ordinal)
+                ? options.PathOf(path) : null;
+    }
+
+    /// <summary>
+    /// A leader is heard at these intervals. Who waits no longer for it holds elections for ever.
+    /// </summary>
+    private static OptionPair Longer(string name, Func<TimeSpan> time, string interval, Func<TimeSpan> length) =>
+        new(name, interval, () => time() > length() ? null
+            : $"{name} ({time().TotalMilliseconds}) has to be longer than {interval} ({length().TotalMilliseconds}), better several times as long");
+
+    private static IEnumerable<(string One, string Other)> Combinations(string[] names) =>
+        names.SelectMany((one, i) => names.Skip(i + 1).Select(other => (one, other)));
+}

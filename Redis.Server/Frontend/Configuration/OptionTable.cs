@@ -1,0 +1,186 @@
+using System.Text;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Every option of the server, one row each, with its present value; CONFIG GET and CONFIG SET work on it.
+/// <see cref="ServerOptions"/> and its sections have typed properties for the same rows.
+/// </summary>
+internal sealed class OptionTable
+{
+    private readonly List<Option> _options = [];
+    private readonly Dictionary<string, Option> _byName = new(StringComparer.OrdinalIgnoreCase);
+    private readonly List<(Predicate<Option> Concerns, Func<IReadOnlyList<Option>, string?> Apply)> _appliers = [];
+    private readonly Lock _changing = new();
+    private OptionSection _section;
+
+    /// <summary>Raised once for each option that CONFIG SET changed, on the caller's thread.</summary>
+    public event Action<Option>? Changed;
+
+    public IReadOnlyList<Option> All => _options;
+
+    /// <summary>Set when the node is a member of a cluster: then some options cannot change any more.</summary>
+    public bool IsMember { get; set; }
+
+    public Option? Find(string name) => _byName.GetValueOrDefault(name);
+
+    /// <summary>The rows added from here on belong to this chapter.</summary>
+    public OptionTable Begin(OptionSection section)
+    {
+        _section = section;
+        return this;
+    }
+
+    public T Add<T>(T option) where T : Option
+    {
+        option.Section = _section;
+        _options.Add(option);
+        _byName.Add(option.Name, option);
+        if (option.Alias is not null)
+            _byName.Add(option.Alias, option);
+        if (option.ValkeyName is not null)
+            _byName.Add(option.ValkeyName, option);
+        return option;
+    }
+
+    /// <summary>Options whose values have to fit together.</summary>
+    public IReadOnlyList<OptionPair> Pairs { get; set; } = [];
+
+    /// <summary>
+    /// Lets a part of the server take over what CONFIG SET changes. It gets the options that have just changed and
+    /// returns null, or why they cannot be applied; then the old values are restored and it is called once more.
+    /// </summary>
+    /// <param name="concerns">Which options it is called for.</param>
+    /// <param name="apply">Gets those that have changed, one or more.</param>
+    public void OnApply(Predicate<Option> concerns, Func<IReadOnlyList<Option>, string?> apply) =>
+        _appliers.Add((concerns, apply));
+
+    /// <summary>
+    /// What CONFIG GET answers: each option at most once a name, in the table's order. A name comes back as it was
+    /// asked for.
+    /// </summary>
+    /// <param name="patterns">Names, or globs.</param>
+    /// <param name="withSecrets">False: for a user who may not change options.</param>
+    public List<(string Name, string Value)> Get(IReadOnlyList<string> patterns, bool withSecrets = true)
+    {
+        List<(string, string)> found = [];
+        foreach (Option option in _options)
+        {
+            if (option.Has(OptionFlags.Sensitive) && !withSecrets)
+                continue;
+            if (NameIn(option, option.Name, patterns) is { } name)
+                found.Add((name, option.Text));
+            if (option.Alias is not null && NameIn(option, option.Alias, patterns) is { } alias)
+                found.Add((alias, option.Text));
+            if (option.ValkeyName is { } valkeyName && patterns.Contains(valkeyName, StringComparer.OrdinalIgnoreCase))
+                found.Add((valkeyName, option.Text));
+        }
+        return found;
+    }
+
+    /// <summary>CONFIG SET: all of the pairs or none. Returns null, or the error reply.</summary>
+    /// <param name="pairs">Options and their new values.</param>
+    /// <param name="mayChangeProtected">Whether enable-protected-configs allows it to the caller.</param>
+    public string? Set(IReadOnlyList<(string Name, string Value)> pairs, bool mayChangeProtected = false)
+    {
+        lock (_changing)
+        {
+            List<Option> targets = [];
+            string? refusal = FindTargets(pairs, mayChangeProtected, targets);
+            if (refusal is not null)
+                return refusal;
+
+            object?[] captured = [.. targets.Select(t => t.Capture())];
+            string[] before = [.. targets.Select(t => t.Text)];
+            refusal = SetAll(pairs, targets) ?? ObjectionTo(targets);
+            List<Option> changed = [.. targets.Where((t, i) => t.Text != before[i])];
+            List<Option> applied = targets.FindAll(t => t.Has(OptionFlags.Volatile) || changed.Contains(t));
+            refusal ??= Apply(applied);
+            if (refusal is not null)
+            {
+                for (int i = 0; i < targets.Count; i++)
+                    targets[i].Restore(captured[i]);
+                Apply(changed);
+                return refusal;
+            }
+            foreach (Option option in changed.Distinct())
+                Changed?.Invoke(option);
+            return null;
+        }
+    }
+
+    private static string Failed(string name, string reason) =>
+        $"ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}";
+
+    private static string? NameIn(Option option, string name, IReadOnlyList<string> patterns)
+    {
+        foreach (string pattern in patterns)
+        {
+            bool isGlob = pattern.AsSpan().ContainsAny('*', '?', '[');
+            if (!isGlob && name.Equals(pattern, StringComparison.OrdinalIgnoreCase))
+                return pattern;
+            if (isGlob && !option.Has(OptionFlags.Hidden)
+                && Glob.Matches(Encoding.UTF8.GetBytes(pattern), Encoding.UTF8.GetBytes(name), ignoreCase: true))
+            {
+                return name;
+            }
+        }
+        return null;
+    }
+
+    private string? FindTargets(
+        IReadOnlyList<(string Name, string Value)> pairs, bool mayChangeProtected, List<Option> targets)
+    {
+        HashSet<string> names = new(StringComparer.OrdinalIgnoreCase);
+        foreach ((string name, string value) in pairs)
+        {
+            Option? option = Find(name);
+            if (option is null)
+                return $"ERR Unknown option or number of arguments for CONFIG SET - '{name}'";
+            bool isRestated = option.Has(OptionFlags.Ours | OptionFlags.FixedAfterInit) && option.Text == value;
+            if (option.Has(OptionFlags.Immutable) && !isRestated)
+                return Failed(name, "can't set immutable config");
+            if (option.Has(OptionFlags.Protected) && !mayChangeProtected)
+                return Failed(name, "can't set protected config");
+            if (option.Has(OptionFlags.FixedAfterInit) && IsMember && !isRestated)
+                return Failed(name, "Configuration change is not allowed after init/join for this parameter");
+            if (!names.Add(name))
+                return Failed(name, "duplicate parameter");
+            targets.Add(option);
+        }
+        return null;
+    }
+
+    private static string? SetAll(IReadOnlyList<(string Name, string Value)> pairs, List<Option> targets)
+    {
+        for (int i = 0; i < targets.Count; i++)
+        {
+            string value = pairs[i].Value;
+            IReadOnlyList<string> words = targets[i].Has(OptionFlags.MultiWord) ? value.Split(' ') : [value];
+            if (targets[i].Set(words) is { } reason)
+                return Failed(pairs[i].Name, reason);
+        }
+        return null;
+    }
+
+    private string? ObjectionTo(List<Option> targets)
+    {
+        foreach (OptionPair pair in Pairs)
+        {
+            if (targets.Find(pair.Has) is { } changed && pair.Objection() is { } objection)
+                return Failed(changed.Name, objection);
+        }
+        return null;
+    }
+
+    private string? Apply(List<Option> changed)
+    {
+        foreach ((Predicate<Option> concerns, Func<IReadOnlyList<Option>, string?> apply) in _appliers)
+        {
+            List<Option> own = changed.FindAll(concerns);
+            if (own.Count > 0 && apply(own) is { } reason)
+                return Failed(own[0].Name, reason);
+        }
+        return null;
+    }
+}

@@ -1,0 +1,278 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>The raft.* options, named and meant as in RedisRaft.</summary>
+internal sealed class RaftSection(OptionTable table)
+{
+    private const OptionFlags Fixed = OptionFlags.FixedAfterInit;
+
+    private readonly IntegerOption _id = table.Begin(OptionSection.Raft).Add(new IntegerOption(
+        "raft.id", 0, 0, int.MaxValue, "", Fixed, "This node's id; 0 lets the cluster choose one."));
+
+    /// <summary>0: the cluster chooses.</summary>
+    public int Id => (int)_id.Value;
+
+    private readonly TextOption _address = table.Add(new TextOption(
+        "raft.addr", "", Fixed,
+        "Address at which other nodes and clients reach this node; empty: the first non-local address that it listens on, with its port.",
+        HostPort.Check, "host:port"));
+
+    /// <summary>
+    /// host:port as configured, or empty; <see cref="ServerOptions.AdvertisedAddress"/> fills that in.
+    /// </summary>
+    public string Address => _address.Value;
+
+    private readonly WordsOption _bootstrap = table.Add(new WordsOption(
+        "raft.bootstrap", [], ',', "host:port,host:port,... | host:port/nodes", OptionFlags.Immutable | OptionFlags.Ours,
+        "Nodes that form a cluster by themselves, the same on each of them: a list, or one name of all and how many there must be; empty: use RAFT.CLUSTER INIT and JOIN.",
+        CheckBootstrap));
+
+    /// <summary>
+    /// Empty: the cluster is formed by hand, or by the nodes behind <see cref="BootstrapName"/>.
+    /// </summary>
+    public IReadOnlyList<string> Bootstrap => BootstrapName is null ? _bootstrap.Value : [];
+
+    /// <summary>Null where raft.bootstrap names each node.</summary>
+    public BootstrapName? BootstrapName => _bootstrap.Value is [var only] ? BootstrapName.Parse(only) : null;
+
+    private readonly TextOption _clusterName = table.Add(new TextOption(
+        "raft.cluster-name", "", OptionFlags.Ours,
+        "A new node joins only a cluster whose leader has the same name; empty: only one without a name.",
+        CheckClusterName, "name"));
+
+    public string ClusterName => _clusterName.Value;
+
+    private readonly TextOption _logFileName = table.Add(new TextOption(
+        "raft.log-filename", "redisraft.db", Fixed, "Name of the Raft log, in the data directory.", CheckFileName,
+        "file name"));
+
+    public string LogFileName => _logFileName.Value;
+
+    private readonly IntegerOption _periodicInterval = table.Add(Milliseconds(
+        "raft.periodic-interval", 100, "How often timers are checked."));
+
+    public TimeSpan PeriodicInterval => TimeSpan.FromMilliseconds(_periodicInterval.Value);
+
+    private readonly IntegerOption _requestTimeout = table.Add(Milliseconds(
+        "raft.request-timeout", 200, "The leader's heartbeat interval."));
+
+    /// <summary>The heartbeat interval.</summary>
+    public TimeSpan RequestTimeout => TimeSpan.FromMilliseconds(_requestTimeout.Value);
+
+    private readonly IntegerOption _electionTimeout = table.Add(Milliseconds(
+        "raft.election-timeout", 1000,
+        "How long a leader may be silent before a follower starts an election; the actual time is random, up to twice this."));
+
+    public TimeSpan ElectionTimeout => TimeSpan.FromMilliseconds(_electionTimeout.Value);
+
+    private readonly IntegerOption _connectionTimeout = table.Add(Milliseconds(
+        "raft.connection-timeout", 3000, "How long a connection to another node may take."));
+
+    public TimeSpan ConnectionTimeout => TimeSpan.FromMilliseconds(_connectionTimeout.Value);
+
+    private readonly IntegerOption _joinTimeout = table.Add(Milliseconds(
+        "raft.join-timeout", 120000, "How long a joining node tries the addresses that it knows."));
+
+    public TimeSpan JoinTimeout => TimeSpan.FromMilliseconds(_joinTimeout.Value);
+
+    private readonly IntegerOption _removeDeadAfter = table.Add(new IntegerOption(
+        "raft.remove-dead-after", 24 * 3600 * 1000, 0, int.MaxValue, "ms", OptionFlags.Ours,
+        "How long a member may be gone before it is removed, once a node that joined since votes in its place; 0: for ever."));
+
+    /// <summary>Zero: members are removed by hand only.</summary>
+    public TimeSpan RemoveDeadAfter => TimeSpan.FromMilliseconds(_removeDeadAfter.Value);
+
+    private readonly IntegerOption _responseTimeout = table.Add(Milliseconds(
+        "raft.response-timeout", 1000, "How long another node may take to answer before the connection is replaced."));
+
+    public TimeSpan ResponseTimeout => TimeSpan.FromMilliseconds(_responseTimeout.Value);
+
+    private readonly IntegerOption _proxyResponseTimeout = table.Add(Milliseconds(
+        "raft.proxy-response-timeout", 10000,
+        "How long a request waits for a leader, for its answer, or for the answer of another group."));
+
+    public TimeSpan ProxyResponseTimeout => TimeSpan.FromMilliseconds(_proxyResponseTimeout.Value);
+
+    private readonly IntegerOption _reconnectInterval = table.Add(Milliseconds(
+        "raft.reconnect-interval", 100, "Pause between attempts to reach another node."));
+
+    public TimeSpan ReconnectInterval => TimeSpan.FromMilliseconds(_reconnectInterval.Value);
+
+    private readonly YesNoOption _followerProxy = table.Add(new YesNoOption(
+        "raft.follower-proxy", true, OptionFlags.None,
+        "Every node answers all requests. no, the default with raft.sharding yes: it answers MOVED where another one has to."));
+
+    public bool FollowerProxy => _followerProxy.Value;
+
+    /// <summary>Clients of several groups expect to be told where a key is, as by Redis Cluster.</summary>
+    public void SuggestFollowerProxy(bool value) => _followerProxy.Suggest(value);
+
+    private readonly EnumOption<FollowerRole> _followerRole = table.Add(new EnumOption<FollowerRole>(
+        "raft.follower-role", FollowerRole.Auto,
+        [("auto", FollowerRole.Auto), ("master", FollowerRole.Master), ("replica", FollowerRole.Replica)],
+        OptionFlags.Ours,
+        "The role that a follower reports. auto: master in HELLO and INFO replication, replica in ROLE and the full INFO."));
+
+    public FollowerRole FollowerRole => _followerRole.Value;
+
+    private readonly MemoryOption _logMaxFileSize = table.Add(new MemoryOption(
+        "raft.log-max-file-size", 128_000_000, 0, OptionFlags.None,
+        "Size of the log at which a snapshot is taken and the log is compacted; "
+            + "more by twice the memory that the answers of RAFT.ONCE take."));
+
+    public long LogMaxFileSize => _logMaxFileSize.Value;
+
+    private readonly MemoryOption _logMaxCacheSize = table.Add(new MemoryOption(
+        "raft.log-max-cache-size", 64_000_000, 0, OptionFlags.None,
+        "Memory for log entries that connected nodes still lack."));
+
+    public long LogMaxCacheSize => _logMaxCacheSize.Value;
+
+    /// <summary>A default for a small process.</summary>
+    public void SuggestLogMaxCacheSize(long most) =>
+        _logMaxCacheSize.Suggest(Math.Min(most, _logMaxCacheSize.Default));
+
+    private readonly YesNoOption _logFsync = table.Add(new YesNoOption(
+        "raft.log-fsync", true, OptionFlags.None,
+        "Sync each write to disk before it is acknowledged. With no, a power failure may lose acknowledged writes."));
+
+    public bool LogFsync => _logFsync.Value;
+
+    private readonly EnumOption<QuorumReads> _quorumReads = table.Add(new EnumOption<QuorumReads>(
+        "raft.quorum-reads", QuorumReads.Yes, QuorumReadNames, OptionFlags.None,
+        "How the leader makes sure that it still leads before it answers a read. yes: it asks a majority; lease: recent answers suffice (set it on all nodes from the start); no: a read may be stale."));
+
+    public QuorumReads QuorumReads => _quorumReads.Value;
+
+    private readonly EnumOption<FollowerReads> _followerReads = table.Add(new EnumOption<FollowerReads>(
+        "raft.follower-reads", FollowerReads.Linearizable, FollowerReadNames, OptionFlags.None,
+        "What a follower answers after READONLY: current data, or whatever it has."));
+
+    public FollowerReads FollowerReads => _followerReads.Value;
+
+    private readonly IntegerOption _appendReqMaxCount = table.Add(new IntegerOption(
+        "raft.append-req-max-count", 2, 1, int.MaxValue, "messages", OptionFlags.None,
+        "Maximum number of append messages under way to one node."));
+
+    public int AppendReqMaxCount => (int)_appendReqMaxCount.Value;
+
+    private readonly MemoryOption _appendReqMaxSize = table.Add(new MemoryOption(
+        "raft.append-req-max-size", 2 << 20, 1, OptionFlags.None,
+        "Maximum size of the entries in one append message."));
+
+    public long AppendReqMaxSize => _appendReqMaxSize.Value;
+
+    private readonly IntegerOption _snapshotReqMaxCount = table.Add(new IntegerOption(
+        "raft.snapshot-req-max-count", 32, 1, int.MaxValue, "chunks", OptionFlags.None,
+        "Maximum number of snapshot chunks under way to one node."));
+
+    public int SnapshotReqMaxCount => (int)_snapshotReqMaxCount.Value;
+
+    private readonly MemoryOption _snapshotReqMaxSize = table.Add(new MemoryOption(
+        "raft.snapshot-req-max-size", 64 << 10, 1, OptionFlags.None, "Size of a snapshot chunk."));
+
+    public int SnapshotReqMaxSize => (int)Math.Min(_snapshotReqMaxSize.Value, int.MaxValue);
+
+    private readonly EnumOption<LogVerbosity> _logLevel = table.Add(new EnumOption<LogVerbosity>(
+        "raft.loglevel", LogVerbosity.Notice, GeneralNames.LogVerbosities, OptionFlags.None,
+        "Lowest level of messages about consensus that are logged; loglevel applies as well."));
+
+    public LogVerbosity LogLevel => _logLevel.Value;
+
+    private readonly EnumOption<RaftTrace> _trace = table.Add(new EnumOption<RaftTrace>(
+        "raft.trace", RaftTrace.Off, Traces, OptionFlags.MultiWord,
+        "Steps of consensus that are logged at level debug."));
+
+    public RaftTrace Trace => _trace.Value;
+
+    private readonly WordsOption _ignoredCommands = table.Add(new WordsOption(
+        "raft.ignored-commands", [], ',', "command,command,...", OptionFlags.None,
+        "Commands that run only on the node that is asked, not through the log."));
+
+    /// <summary>Lower-case command names.</summary>
+    public IReadOnlyList<string> IgnoredCommands => _ignoredCommands.Value;
+
+    private readonly TextOption _clusterUser = table.Add(new TextOption(
+        "raft.cluster-user", "default", OptionFlags.None, "User as which nodes log in to each other."));
+
+    public string ClusterUser => _clusterUser.Value;
+
+    private readonly TextOption _clusterPassword = table.Add(new TextOption(
+        "raft.cluster-password", "", OptionFlags.Sensitive, "Password with which nodes log in to each other; empty: that of requirepass."));
+
+    public string ClusterPassword => _clusterPassword.Value;
+
+    private readonly YesNoOption _tlsEnabled = table.Add(new YesNoOption(
+        "raft.tls-enabled", false, OptionFlags.None, "Use TLS between nodes, with the tls-* settings."));
+
+    public bool TlsEnabled => _tlsEnabled.Value;
+
+    private readonly YesNoOption _sharding = table.Add(new YesNoOption(
+        "raft.sharding", false, OptionFlags.None,
+        "Share the hash slots with other clusters: allows RAFT.SHARDGROUP, and the groups tell each other what they know."));
+
+    public bool Sharding => _sharding.Value;
+
+    private readonly YesNoOption _externalSharding = table.Add(new YesNoOption(
+        "raft.external-sharding", false, Fixed,
+        "Another system tells the clusters which nodes the others have, so they do not ask each other."));
+
+    public bool ExternalSharding => _externalSharding.Value;
+
+    private readonly TextOption _slotConfig = table.Add(new TextOption(
+        "raft.slot-config", "0:16383", Fixed,
+        "The hash slots that a new cluster begins with, from the node that begins it; empty: none.", SlotRanges.Check,
+        "slot or start:end, comma list"));
+
+    public string SlotConfig => _slotConfig.Value;
+
+    private readonly IntegerOption _shardGroupUpdateInterval = table.Add(Milliseconds(
+        "raft.shardgroup-update-interval", 5000, "How often the leader asks other clusters what they know."));
+
+    public TimeSpan ShardGroupUpdateInterval => TimeSpan.FromMilliseconds(_shardGroupUpdateInterval.Value);
+
+    private readonly IntegerOption _scanSize = table.Add(new IntegerOption(
+        "raft.scan-size", 1000, 1, int.MaxValue, "keys", OptionFlags.None,
+        "Maximum number of keys that one RAFT.SCAN returns."));
+
+    public int ScanSize => (int)_scanSize.Value;
+
+    public FailureSection Failures { get; } = new(table);
+
+    private static (string, QuorumReads)[] QuorumReadNames =>
+        [("yes", QuorumReads.Yes), ("no", QuorumReads.No), ("lease", QuorumReads.Lease)];
+
+    private static (string, FollowerReads)[] FollowerReadNames =>
+        [("linearizable", FollowerReads.Linearizable), ("stale", FollowerReads.Stale)];
+
+    private static (string, RaftTrace)[] Traces =>
+    [
+        ("off", RaftTrace.Off),
+        ("node", RaftTrace.Node),
+        ("conn", RaftTrace.Connection),
+        ("raftlib", RaftTrace.RaftLibrary),
+        ("raftlog", RaftTrace.RaftLog),
+        ("generic", RaftTrace.Generic),
+        ("migration", RaftTrace.Migration),
+        ("all", RaftTrace.All),
+    ];
+
+    private static IntegerOption Milliseconds(string name, long initial, string summary) =>
+        new(name, initial, 1, int.MaxValue, "ms", OptionFlags.None, summary);
+
+    private static string? CheckBootstrap(IReadOnlyList<string> addresses) =>
+        addresses is [var only] && BootstrapName.Parse(only) is not null ? null
+        : addresses.FirstOrDefault(address => HostPort.Check(address) is not null) is { } wrong
+            ? $"'{wrong}' is not an address of the form host:port"
+        : addresses.Distinct(StringComparer.OrdinalIgnoreCase).Count() < addresses.Count
+            ? "an address stands there twice"
+        : null;
+
+    private static string? CheckClusterName(string name) =>
+        name.Length <= 64 && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.')
+            ? null : "must have at most 64 characters: ASCII letters, digits, '-', '_' and '.'";
+
+    private static string? CheckFileName(string name) =>
+        name.Length > 0 && Path.GetFileName(name) == name ? null : "must be a file name without a path";
+}

@@ -1,0 +1,46 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>How this node talks to a Redis that the cluster follows, and to plain replicas.</summary>
+internal sealed class ReplicationSection(OptionTable table)
+{
+    private const OptionFlags None = OptionFlags.None;
+
+    private readonly TextOption _user = table.Begin(OptionSection.Replication).Add(new TextOption(
+        "masteruser", "", OptionFlags.Sensitive,
+        "User to log in as at the Redis that the cluster follows; empty: the default user.")
+    { ValkeyName = "primaryuser" });
+
+    public string User => _user.Value;
+
+    private readonly TextOption _password = table.Add(new TextOption(
+        "masterauth", "", OptionFlags.Sensitive, "Its password; empty: none.")
+    { ValkeyName = "primaryauth" });
+
+    public string Password => _password.Value;
+
+    private readonly YesNoOption _usesTls = table.Add(new YesNoOption(
+        "tls-replication", false, None, "Use TLS to that Redis."));
+
+    public bool UsesTls => _usesTls.Value;
+
+    private readonly IntegerOption _timeout = table.Add(new IntegerOption(
+        "repl-timeout", 60, 1, int.MaxValue, "s", None,
+        "Silence after which the connection to it, or to a replica, is given up."));
+
+    public TimeSpan Timeout => TimeSpan.FromSeconds(_timeout.Value);
+
+    private readonly MemoryOption _backlogSize = table.Add(new MemoryOption(
+        "repl-backlog-size", 1 << 20, 1, None,
+        "What is kept for plain replicas that come back; one that lacks more copies all data again.")
+    {
+        Floor = 16 << 10,
+    });
+
+    public long BacklogSize => _backlogSize.Value;
+
+    private readonly YesNoOption _filesHaveFieldTimes = table.Add(new YesNoOption(
+        "rdb-field-times", true, OptionFlags.Ours,
+        "Let files of redis-cli --rdb say when hash fields expire. Where some do, only Redis 7.4 and later loads them."));
+
+    public bool FilesHaveFieldTimes => _filesHaveFieldTimes.Value;
+}

@@ -1,0 +1,45 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>Passwords, users, and who may use dangerous commands.</summary>
+internal sealed class SecuritySection(OptionTable table)
+{
+    private readonly TextOption _requirePass = table.Begin(OptionSection.Security).Add(new TextOption(
+        "requirepass", "", OptionFlags.Sensitive, "Password of the default user; empty: none is needed."));
+
+    public string RequirePass => _requirePass.Value;
+
+    private readonly TextOption _aclFile = table.Add(new TextOption(
+        "aclfile", "", OptionFlags.Immutable, "File with the users of ACL LOAD and ACL SAVE.", accepts: "path"));
+
+    /// <summary>The aclfile directive, relative to the data directory, or empty.</summary>
+    public string AclFile => _aclFile.Value;
+
+    private readonly IntegerOption _aclLogMaxLength = table.Add(new IntegerOption(
+        "acllog-max-len", 128, 0, long.MaxValue, "entries", OptionFlags.None, "Maximum number of entries in ACL LOG."));
+
+    public long AclLogMaxLength => _aclLogMaxLength.Value;
+
+    private readonly ChoiceOption _aclPubSubDefault = table.Add(new ChoiceOption(
+        "acl-pubsub-default", "resetchannels", ["allchannels", "resetchannels"], OptionFlags.None,
+        "Channels a new user may use."));
+
+    public bool NewUsersSeeAllChannels => _aclPubSubDefault.Value == "allchannels";
+
+    private readonly EnumOption<CommandAccess> _debugCommand = table.Add(new EnumOption<CommandAccess>(
+        "enable-debug-command", CommandAccess.No, GeneralNames.CommandAccesses, OptionFlags.Immutable,
+        "Who may use DEBUG."));
+
+    public CommandAccess DebugCommand => _debugCommand.Value;
+
+    private readonly EnumOption<CommandAccess> _protectedConfigs = table.Add(new EnumOption<CommandAccess>(
+        "enable-protected-configs", CommandAccess.No, GeneralNames.CommandAccesses, OptionFlags.Immutable,
+        "Who may CONFIG SET protected options (dir, dbfilename)."));
+
+    public CommandAccess ProtectedConfigs => _protectedConfigs.Value;
+
+    /// <summary>The user directives: a name and ACL rules.</summary>
+    public List<Directive> Users { get; } = [];
+
+    /// <summary>The rename-command directives: a command and its new name, empty to take it away.</summary>
+    public List<Directive> RenamedCommands { get; } = [];
+}

@@ -1,0 +1,238 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// The settings of one node, typed. Each property reads the row of <see cref="Table"/> that CONFIG GET and SET work on,
+/// so a value read here is always the present one.
+/// </summary>
+internal sealed class ServerOptions(OptionTable table)
+{
+    private const OptionFlags None = OptionFlags.None;
+    private const OptionFlags Immutable = OptionFlags.Immutable;
+
+    public ServerOptions(IReadOnlyList<ServerModule> modules)
+        : this(new OptionTable())
+    {
+        Modules = modules;
+        foreach (ServerModule module in modules)
+            module.AddOptions(this);
+
+        AcceptedOptions.AddTo(Table);
+        Table.Pairs = [.. OptionPairs.Of(this), .. Table.Pairs];
+    }
+
+    public OptionTable Table { get; } = table;
+
+    /// <summary>The modules that the node runs with.</summary>
+    public IReadOnlyList<ServerModule> Modules { get; } = [];
+
+    /// <summary>The option sections of those modules.</summary>
+    public PartsOf<ServerOptions> Parts => field ??= new PartsOf<ServerOptions>(this);
+
+    public RaftSection Raft { get; } = new(table);
+
+    private readonly IntegerOption _port = table.Begin(OptionSection.Network).Add(new IntegerOption(
+        "port", 6379, 0, 65535, "", None, "Port for clients and other nodes; 0: no plain TCP."));
+
+    public int Port => (int)_port.Value;
+
+    private readonly WordsOption _bind = table.Add(new WordsOption(
+        "bind", ["*", "-::*"], ' ', "addresses", None,
+        "Addresses to listen on; * is all of them, and a leading - makes an address optional."));
+
+    /// <summary>
+    /// "*" is every IPv4 address, "::*" every IPv6 address; a leading "-" lets the address be missing.
+    /// </summary>
+    public IReadOnlyList<string> Bind => _bind.Value;
+
+    private readonly YesNoOption _protectedMode = table.Add(new YesNoOption(
+        "protected-mode", true, None,
+        "Refuse other machines, including other nodes, while the default user has no password."));
+
+    public bool ProtectedMode => _protectedMode.Value;
+
+    private readonly IntegerOption _tcpBacklog = table.Add(new IntegerOption(
+        "tcp-backlog", 511, 0, int.MaxValue, "connections", Immutable, "Connections that may wait to be accepted."));
+
+    public int TcpBacklog => (int)_tcpBacklog.Value;
+
+    private readonly IntegerOption _tcpKeepAlive = table.Add(new IntegerOption(
+        "tcp-keepalive", 300, 0, int.MaxValue, "s", None, "Idle time after which TCP checks a connection; 0: never."));
+
+    /// <summary>Zero: off.</summary>
+    public TimeSpan TcpKeepAlive => TimeSpan.FromSeconds(_tcpKeepAlive.Value);
+
+    private readonly TextOption _unixSocket = table.Add(new TextOption(
+        "unixsocket", "", Immutable, "Path of an additional Unix socket.", accepts: "path"));
+
+    public string UnixSocket => _unixSocket.Value;
+
+    private readonly TextOption _unixSocketPermissions = table.Add(new TextOption(
+        "unixsocketperm", "0", Immutable, "Permissions of the Unix socket, octal; 0: those of the umask.",
+        CheckPermissions, "octal"));
+
+    /// <summary>None: as the umask says.</summary>
+    public UnixFileMode UnixSocketPermissions => (UnixFileMode)Convert.ToInt32(_unixSocketPermissions.Value, 8);
+
+    private readonly IntegerOption _sentinelPort = table.Add(new IntegerOption(
+        "sentinel-port", 0, 0, 65535, "", Immutable | OptionFlags.Ours,
+        "Second port, which is only a Redis Sentinel. Its distance from port must be the same on all nodes. 0: none."));
+
+    /// <summary>0: none.</summary>
+    public int SentinelPort => (int)_sentinelPort.Value;
+
+    private readonly TextOption _sentinelName = table.Add(new TextOption(
+        "sentinel-name", "", Immutable | OptionFlags.Ours,
+        "The cluster's name for clients that ask a Sentinel; empty: whatever they ask for.", accepts: "name"));
+
+    /// <summary>Empty: any.</summary>
+    public string SentinelName => _sentinelName.Value;
+
+    private readonly DirectoryOption _dir = table.Begin(OptionSection.General).Add(new DirectoryOption(
+        "dir", Environment.CurrentDirectory, OptionFlags.Protected, "The data directory."));
+
+    /// <summary>The data directory, a full path.</summary>
+    public string Directory => _dir.Value;
+
+    private readonly TextOption _dbFileName = table.Add(new TextOption(
+        "dbfilename", "dump.rdb", OptionFlags.Protected, "The snapshot file, in the data directory.", CheckDbFileName,
+        "file name"));
+
+    public string DbFileName => _dbFileName.Value;
+
+    private readonly EnumOption<LogVerbosity> _logLevel = table.Add(new EnumOption<LogVerbosity>(
+        "loglevel", LogVerbosity.Notice, [.. GeneralNames.LogVerbosities, ("nothing", LogVerbosity.Nothing)], None,
+        "Lowest level that is logged."));
+
+    public LogVerbosity LogLevel => _logLevel.Value;
+
+    private readonly TextOption _logFile = table.Add(new TextOption(
+        "logfile", "", Immutable, "Log file; empty: standard output.", accepts: "path"));
+
+    /// <summary>Empty: standard output.</summary>
+    public string LogFile => _logFile.Value;
+
+    public SyslogSection Syslog { get; } = new(table);
+
+    private readonly TextOption _pidFile = table.Add(new TextOption(
+        "pidfile", "", Immutable, "File for the process id.", accepts: "path"));
+
+    public string PidFile => _pidFile.Value;
+
+    private readonly YesNoOption _daemonize = table.Add(new YesNoOption(
+        "daemonize", false, Immutable, "Run in the background, without a terminal. Under systemd it has no effect.")
+    {
+        MustBe = OperatingSystem.IsWindows() ? (false, "on Windows run the server as a service") : null,
+    });
+
+    public bool Daemonize => _daemonize.Value;
+
+    private readonly IntegerOption _shutdownTimeout = table.Add(new IntegerOption(
+        "shutdown-timeout", 10, 0, int.MaxValue, "s", None,
+        "How long a leader that stops waits for another node to take over."));
+
+    public TimeSpan ShutdownTimeout => TimeSpan.FromSeconds(_shutdownTimeout.Value);
+
+    private readonly IntegerOption _maxClients = table.Begin(OptionSection.Clients).Add(new IntegerOption(
+        "maxclients", 10000, 1, uint.MaxValue, "connections", None, "Maximum number of clients."));
+
+    public int MaxClients => (int)Math.Min(_maxClients.Value, int.MaxValue);
+
+    private readonly IntegerOption _timeout = table.Add(new IntegerOption(
+        "timeout", 0, 0, int.MaxValue, "s", None, "Idle time after which a client is disconnected; 0: never."));
+
+    /// <summary>Zero: never.</summary>
+    public TimeSpan ClientTimeout => TimeSpan.FromSeconds(_timeout.Value);
+
+    private readonly MemoryOption _protoMaxBulkLength = table.Add(new MemoryOption(
+        "proto-max-bulk-len", 512L << 20, 1 << 20, None, "Longest string in a request."));
+
+    public long ProtoMaxBulkLength => _protoMaxBulkLength.Value;
+
+    private readonly MemoryOption _clientQueryBufferLimit = table.Add(new MemoryOption(
+        "client-query-buffer-limit", 1L << 30, 1 << 20, None, "Maximum size of a request that is still incomplete."));
+
+    public long ClientQueryBufferLimit => _clientQueryBufferLimit.Value;
+
+    private readonly OutputBufferLimitsOption _outputBufferLimits = table.Add(new OutputBufferLimitsOption(
+        "client-output-buffer-limit", None, "Size of unread replies at which a client is disconnected."));
+
+    public OutputBufferLimits OutputBufferLimits => _outputBufferLimits.Value;
+
+    private readonly MemoryOption _maxMemoryClients = table.Add(new MemoryOption(
+        "maxmemory-clients", 0, 0, None, "Memory for all clients' buffers, or percent of maxmemory; 0: no limit.")
+    { AllowsPercent = true });
+
+    /// <summary>Bytes, or a negative percentage of maxmemory; 0: no limit.</summary>
+    public long MaxMemoryClients => _maxMemoryClients.Value;
+
+    private readonly IntegerOption _trackingTableMaxKeys = table.Add(new IntegerOption(
+        "tracking-table-max-keys", 1_000_000, 0, long.MaxValue, "keys", None,
+        "Keys remembered for client-side caching; 0: no limit."));
+
+    public long TrackingTableMaxKeys => _trackingTableMaxKeys.Value;
+
+    public DataSection Data { get; } = new(table);
+
+    public SecuritySection Security { get; } = new(table);
+
+    public TlsSection Tls { get; } = new(table);
+
+    public ReplicationSection Replication { get; } = new(table);
+
+    public DiagnosticsSection Diagnostics { get; } = new(table);
+
+    /// <summary>Whether nodes talk to each other over TLS.</summary>
+    public bool PeersUseTls => Tls.Cluster || Raft.TlsEnabled;
+
+    /// <summary>
+    /// As whom nodes log in to each other; null: they do not. If they have no password of their own, it is requirepass.
+    /// </summary>
+    public (string User, string Password)? NodeLogin =>
+        Raft.ClusterPassword.Length > 0 || Raft.ClusterUser != "default" ? (Raft.ClusterUser, Raft.ClusterPassword)
+        : Security.RequirePass.Length > 0 ? (Raft.ClusterUser, Security.RequirePass)
+        : null;
+
+    /// <summary>raft.addr, or the first address others can reach and the port that other nodes use.</summary>
+    public string AdvertisedAddress =>
+        Raft.Address.Length > 0 ? HostPort.Plain(Raft.Address) : $"{OwnAddresses.FirstReachable(Bind)}:{AdvertisedPort}";
+
+    /// <summary>The port of that address. Unlike the address, it can always be told.</summary>
+    public int AdvertisedPort => Raft.Address.Length > 0 ? HostPort.Parse(Raft.Address).Port
+        : Port == 0 || (PeersUseTls && Tls.Port > 0) ? Tls.Port
+        : Port;
+
+    /// <summary>What the process's heap may have; 0: all that the machine has.</summary>
+    public long HeapLimit { get; set; }
+
+    /// <summary>The files of loadmodule directives: named in the log, otherwise without effect.</summary>
+    public List<string> LoadedModules { get; } = [];
+
+    /// <summary>What RedisRaft got in its loadmodule directive and is no option: named in the log.</summary>
+    public List<string> UnknownModuleArguments { get; } = [];
+
+    /// <summary>
+    /// The lines of users' files that are no UTF-8: named in the log, as what clients send is likely to be something
+    /// else.
+    /// </summary>
+    public List<string> NotUtf8 { get; } = [];
+
+    /// <summary>
+    /// The configuration file the node was started with, a full path, or null; CONFIG REWRITE writes it.
+    /// </summary>
+    public string? ConfigFile { get; set; }
+
+    /// <summary>
+    /// A path that is relative to the data directory, as Redis resolves logfile, aclfile and the rest.
+    /// </summary>
+    public string PathOf(string relative) => Path.GetFullPath(relative, Directory);
+
+    private static string? CheckDbFileName(string name) =>
+        name.Length > 0 && Path.GetFileName(name) == name ? null : "dbfilename can't be a path, just a filename";
+
+    private static string? CheckPermissions(string text) =>
+        text.Length is > 0 and <= 4 && text.All(c => c is >= '0' and <= '7') && Convert.ToInt32(text, 8) <= 0x1FF
+            ? null
+            : "argument couldn't be parsed as an octal number";
+}

@@ -1,0 +1,24 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>The system's log, which gets log lines besides the log file.</summary>
+internal sealed class SyslogSection(OptionTable table)
+{
+    private static readonly string[] Facilities =
+        ["user", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"];
+
+    private readonly YesNoOption _enabled = table.Add(new YesNoOption(
+        "syslog-enabled", false, OptionFlags.Immutable, "Log to the system's log, too; not on Windows."));
+
+    public bool Enabled => _enabled.Value;
+
+    private readonly TextOption _ident = table.Add(new TextOption(
+        "syslog-ident", "redis", OptionFlags.Immutable, "The name of this server there."));
+
+    public string Ident => _ident.Value;
+
+    private readonly ChoiceOption _facility = table.Add(new ChoiceOption(
+        "syslog-facility", "local0", Facilities, OptionFlags.Immutable, "The facility there."));
+
+    /// <summary>Its number in syslog(3).</summary>
+    public int Facility => _facility.Value == "user" ? 1 : 16 + _facility.Value[^1] - '0';
+}

@@ -1,0 +1,49 @@
+using System.Text;
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Files as editors save them: UTF-8 with or without a byte-order mark, UTF-16 with one; lines that end in LF, CR LF or
+/// CR. Bytes that are no UTF-8 stay what they are (<see cref="ByteText"/>).
+/// </summary>
+internal static class WrittenText
+{
+    private static readonly string[] LineEnds = ["\r\n", "\n", "\r"];
+
+    /// <exception cref="IOException">The file cannot be read, or is no text.</exception>
+    /// <exception cref="UnauthorizedAccessException">It may not be read.</exception>
+    public static string ReadFile(string path) => Of(File.ReadAllBytes(path));
+
+    /// <exception cref="IOException">It is no text.</exception>
+    public static string Of(ReadOnlySpan<byte> bytes)
+    {
+        string text = bytes switch
+        {
+            [0xEF, 0xBB, 0xBF, ..] => ByteText.Of(bytes[3..]),
+            [0xFF, 0xFE, ..] => Encoding.Unicode.GetString(bytes[2..]),
+            [0xFE, 0xFF, ..] => Encoding.BigEndianUnicode.GetString(bytes[2..]),
+            _ => ByteText.Of(bytes),
+        };
+        return !text.Contains('\0') ? text
+            : throw new IOException(
+                "there are zero bytes in it, as in UTF-16 without a byte-order mark: save it as UTF-8");
+    }
+
+    public static string[] Lines(string text) => text.Split(LineEnds, StringSplitOptions.None);
+
+    /// <summary>
+    /// Warns of bytes that are not UTF-8: they are taken as they are, which may not be what was meant.
+    /// </summary>
+    public static void Report(IReadOnlyList<string> notUtf8, ILogger logger)
+    {
+        foreach (string place in notUtf8)
+        {
+            logger.LogWarning(
+                "{Place} is not UTF-8 and is taken as it is. A password in it differs from the one that clients send. Save the file as UTF-8", place);
+        }
+    }
+
+    /// <summary>The line end of a text, for lines that are added to it.</summary>
+    public static string LineEnd(string text) => text.Contains("\r\n", StringComparison.Ordinal) ? "\r\n" : "\n";
+}

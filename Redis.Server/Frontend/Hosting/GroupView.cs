@@ -1,0 +1,28 @@
+using Redis.Server.Modules.Sharding;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>The group as this node sees it at one moment.</summary>
+/// <param name="ClusterId">32 characters.</param>
+/// <param name="Self">Own node id.</param>
+/// <param name="Term">Current term.</param>
+/// <param name="Leader">The leader, or null.</param>
+/// <param name="LeaderFirst">All members, the leader first.</param>
+internal sealed record GroupView(string ClusterId, int Self, long Term, Raft.Core.Member? Leader,
+    IReadOnlyList<Raft.Core.Member> LeaderFirst)
+{
+    /// <summary>The same as other groups know them.</summary>
+    public List<ShardNode> Nodes => [.. LeaderFirst.Select(member => new ShardNode(NameOf(member.Id), member.Address))];
+
+    public static GroupView Of(IConsensus consensus, NodeIdentity self) => consensus.Read(
+        (server, _) =>
+        {
+            Raft.Core.Member? leader = server.Configuration.Find(server.Leader);
+            return new GroupView(self.ClusterId, self.NodeId, server.Term, leader,
+                [.. server.Configuration.Members.OrderBy(m => m != leader)]);
+        },
+        new GroupView(self.ClusterId, self.NodeId, 0, null, []));
+
+    /// <summary>The 40 characters that name a node in CLUSTER replies: cluster id and node id.</summary>
+    public string NameOf(int nodeId) => $"{ClusterId}{nodeId:x8}";
+}

@@ -1,0 +1,73 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// The serial executor that applies committed entries and runs reads. Only code that runs on it may touch the
+/// replicated state or write replies.
+/// </summary>
+internal interface IApplyLoop
+{
+    /// <summary>Index of the last applied entry. Any thread.</summary>
+    long AppliedIndex { get; }
+
+    /// <summary>The timestamp of the last applied entry. Any thread.</summary>
+    long ClusterTime { get; }
+
+    /// <summary>This node's clients that wait in a blocking command. Apply thread only.</summary>
+    int BlockedClients { get; }
+
+    /// <summary>How often work was moved from a network thread to the dedicated one. Any thread.</summary>
+    long Throttled { get; }
+
+    /// <summary>Queues work, which runs after the next <see cref="Signal"/>.</summary>
+    void Add(in Work work);
+
+    /// <summary>Runs queued work, on the calling thread if the loop is idle.</summary>
+    void Signal();
+
+    /// <summary>Runs an action on the apply thread.</summary>
+    void Post(Action action);
+
+    /// <summary>Writes the reply to a deferred request on the apply thread.</summary>
+    void Complete(RequestStream stream, Action<RespWriter> write);
+
+    /// <summary>
+    /// Sends a push message. If the client's own request is running, it follows the reply unless
+    /// <paramref name="isAhead"/> is set. Apply thread only.
+    /// </summary>
+    void Push(RequestStream stream, ReadOnlySpan<byte> message, bool isAhead);
+
+    /// <summary>Ends a client's blocking command; false if it has none. Apply thread only.</summary>
+    bool Unblock(RequestStream stream, UnblockReason reason);
+
+    /// <summary>Stops watching a client's keys. Apply thread only.</summary>
+    void Unwatch(WatchSet watches);
+
+    /// <summary>Runs a data command on this node only, bypassing the log. Apply thread only.</summary>
+    void RunLocally(Command command, CommandArgs args, int database);
+}
+
+internal static class ApplyLoopExtensions
+{
+    /// <summary>
+    /// Runs an action on the apply thread, waits for it, and rethrows its exception. Deadlocks if called from there.
+    /// </summary>
+    public static void RunOnTurn(this IApplyLoop loop, Action action)
+    {
+        TaskCompletionSource done = new();
+        loop.Post(() =>
+        {
+            try
+            {
+                action();
+                done.SetResult();
+            }
+            catch (Exception exception)
+            {
+                done.SetException(exception);
+            }
+        });
+        Platform.Wait(done.Task);
+    }
+}

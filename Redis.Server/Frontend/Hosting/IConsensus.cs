@@ -1,0 +1,58 @@
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>This node's Raft member, as connections, node-local commands and modules use it. Any thread.</summary>
+internal interface IConsensus
+{
+    /// <summary>Raised under the consensus lock when role, term or leader has changed.</summary>
+    event Action<RaftChange>? StateChanged;
+
+    /// <summary>Whether this node is a member of a cluster, or is joining one.</summary>
+    bool IsStarted { get; }
+
+    /// <summary>Role, term and leader.</summary>
+    RaftChange State { get; }
+
+    /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
+    bool IsCurrent { get; }
+
+    /// <summary>The leader's address; null if no leader is known.</summary>
+    string? LeaderAddress { get; }
+
+    DriverCounters Counters { get; }
+
+    /// <summary>Uncommitted entries for which somebody waits at this node.</summary>
+    int PendingEntryCount { get; }
+
+    /// <summary>Turns a connection's checked requests into proposals and reads, in order.</summary>
+    void Submit(RequestStream stream, Span<StagedRequest> staged);
+
+    /// <summary>Runs an input of the Raft server under the consensus lock.</summary>
+    void Step(Action<RaftServer> input);
+
+    /// <summary>Inspects Raft under the consensus lock; returns <paramref name="otherwise"/> outside a cluster.</summary>
+    T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise);
+
+    /// <summary>Runs a step that appends an entry, and reports its outcome on the apply thread.</summary>
+    ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done);
+
+    /// <summary>Proposes an entry of the server's own; false if this node does not lead or is overloaded.</summary>
+    bool ProposePayload(byte[] payload, Action<ProposalFate> done);
+
+    /// <summary>Proposes an entry through the leader; false if none is known.</summary>
+    bool ProposeAnywhere(byte[] payload, Action<ProposalFate> done);
+
+    /// <summary>
+    /// A read barrier: calls back on the apply thread with true once everything committed by now is applied here, or
+    /// with false if no leader confirms that. Returns false, without calling back, if no leader is known.
+    /// </summary>
+    bool CatchUp(Action<bool> done);
+
+    /// <summary>Null on the leader; otherwise the error reply that redirects the client.</summary>
+    byte[]? RefusalUnlessLeader();
+
+    /// <summary>Whether this node has synced an entry, and how many other members are known to have.</summary>
+    (bool IsLocal, int Others) HowManyHold(long index);
+}

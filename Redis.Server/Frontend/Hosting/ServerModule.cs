@@ -1,0 +1,49 @@
+using Raft.Core;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// A feature that the server can be built without. A module holds no state itself, because one process may run several
+/// nodes: it adds its parts to each node's options, replicated state and services, in that order.
+/// </summary>
+internal abstract class ServerModule
+{
+    /// <summary>Rows of the command table.</summary>
+    public virtual IEnumerable<Command> Commands => [];
+
+    /// <summary>Adds rows to the option table.</summary>
+    public virtual void AddOptions(ServerOptions options)
+    {
+    }
+
+    /// <summary>
+    /// Adds replicated state: entry kinds, snapshot parts, a guard, observers. Tools that read a data directory call
+    /// this too, so it must not start anything.
+    /// </summary>
+    public virtual void AddState(CommandContext context)
+    {
+    }
+
+    /// <summary>Adds INFO rows and connection hooks to a node that has not started yet.</summary>
+    /// <returns>The module's background work on this node; null if it has none.</returns>
+    public virtual IModuleService? Attach(ClientServices services) => null;
+}
+
+/// <summary>The life cycle of a module on one node. It is disposed before the node's Raft member.</summary>
+internal interface IModuleService : IDisposable
+{
+    /// <summary>Called once the data directory is open and the node listens.</summary>
+    void Start()
+    {
+    }
+
+    /// <summary>Called at each tick of the Raft clock. That thread sends heartbeats, so this must not block.</summary>
+    void Tick()
+    {
+    }
+
+    /// <summary>Called under the consensus lock, before any entry of another leader is applied.</summary>
+    void OnLeaderChanged(in RaftChange change)
+    {
+    }
+}

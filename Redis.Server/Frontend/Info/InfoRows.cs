@@ -1,0 +1,17 @@
+using System.Text;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Fields that modules add to INFO. The core's sections call <see cref="Write"/> at named places, which keeps Redis's
+/// order of fields. Complete before the node starts.
+/// </summary>
+internal sealed class InfoRows
+{
+    private readonly Dictionary<string, Action<StringBuilder>> _writers = [];
+
+    public void Add(string place, Action<StringBuilder> write) =>
+        _writers[place] = _writers.GetValueOrDefault(place) + write;
+
+    public void Write(string place, StringBuilder text) => _writers.GetValueOrDefault(place)?.Invoke(text);
+}

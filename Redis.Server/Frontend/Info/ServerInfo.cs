@@ -1,0 +1,254 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Runtime.InteropServices;
+using System.Text;
+using Raft.Storage;
+using Redis.Server.Modules.Sentinel;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>INFO: Redis's sections and field names in Redis's order, and raft. Application's turn only.</summary>
+internal sealed class ServerInfo
+{
+    // As in Redis, a client counts as active for so long after a request.
+    private const int ActiveMilliseconds = 512;
+
+    private readonly (string Name, bool IsDefault, Action<StringBuilder> Write)[] _sections;
+    private readonly ClientServices _services;
+    private readonly (string Name, bool IsDefault, Action<StringBuilder> Write)[] _ofSentinel;
+    private readonly string _runId =
+        Convert.ToHexStringLower(System.Security.Cryptography.RandomNumberGenerator.GetBytes(20));
+    private bool _asFollower;
+
+    public ServerInfo(ClientServices services)
+    {
+        _services = services;
+        RaftInfoSection raft = new(services.Host, services.Options, services.Migration, () => services.Databases,
+            () => services.Access.Warning, services.ForeignClusters, services.Restoring);
+        CommandStatistics statistics = services.Meter.Statistics;
+        _sections =
+        [
+            ("server", true, text => WriteServer(text, services.Shards.Mode, services.Options.Port)),
+            ("clients", true, WriteClients),
+            ("memory", true, text => MemoryInfo.Write(text, services)),
+            ("persistence", true, WritePersistence),
+            ("threads", true, WriteThreads),
+            ("stats", true, text => StatisticsInfo.WriteStats(text, services)),
+            ("replication", true, text => ReplicationInfo.Write(text, services, _asFollower)),
+            ("cpu", true, WriteCpu),
+            ("hotkeys", true, WriteHotKeys),
+            ("modules", true, text => InfoText.Section(text, "Modules",
+                ("module", "name=raft,ver=1,api=1,filters=0,usedby=[],using=[],options=[]"))),
+            ("commandstats", false, text => StatisticsInfo.WriteCommands(text, statistics)),
+            ("errorstats", true, text => StatisticsInfo.WriteErrors(text, statistics)),
+            ("latencystats", false, text => StatisticsInfo.WriteLatencies(text, statistics,
+                services.Options.Diagnostics.LatencyPercentiles)),
+            ("cluster", true, text => InfoText.Section(text, "Cluster", ("cluster_enabled", 1))),
+            ("keyspace", true, WriteKeyspace),
+            ("raft", true, raft.Write),
+        ];
+        _ofSentinel =
+        [
+            ("server", true, text => WriteServer(text, "sentinel", services.Options.SentinelPort)),
+            .. _sections.Where(section => section.Name is "clients" or "stats" or "cpu"),
+            ("sentinel", true, text => SentinelCommands.Info(services.Sentinel, text)),
+        ];
+    }
+
+    /// <param name="wanted">Section names; none, or "default", for the default ones; "all" or "everything" for
+    /// all.</param>
+    /// <param name="asFollower">Whether the node is described as a replica of the leader.</param>
+    /// <param name="asSentinel">Whether it is asked as a Redis Sentinel, which tells less.</param>
+    public string Write(HashSet<string> wanted, bool asFollower, bool asSentinel = false)
+    {
+        _asFollower = asFollower;
+        bool all = wanted.Contains("all") || wanted.Contains("everything");
+        bool standard = wanted.Count == 0 || wanted.Contains("default");
+        StringBuilder text = new();
+        foreach ((string name, bool isDefault, Action<StringBuilder> write) in asSentinel ? _ofSentinel : _sections)
+        {
+            if (all || (standard && isDefault) || wanted.Contains(name))
+            {
+                if (text.Length > 0)
+                    text.Append("\r\n");
+
+                write(text);
+            }
+        }
+
+        return text.ToString();
+    }
+
+    /// <summary>As uname says it: system, release, machine.</summary>
+    private static string OperatingSystemName { get; } = OperatingSystem.IsLinux()
+        ? $"Linux {File.ReadAllText("/proc/sys/kernel/osrelease").Trim()} {(RuntimeInformation.ProcessArchitecture == Architecture.X64 ? "x86_64" : "aarch64")}"
+        : RuntimeInformation.OSDescription;
+
+    private void WriteServer(StringBuilder text, string mode, int port)
+    {
+        long uptime = (RaftClock.Now - _services.StartedAt) / 1000;
+        InfoText.Section(text, "Server",
+            ("redis_version", RedisVersion.Of(_services.Host.GroupVersion)),
+            ("redis_git_sha1", ServerVersion.GitSha1),
+            ("redis_git_dirty", 0),
+            ("redis_build_id", 0),
+            ("redis_mode", mode),
+            ("os", OperatingSystemName),
+            ("arch_bits", 64),
+            ("monotonic_clock", "POSIX clock_gettime"),
+            ("multiplexing_api", "epoll"),
+            ("atomicvar_api", "dotnet"),
+            ("gcc_version", "0.0.0"),
+            ("process_id", Environment.ProcessId),
+            ("process_supervised", "no"),
+            ("run_id", _runId),
+            ("tcp_port", port),
+            ("server_time_usec", (DateTimeOffset.UtcNow - DateTimeOffset.UnixEpoch).Ticks /
+                TimeSpan.TicksPerMicrosecond),
+            ("uptime_in_seconds", uptime),
+            ("uptime_in_days", uptime / 86400),
+            ("hz", _services.Options.Table.Find("hz")!.Text),
+            ("configured_hz", _services.Options.Table.Find("hz")!.Text),
+            ("lru_clock", RaftClock.Now / 1000 & 0xFFFFFF),
+            ("executable", Environment.ProcessPath ?? ""),
+            ("config_file", _services.Options.ConfigFile ?? ""),
+            ("io_threads_active", 0));
+        InfoText.Fields(text, [.. Listeners(_services.Options).Select((listener, i) => ($"listener{i}", (object)listener))]);
+        InfoText.Fields(text, ("redis_on_raft_version", ServerVersion.Text));
+    }
+
+    /// <summary>Where clients can connect.</summary>
+    private static IEnumerable<string> Listeners(ServerOptions options)
+    {
+        string bind = string.Concat(options.Bind.Select(address => $",bind={address}"));
+        if (options.Port > 0)
+            yield return $"name=tcp{bind},port={options.Port}";
+
+        if (options.UnixSocket.Length > 0)
+            yield return $"name=unix,bind={options.UnixSocket}";
+
+        if (options.Tls.Port > 0)
+            yield return $"name=tls{bind},port={options.Tls.Port}";
+    }
+
+    private void WriteClients(StringBuilder text)
+    {
+        (long input, long output) = _services.Clients.LargestBuffers;
+        // Those who wait at the leader are known to all nodes.
+        BlockedClients? waiting = _services.Host.Application.BlockedClients > 0 ? _services.Databases.Blocked : null;
+        InfoText.Section(text, "Clients",
+            ("connected_clients", _services.Clients.Count),
+            ("cluster_connections", 0),
+            ("maxclients", _services.Options.MaxClients),
+            ("client_recent_max_input_buffer", input),
+            ("client_recent_max_output_buffer", output),
+            ("blocked_clients", _services.Host.Application.BlockedClients + _services.Pause.HeldBack
+                + _services.Clients.InAnyOrder.Count(client => client.Requests.Wait is not null)),
+            ("tracking_clients", _services.Invalidations.Clients),
+            ("pubsub_clients", _services.Clients.InAnyOrder.Count(client => client.Local.Subscriptions.Total > 0)),
+            ("watching_clients", _services.Databases.Watchers),
+            ("active_clients", _services.Clients.InAnyOrder.Count(
+                client => Platform.TickCount - client.Session.LastActiveAt < ActiveMilliseconds)),
+            ("clients_in_timeout_table", waiting?.CountWithDeadline ?? 0),
+            ("total_watched_keys", _services.Databases.WatchedKeys),
+            ("total_blocking_keys", waiting?.KeyCount ?? 0),
+            ("total_blocking_keys_on_nokey", waiting?.GroupKeyCount ?? 0));
+    }
+
+    private void WriteThreads(StringBuilder text)
+    {
+        Traffic traffic = _services.Clients.Traffic;
+        InfoText.Section(text, "Threads", ("io_thread_0", string.Create(CultureInfo.InvariantCulture,
+            $"clients={_services.Clients.Count},reads={traffic.Reads},writes={traffic.Writes}")));
+    }
+
+    private void WriteHotKeys(StringBuilder text)
+    {
+        InfoText.Section(text, "Hotkeys");
+        if (_services.Meter.HotKeys is { } search)
+            InfoText.Fields(text, ("hotkeys-tracking-active", search.IsActive ? 1 : 0));
+    }
+
+    private void WritePersistence(StringBuilder text)
+    {
+        RaftHost host = _services.Host;
+        SnapshotTaking snapshots = host.Snapshots;
+        InfoText.Section(text, "Persistence",
+            ("loading", host.Admission.State == NodeState.Loading ? 1 : 0),
+            ("async_loading", 0),
+            ("current_cow_peak", 0),
+            ("current_cow_size", 0),
+            ("current_cow_size_age", 0),
+            ("current_fork_perc", "0.00"),
+            ("current_save_keys_processed", 0),
+            ("current_save_keys_total", 0),
+            ("rdb_changes_since_last_save", host.Application.AppliedIndex - host.LatestSnapshot.Last.Index),
+            ("rdb_bgsave_in_progress", snapshots.IsInProgress ? 1 : 0),
+            ("rdb_last_save_time", snapshots.LastSavedAt),
+            ("rdb_last_bgsave_status", snapshots.LastSucceeded ? "ok" : "err"),
+            ("rdb_last_bgsave_time_sec", snapshots.LastSeconds),
+            ("rdb_current_bgsave_time_sec", snapshots.CurrentSeconds),
+            ("rdb_saves", snapshots.Taken),
+            ("rdb_saves_consecutive_failures", snapshots.ConsecutiveFailures),
+            ("rdb_last_cow_size", 0),
+            ("rdb_last_load_keys_expired", 0),
+            ("rdb_last_load_keys_loaded", host.States.Loading.LoadedKeys),
+            ("aof_enabled", 0),
+            ("aof_rewrite_in_progress", 0),
+            ("aof_rewrite_scheduled", 0),
+            ("aof_last_rewrite_time_sec", -1),
+            ("aof_current_rewrite_time_sec", -1),
+            ("aof_last_bgrewrite_status", "ok"),
+            ("aof_rewrites", 0),
+            ("aof_rewrites_consecutive_failures", 0),
+            ("aof_last_write_status", "ok"),
+            ("aof_last_cow_size", 0),
+            ("module_fork_in_progress", 0),
+            ("module_fork_last_cow_size", 0));
+        if (host.Admission.State == NodeState.Loading)
+            InfoText.Fields(text, LoadingFields(host.States.Loading));
+    }
+
+    private static (string Name, object Value)[] LoadingFields(LoadingProgress loading) =>
+    [
+        ("loading_start_time", loading.StartedAt / 1000),
+        ("loading_total_bytes", loading.TotalBytes),
+        ("loading_rdb_used_mem", loading.UsedMemory),
+        ("loading_loaded_bytes", loading.LoadedBytes),
+        ("loading_loaded_perc", InfoText.Decimal(loading.Percent)),
+        ("loading_loaded_keys", loading.LoadedKeys),
+        ("loading_eta_seconds", loading.SecondsLeft),
+    ];
+
+    private static void WriteCpu(StringBuilder text)
+    {
+        using Process process = Process.GetCurrentProcess();
+        string system = Seconds(process.PrivilegedProcessorTime);
+        string user = Seconds(process.UserProcessorTime);
+        InfoText.Section(text, "CPU",
+            ("used_cpu_sys", system),
+            ("used_cpu_user", user),
+            ("used_cpu_sys_children", Seconds(default)),
+            ("used_cpu_user_children", Seconds(default)),
+            ("used_cpu_sys_main_thread", system),
+            ("used_cpu_user_main_thread", user));
+    }
+
+    private static string Seconds(TimeSpan time) =>
+        time.TotalSeconds.ToString("0.000000", CultureInfo.InvariantCulture);
+
+    private void WriteKeyspace(StringBuilder text)
+    {
+        InfoText.Section(text, "Keyspace");
+        long now = _services.Host.Time;
+        foreach (Keyspace keyspace in _services.Databases.Used)
+        {
+            if (keyspace.Count > 0)
+            {
+                text.Append(CultureInfo.InvariantCulture,
+                    $"db{keyspace.Number}:keys={keyspace.Count},expires={keyspace.ExpiringCount}," +
+                    $"avg_ttl={(long)keyspace.AverageTtl(now)},subexpiry={keyspace.HashesWithExpiry}\r\n");
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Microsoft.Extensions.Logging in Redis's format and with Redis's levels: Trace is debug, Debug verbose, Information
+/// notice, everything above warning. loglevel and raft.loglevel take effect as soon as they are set.
+/// </summary>
+internal sealed class RedisLogProvider(ServerOptions options, LogSink sink) : ILoggerProvider
+{
+    /// <summary>A factory whose loggers write to <paramref name="sink"/>; it does not own the sink.</summary>
+    public static ILoggerFactory CreateFactory(ServerOptions options, LogSink sink) =>
+        // LoggerFactory.Create would begin with a container of services: a tenth of the time to start.
+        new LoggerFactory([new RedisLogProvider(options, sink)], new LoggerFilterOptions { MinLevel = LogLevel.Trace });
+
+    public ILogger CreateLogger(string categoryName) => new Logger(options, sink, IsConsensus(categoryName));
+
+    public void Dispose()
+    {
+        // The sink belongs to whoever made it.
+    }
+
+    private static bool IsConsensus(string category) => category.StartsWith("Raft.", StringComparison.Ordinal);
+
+    private sealed class Logger(ServerOptions options, LogSink sink, bool isConsensus) : ILogger
+    {
+        public IDisposable? BeginScope<TState>(TState state) where TState : notnull => null;
+
+        public bool IsEnabled(LogLevel logLevel)
+        {
+            if (logLevel == LogLevel.None)
+                return false;
+            LogVerbosity verbosity = Verbosity(logLevel);
+            return verbosity >= options.LogLevel && (!isConsensus || verbosity >= options.Raft.LogLevel);
+        }
+
+        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter)
+        {
+            if (!IsEnabled(logLevel))
+                return;
+            string message = formatter(state, exception);
+            sink.Write(Verbosity(logLevel), exception is null ? message : $"{message}\n{exception}");
+        }
+
+        private static LogVerbosity Verbosity(LogLevel level) => level switch
+        {
+            LogLevel.Trace => LogVerbosity.Debug,
+            LogLevel.Debug => LogVerbosity.Verbose,
+            LogLevel.Information => LogVerbosity.Notice,
+            _ => LogVerbosity.Warning,
+        };
+    }
+}
+
+internal static class ConsensusLoggers
+{
+    /// <summary>Creates a logger that raft.loglevel applies to, as it does to the loggers of Raft.Storage.</summary>
+    public static ILogger CreateRaftLogger<T>(this ILoggerFactory loggers) =>
+        loggers.CreateLogger($"Raft.{typeof(T).Name}");
+}

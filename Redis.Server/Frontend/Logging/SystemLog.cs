@@ -1,0 +1,44 @@
+using System.Globalization;
+using System.Net.Sockets;
+using System.Text;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Sends log lines to the system's log as syslog(3) does: a datagram each, which is lost if nobody takes it.
+/// </summary>
+internal sealed class SystemLog(SyslogSection options, string path) : IDisposable
+{
+    private readonly UnixDomainSocketEndPoint _place = new(path);
+    private readonly Socket _socket = new(AddressFamily.Unix, SocketType.Dgram, ProtocolType.Unspecified)
+    {
+        Blocking = false,
+    };
+
+    /// <summary>Null if it is not enabled.</summary>
+    public static SystemLog? Open(SyslogSection options) => options.Enabled && !OperatingSystem.IsWindows()
+        ? new SystemLog(options, OperatingSystem.IsMacOS() ? "/var/run/syslog" : "/dev/log") : null;
+
+    public void Write(DateTimeOffset time, LogVerbosity verbosity, string message)
+    {
+        int severity = verbosity switch
+        {
+            LogVerbosity.Debug => 7,
+            LogVerbosity.Verbose => 6,
+            LogVerbosity.Notice => 5,
+            _ => 4,
+        };
+        string line = string.Create(CultureInfo.InvariantCulture,
+            $"<{options.Facility * 8 + severity}>{time:MMM} {time.Day,2} {time:HH:mm:ss} {options.Ident}[{Environment.ProcessId}]: {message}");
+        try
+        {
+            _socket.SendTo(Encoding.UTF8.GetBytes(line), _place);
+        }
+        catch (Exception exception) when (exception is SocketException or ObjectDisposedException)
+        {
+            // There is no such log, it is busy, or the process ends.
+        }
+    }
+
+    public void Dispose() => _socket.Dispose();
+}

@@ -1,0 +1,103 @@
+using Raft.Storage;
+using Redis.Server.Modules.Sharding;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// A client that is connected to another node, as the leader sees it: one session of a proxy connection. Each reply
+/// goes back under the number of its request.
+/// </summary>
+internal sealed class ProxiedClient : IRequester, IGroupClient
+{
+    private readonly long _session;
+
+    /// <param name="session">Its number on the connection.</param>
+    /// <param name="node">host:port of the client's node.</param>
+    /// <param name="output">The way to that node.</param>
+    /// <param name="services">Of this node.</param>
+    /// <param name="isAskedAgain">Whether that node asks again what is refused for now.</param>
+    public ProxiedClient(long session, string node, SendQueue output, ClientServices services, bool isAskedAgain)
+    {
+        _session = session;
+        Services = services;
+        Address = node;
+        Requests = new RequestStream(this, output) { StopsAtRefusal = isAskedAgain };
+    }
+
+    public ClientServices Services { get; }
+
+    public RequestStream Requests { get; }
+
+    /// <summary>That of the client's node.</summary>
+    public string Address { get; }
+
+    public string Name => "";
+
+    public string UserName { get; private set; } = UserDirectory.DefaultName;
+
+    public ClientLogin? Login => null;
+
+    /// <summary>A node that no longer leads refuses such requests instead of passing them on again.</summary>
+    public bool IsProxied => true;
+
+    public ISubscriber? Subscriber => null;
+
+    public void Respond(RespWriter reply) =>
+        ProxyCodec.WriteReply(Requests.Output, _session, Requests.Taken + 1, reply);
+
+    public bool MayReceive(long bytes) =>
+        Requests.Output.Waiting + bytes <= Services.Options.OutputBufferLimits.Normal.MostAtOnce;
+
+    /// <summary>Answers an error, because all clients of that node share the connection.</summary>
+    public void CutOff(bool lacksMemory)
+    {
+        using RespWriter reply = new();
+        reply.Error(lacksMemory ? "ERR the leader has no memory for the reply"u8
+            : "ERR the reply exceeds client-output-buffer-limit of the leader"u8);
+        Respond(reply);
+    }
+
+    /// <summary>Other local commands are the business of the client's own node.</summary>
+    public bool ExecuteLocal(in InFlightRequest request, RespWriter reply)
+    {
+        RequestParser parser = Services.LocalParser;
+        parser.Parse(request.Bytes.Span, out _);
+        CommandArgs args = parser.Args(request.Bytes.Span);
+        long started = Services.Meter.Start();
+        bool isAnswered = ((LocalCommand)request.Command!).AtLeader!.Value.Run(this, args, reply);
+        Services.Meter.Ran(request.Command, args, started, reply.ErrorCount > 0, Requests);
+        return isAnswered;
+    }
+
+    /// <summary>
+    /// Leaves a gap for what the client's own node answers, which that fills (<see cref="LocalParts"/>).
+    /// </summary>
+    public void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply)
+    {
+        if (command is not LocalCommand { AtLeader: { } atLeader })
+            reply.Null();
+        else if (!atLeader.InTransaction(this, args, reply))
+            reply.Error(Errors.NotInTransaction);
+    }
+
+    /// <summary>The client is authenticated as this user, and wants its replies in this version of RESP.</summary>
+    public void Identify(string userName, int protocolVersion)
+    {
+        // Its node lets nothing follow a HELLO or AUTH before all is answered: no reply under way is concerned.
+        UserName = userName;
+        Requests.ProtocolVersion = protocolVersion;
+    }
+
+    /// <summary>Never happens: its leader is this node.</summary>
+    public void LoseLeader()
+    {
+    }
+
+    public void Answered()
+    {
+    }
+
+    /// <summary>Its own node does not see what the leader refuses: it stands in the leader's log.</summary>
+    public void Denied(AclReason reason, AclContext context, string what) => Services.AclLog.Add(
+        new AclLogEntry(reason, context, what, UserName, $"addr={Address} name={Name} user={UserName}"));
+}

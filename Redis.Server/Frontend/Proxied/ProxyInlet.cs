@@ -1,0 +1,188 @@
+using System.Runtime.InteropServices;
+using Raft.Storage;
+using Redis.Server.Modules.Sharding;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// The leader's end of a proxy connection: takes the requests of another node's clients as if those were connected
+/// here. When the connection ends, so do its sessions.
+/// </summary>
+/// <param name="transport">The connection.</param>
+/// <param name="from">The other node; <see cref="GroupProxy.Stranger"/>: one of another group.</param>
+/// <param name="services">This node.</param>
+internal sealed class ProxyInlet(Transport transport, int from, ClientServices services) : IPeerReceiver
+{
+    private static readonly byte[] NotHere = "-ERR unknown command on the leader\r\n"u8.ToArray();
+
+    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    private readonly StrangersRequests? _strange =
+        from == GroupProxy.Stranger ? new StrangersRequests(services.Commands, () => services.IsOutOfMemory) : null;
+    private readonly SendQueue _output = new(transport, _ => transport.Close());
+    private readonly Dictionary<long, ProxiedClient> _clients = [];
+    private readonly Dictionary<long, RemoteLogin> _strangers = [];
+    private readonly UserHeaders _userHeaders = new(services);
+    private readonly List<ProxiedRequest> _requests = [];
+    private readonly List<StagedRequest> _staged = [];
+
+    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+    {
+        ByteReader reader = PeerCodec.Open(frame);
+        PeerFrame kind = PeerCodec.Kind(frame.Span);
+        switch (kind)
+        {
+            case PeerFrame.ProxyRequests:
+                Submit(ref reader);
+                break;
+            case PeerFrame.ProxyNote:
+                (long session, ProxyNote note) = ProxyCodec.ReadNote(ref reader);
+                if (note == ProxyNote.Login)
+                    LogIn(ProxyCodec.ReadLogin(ref reader));
+                else
+                    Heed(session, note);
+
+                break;
+            default:
+                throw new FormatException($"A frame of kind {(byte)kind} on a proxy connection.");
+        }
+    }
+
+    /// <summary>A node that does not read what it asked for is not read from.</summary>
+    public ValueTask ReadyAsync() =>
+        new(_output.Waiting > UnreadReplies.Most ? _output.EmptiedAsync() : services.Host.Consensus.Intake.RoomAsync());
+
+    public void Disconnected(int from)
+    {
+        _output.Close();
+        foreach (ProxiedClient client in _clients.Values)
+            End(client.Requests);
+
+        _clients.Clear();
+    }
+
+    private void Submit(ref ByteReader reader)
+    {
+        (long session, int version, string user) = ProxyCodec.ReadRequests(ref reader, _requests);
+        if (!_clients.TryGetValue(session, out ProxiedClient? client))
+        {
+            client = new ProxiedClient(
+                session, $"{transport.Remote}", _output, services, isAskedAgain: _strange is not null);
+            _clients.Add(session, client);
+        }
+
+        client.Identify(user, version);
+        client.Requests.UserHeader = _strange is null ? _userHeaders.OfForwarded(user) : _userHeaders.OfProxied(user);
+        byte[]? refusal = _strangers.Count > 0 ? RefusalOf(session) : null;
+        foreach (ProxiedRequest request in _requests)
+        {
+            if (refusal is null)
+                Stage(client.Requests, request);
+            else
+                _staged.Add(new StagedRequest(RequestKind.Reply, null, refusal));
+        }
+
+        services.Host.Consensus.Submit(client.Requests, CollectionsMarshal.AsSpan(_staged));
+        _staged.Clear();
+    }
+
+    /// <summary>
+    /// A client that this node lets in stays in, as its own clients do, whatever passwords there are later.
+    /// </summary>
+    private void LogIn((long Session, RemoteLogin Login) said)
+    {
+        _strangers[said.Session] = said.Login;
+        _ = RefusalOf(said.Session);
+    }
+
+    private byte[]? RefusalOf(long session)
+    {
+        if (!_strangers.TryGetValue(session, out RemoteLogin? login))
+            return null;
+
+        string? refusal = login.Refusal(services.Users, isOfCluster: _strange is null);
+        if (refusal is null)
+        {
+            _strangers.Remove(session);
+            return null;
+        }
+
+        return AclText.Bytes($"-{refusal}\r\n");
+    }
+
+    private void Stage(RequestStream stream, ProxiedRequest request)
+    {
+        if ((request.Traits & ProxyTraits.AsksLeader) != 0)
+        {
+            _staged.Add(QuestionOf(request.Bytes));
+            return;
+        }
+
+        WatchSet? ended = null;
+        if ((request.Traits & ProxyTraits.BeginsWatch) != 0)
+        {
+            Unwatch(stream);
+            stream.Watches = new WatchSet();
+        }
+        else if ((request.Traits & ProxyTraits.EndsWatch) != 0)
+        {
+            ended = stream.Watches;
+            stream.Watches = null;
+        }
+
+        RequestKind kind = (request.Traits & ProxyTraits.Writes) != 0 ? RequestKind.Write : RequestKind.Read;
+        StagedRequest staged = new(kind, null, request.Bytes, ended);
+        _staged.Add(_strange?.Judge(staged) ?? staged);
+    }
+
+    /// <summary>Requests come with the commands' own names, whatever rename-command makes of them here.</summary>
+    private StagedRequest QuestionOf(ReadOnlyMemory<byte> bytes)
+    {
+        _parser.Parse(bytes.Span, out _);
+        CommandArgs args = _parser.Args(bytes.Span);
+        foreach (Command command in services.Commands.Commands)
+        {
+            if (command is LocalCommand { AtLeader: not null } && args.Is(0, command.OwnName))
+                return new StagedRequest(RequestKind.Local, command, bytes);
+        }
+
+        return new StagedRequest(RequestKind.Reply, null, NotHere);
+    }
+
+    private void Heed(long session, ProxyNote note)
+    {
+        if (!_clients.TryGetValue(session, out ProxiedClient? client))
+            return; // it ended before
+
+        switch (note)
+        {
+            case ProxyNote.End:
+                _clients.Remove(session);
+                _strangers.Remove(session);
+                End(client.Requests);
+                break;
+            case ProxyNote.TimeOut or ProxyNote.Unblock:
+                UnblockReason reason = note == ProxyNote.TimeOut ? UnblockReason.TimedOut : UnblockReason.Error;
+                services.Host.Application.Post(() => _ = WaitCommands.End(client.Requests, reason)
+                    || services.Host.Application.Unblock(client.Requests, reason));
+                break;
+            default:
+                throw new FormatException($"A note of kind {(byte)note} on a proxy connection.");
+        }
+    }
+
+    private void End(RequestStream stream)
+    {
+        stream.HasEnded = true;
+        Unwatch(stream);
+        services.Host.Application.Post(() => services.Host.Application.Unblock(stream, UnblockReason.Disconnected));
+    }
+
+    private void Unwatch(RequestStream stream)
+    {
+        if (stream.Watches is { } watches)
+        {
+            stream.Watches = null;
+            services.Host.Application.Post(() => services.Host.Application.Unwatch(watches));
+        }
+    }
+}

@@ -1,0 +1,60 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>Checks the rights of a client whose user may not do everything. Network thread only.</summary>
+internal sealed class AccessCheck(AclLog log, ClientConnection client)
+{
+    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+
+    /// <summary>Adds the caller's rights to the payloads of commands that must know them.</summary>
+    public static ReadOnlyMemory<byte> OnBehalf(ClientConnection client, ReadOnlyMemory<byte> payload)
+    {
+        AclUser user = client.Session.User;
+        return user.Rights.IsUnrestricted ? payload
+            : OnBehalfPayload.Build(CallerRights.TextOf(user, client.Services.Host.GroupVersion), payload.Span);
+    }
+
+    /// <summary>Whether the client may not run the command.</summary>
+    public bool IsDenied(Command command, CommandArgs args) =>
+        client.Session.User.Rights is { IsUnrestricted: false } rights && rights.Check(command, args).IsDenied
+            && client.Session.Node?.Rights.Check(command, args).IsDenied != false;
+
+    /// <summary>Null, or the error reply; a refusal is noted in ACL LOG.</summary>
+    public byte[]? Refusal(Command command, CommandArgs args)
+    {
+        AclDenial denial = client.Session.User.Rights.Check(command, args);
+        if (!denial.IsDenied || client.Session.Node?.Rights.Check(command, args).IsDenied == false)
+            return null;
+
+        Log(denial, command, args, client.Transaction.IsOpen ? AclContext.Multi : AclContext.TopLevel);
+        return AclText.Bytes($"-{denial.Reply(client.Session.User.Name, command)}\r\n");
+    }
+
+    /// <summary>
+    /// Before EXEC, if the user's rights have changed since commands were queued: a command that is refused by now
+    /// answers an error.
+    /// </summary>
+    public void RecheckQueued()
+    {
+        AclRights rights = client.Session.User.Rights;
+        TransactionQueue queue = client.Transaction;
+        if (queue.Rights is null || queue.Rights == rights)
+            return;
+
+        for (int i = 0; i < queue.Frames.Count; i++)
+        {
+            (Command command, byte[] frame) = queue.Frames[i];
+            _parser.Parse(frame, out _);
+            CommandArgs args = _parser.Args(frame);
+            AclDenial denial = rights.Check(command, args);
+            if (denial.IsDenied)
+            {
+                Log(denial, command, args, AclContext.Multi);
+                queue.Replace(i, RefusalCommand.Frame(denial.ReplyInExec()));
+            }
+        }
+    }
+
+    private void Log(AclDenial denial, Command command, CommandArgs args, AclContext context) => log.Add(
+        new AclLogEntry(denial.Reason, context, denial.Object(command, args), client.Session.User.Name,
+            ClientDescription.Of(client)));
+}

@@ -1,0 +1,86 @@
+using Redis.Server.Engine.Scripting;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>What requests with a token (RAFT.ONCE) may be, and how they enter the log. Network thread only.</summary>
+internal static class OnceRules
+{
+    private static readonly byte[] TokenLength = "-ERR a token has 1 to 255 bytes\r\n"u8.ToArray();
+    private static readonly byte[] NoCommand =
+        "-ERR RAFT.ONCE needs a command behind the token, or a MULTI before it\r\n"u8.ToArray();
+    private static readonly byte[] NotOfQueued =
+        "-ERR a transaction has one token: RAFT.ONCE token, without a command\r\n"u8.ToArray();
+    private static readonly byte[] Watching =
+        "-ERR a transaction with a token cannot depend on WATCH: use EXEC with IFEQ or the like\r\n"u8.ToArray();
+
+    /// <summary>Why the request cannot have a token; null: it can.</summary>
+    /// <param name="client">Who asks.</param>
+    /// <param name="args">All arguments.</param>
+    /// <param name="inside">The command inside, if it is known.</param>
+    public static byte[]? Refusal(ClientConnection client, CommandArgs args, Command? inside)
+    {
+        if (args[1].Length is 0 or > OnceAnswers.MostTokenBytes)
+            return TokenLength;
+
+        TransactionQueue queue = client.Transaction;
+        if (!OnceCommand.Carries(OnceCommand.Row, args))
+        {
+            return !queue.IsOpen ? NoCommand
+                : queue.HasToken ? NotOfQueued
+                : client.Requests.Watches is not null ? Watching : null;
+        }
+
+        return queue.IsOpen ? NotOfQueued
+            : inside is not null && (inside == OnceCommand.Row || TransactionControl.IsControl(inside, queue)
+                || ChangesClusterFromNode(inside)) ? NotFor(inside)
+            : null;
+    }
+
+    /// <summary>
+    /// Commands that one node carries out, and that change data or membership: no entry would record their token.
+    /// </summary>
+    private static bool ChangesClusterFromNode(Command command) => command is LocalCommand
+        && (command.IsWrite || command == ClientCommands.Unblock || command.Name == "debug"
+            || (command.Has(CommandFlags.Admin) && command.OwnName.StartsWith("raft."u8)
+                && command.Name != "raft.config"));
+
+    /// <summary>
+    /// Why a transaction with a token cannot run: all nodes store its answer, so no part of it may come from one alone.
+    /// </summary>
+    public static byte[]? RefusalOfExec(TransactionQueue queue) => queue.HasToken
+        && queue.Frames.FirstOrDefault(static queued => queued.Command is LocalCommand { Handler: null }
+            || queued.Command.Has(CommandTraits.NodeLocalReply)).Command is { } other ? NotFor(other) : null;
+
+    private static byte[] NotFor(Command command) =>
+        System.Text.Encoding.ASCII.GetBytes($"-ERR '{command.FullName}' cannot have a token\r\n");
+
+    /// <summary>The request as it enters the log.</summary>
+    public static ReadOnlyMemory<byte> InLog(ClientConnection client, CommandArgs args, Command inside,
+        ReadOnlyMemory<byte> frame)
+    {
+        if (client.Services.Commands.HasRenamed)
+            frame = OnceCommand.Build(args[1], inside, OnceCommand.Proper(OnceCommand.Row, args));
+
+        return WithProtocol(client, frame);
+    }
+
+    /// <summary>The same of a request that was rewritten for the log, and has lost its token by that.</summary>
+    public static ReadOnlyMemory<byte> WithToken(ClientConnection client, byte[] token, ReadOnlyMemory<byte> frame)
+    {
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        parser.Parse(frame.Span, out _);
+        return WithProtocol(client, FrameRewriting.Build([OnceCommand.Row.OwnName, token], parser.Args(frame.Span), 0));
+    }
+
+    private static ReadOnlyMemory<byte> WithProtocol(ClientConnection client, ReadOnlyMemory<byte> frame)
+    {
+        int version = client.Requests.ProtocolVersion;
+        return version == 2 ? frame : OncePayload.Wrap(version, [], frame.Span);
+    }
+
+    /// <summary>Of a command that may not run for lack of memory: the log decides whether it has run before.</summary>
+    public static ReadOnlyMemory<byte> WithLimits(ClientServices services, Command command,
+        ReadOnlyMemory<byte> payload) =>
+        command.Has(CommandFlags.DenyOom) && command is not ScriptCommand && services.IsOutOfMemory
+            ? LimitsPayload.Wrap(services.ScriptLimits, payload) : payload;
+}

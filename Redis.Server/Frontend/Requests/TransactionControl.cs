@@ -1,0 +1,194 @@
+using System.Text;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// MULTI, EXEC, DISCARD, WATCH and UNWATCH. They take effect when they are staged, because they decide what the
+/// requests behind them mean.
+/// </summary>
+internal static class TransactionControl
+{
+    private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale |
+        CommandFlags.AllowBusy;
+
+    private static readonly byte[] Ok = "+OK\r\n"u8.ToArray();
+    private static readonly byte[] Empty = "*0\r\n"u8.ToArray();
+    private static readonly byte[] Nested = "-ERR MULTI calls can not be nested\r\n"u8.ToArray();
+    private static readonly byte[] WatchInside = "-ERR WATCH inside MULTI is not allowed\r\n"u8.ToArray();
+    private static readonly byte[] ExecWithoutMulti = "-ERR EXEC without MULTI\r\n"u8.ToArray();
+    private static readonly byte[] DiscardWithoutMulti = "-ERR DISCARD without MULTI\r\n"u8.ToArray();
+    private static readonly byte[] Crossing = "-CROSSSLOT Keys in request don't hash to the same slot\r\n"u8.ToArray();
+    private static readonly byte[] Aborted =
+        "-EXECABORT Transaction discarded because of previous errors.\r\n"u8.ToArray();
+
+    private static readonly Command Multi = new("multi", 1, Flags | CommandFlags.Fast, AclCategories.Transaction,
+        handler: null);
+    private static readonly Command Exec = new("exec", -1,
+        CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.SkipSlowlog
+            | CommandFlags.NoMandatoryKeys,
+        AclCategories.Transaction, handler: null, Keys.Unknown(KeyFlags.ReadOnly | KeyFlags.Access))
+    { Traits = CommandTraits.EndsTransaction, CompletesKeys = ExecConditions.TryFindKeys };
+    private static readonly Command Discard = new("discard", 1, Flags | CommandFlags.Fast, AclCategories.Transaction,
+        handler: null);
+
+    // Inside MULTI it is queued like any other command and then does nothing, because EXEC has ended WATCH.
+    private static readonly LocalCommand Unwatch = new("unwatch", 1, Flags | CommandFlags.Fast,
+        AclCategories.Transaction, (_, _, reply) => reply.Ok());
+
+    public static IReadOnlyList<Command> Rows { get; } = [Multi, Exec, Discard, Unwatch];
+
+    public static bool IsExec(Command command) => command == Exec;
+
+    /// <summary>Whether <see cref="Stage"/> handles the command.</summary>
+    public static bool IsControl(Command command, TransactionQueue queue) =>
+        command == Multi || command == Exec || command == Discard || command.Has(CommandTraits.Watches)
+            || (command == Unwatch && !queue.IsOpen);
+
+    public static void Stage(ClientConnection client, Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    {
+        TransactionQueue queue = client.Transaction;
+        if (command == Multi)
+        {
+            Reply(client, command, queue.IsOpen ? Nested : Ok, hasFailed: queue.IsOpen);
+            queue.Open();
+        }
+        else if (command == Exec)
+        {
+            StageExec(client, queue, args, args.Count > 1 ? frame : default);
+        }
+        else if (command == Discard)
+        {
+            StageDiscard(client, queue);
+        }
+        else if (command == Unwatch)
+        {
+            client.StageEndOfWatch(RequestKind.Reply, Unwatch, Ok);
+        }
+        else
+        {
+            StageWatch(client, queue, command, frame);
+        }
+    }
+
+    /// <summary>EXEC itself was refused: the transaction ends, and the reply says why.</summary>
+    /// <param name="client">Whose transaction.</param>
+    /// <param name="error">A ready error reply.</param>
+    public static void RefuseExec(ClientConnection client, ReadOnlySpan<byte> error)
+    {
+        string reason = Encoding.Latin1.GetString(error[1..^2]);
+        reason = reason.StartsWith("ERR ", StringComparison.Ordinal) ? reason[4..] : reason;
+        client.StageEndOfWatch(RequestKind.Reply, Exec,
+            Encoding.Latin1.GetBytes($"-EXECABORT Transaction discarded because of: {reason}\r\n"));
+        End(client);
+    }
+
+    private static void StageWatch(ClientConnection client, TransactionQueue queue, Command command,
+        ReadOnlyMemory<byte> frame)
+    {
+        if (queue.IsOpen)
+        {
+            Reply(client, command, WatchInside, hasFailed: true);
+            return;
+        }
+
+        if (client.IsCrossing)
+        {
+            Reply(client, command, Crossing, hasFailed: true);
+            return;
+        }
+
+        (client.Requests.Watches ??= new WatchSet()).OnWatchSent();
+        client.Stage(RequestKind.Read, command, frame);
+        client.WaitForTurn(); // an EXEC behind it depends on its result
+    }
+
+    private static void StageDiscard(ClientConnection client, TransactionQueue queue)
+    {
+        if (!queue.IsOpen)
+        {
+            Reply(client, Discard, DiscardWithoutMulti, hasFailed: true);
+            return;
+        }
+
+        client.StageEndOfWatch(RequestKind.Reply, Discard, Ok);
+        End(client);
+    }
+
+    /// <summary>ASKING was for the transaction, whatever has become of that.</summary>
+    private static void End(ClientConnection client)
+    {
+        client.IsAsking = false;
+        client.Transaction.Close();
+    }
+
+    /// <param name="client">Whose transaction.</param>
+    /// <param name="queue">What it has queued.</param>
+    /// <param name="args">EXEC itself.</param>
+    /// <param name="conditions">The same as it enters the log; empty where it asks for nothing.</param>
+    private static void StageExec(ClientConnection client, TransactionQueue queue, CommandArgs args,
+        ReadOnlyMemory<byte> conditions)
+    {
+        if (!queue.IsOpen)
+        {
+            Reply(client, Exec, ExecWithoutMulti, hasFailed: true);
+            return;
+        }
+
+        if (queue.IsBroken)
+        {
+            client.StageEndOfWatch(RequestKind.Failure, Exec, Aborted);
+        }
+        else if (!conditions.IsEmpty && !ExecConditions.TryFindKeys(args, []))
+        {
+            RefuseExec(client, [(byte)'-', .. Errors.Syntax, .. "\r\n"u8]);
+        }
+        else if (!conditions.IsEmpty && client.Services.Host.GroupVersion < GroupVersion.Redis88)
+        {
+            RefuseExec(client,
+                "-ERR conditions can be used once all nodes of the cluster run a release that knows them: INFO raft shows their versions\r\n"u8);
+        }
+        else if (OnceRules.RefusalOfExec(queue) is { } refusal)
+        {
+            RefuseExec(client, refusal);
+        }
+        else if (client.IsCrossing)
+        {
+            client.StageEndOfWatch(RequestKind.Failure, Exec, Crossing);
+        }
+        else if (queue.Frames.Count == 0 && client.Requests.Watches is null && conditions.IsEmpty)
+        {
+            Reply(client, Exec, Empty);
+        }
+        else
+        {
+            if (queue.HasLocal)
+                UnblockEntry.RewriteQueued(client.Services, queue);
+
+            ReadOnlyMemory<byte> payload = TransactionPayload.Build(
+                [.. queue.Frames.Select(queued => InLog(client, queued.Command, queued.Frame))], conditions.Span);
+            payload = queue.Token is { } token
+                ? OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span) : payload;
+            payload = queue.AsksForRights ? AccessCheck.OnBehalf(client, payload) : payload;
+            payload = queue.HasScript || (queue.HasToken && queue.TakesMemory) ? LimitsPayload.Wrap(client.Services.ScriptLimits, payload) : payload;
+            client.Requests.LocalParts = LocalPartsOf(client, queue);
+            queue.Depart();
+            client.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
+            client.WaitForTurn(); // a queued HELLO or AUTH may change what follows
+        }
+
+        End(client);
+    }
+
+    /// <summary>
+    /// Local commands may contain passwords, which must not get into the log: the node runs its own copy.
+    /// </summary>
+    private static byte[] InLog(ClientConnection client, Command command, byte[] frame) =>
+        command is LocalCommand ? client.Services.Secrets.Hide(command, frame) : frame;
+
+    private static LocalParts? LocalPartsOf(ClientConnection client, TransactionQueue queue) => !queue.HasLocal ? null
+        : new LocalParts([.. queue.Frames.Select((queued, position) => new LocalPart(position, queued.Command, queued.Frame))
+            .Where(part => part.Command is LocalCommand local && !local.IsForLeader(client.Services.Host))]);
+
+    private static void Reply(ClientConnection client, Command command, byte[] reply, bool hasFailed = false) =>
+        client.Stage(hasFailed ? RequestKind.Failure : RequestKind.Reply, command, reply);
+}

@@ -1,0 +1,79 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Makes a request wait until this node has applied every acknowledged change of users, where the decision about it is
+/// final on arrival: a login, a refusal, an administrative command, a subscription. Reads and writes that are accepted
+/// need no wait, because they are checked again in log order (<see cref="OrderedRights"/>). A refusal for
+/// lack of memory waits in the same way, for acknowledged deletions. Network thread only.
+/// </summary>
+/// <remarks>
+/// Without a leader the node decides by what it knows: operators and other nodes must be able to log in then.
+/// </remarks>
+internal sealed class UserBarrier(ClientServices services)
+{
+    // Requests that begin before this position in the client's input were sent before the last barrier began.
+    private long _coveredBytes;
+    private long _position;
+
+    /// <summary>Whether the request that was just offered to the gate has to be offered again after the barrier.</summary>
+    public bool IsRequested { get; private set; }
+
+    /// <summary>Whether this request is decided by this node alone, from the users that it knows.</summary>
+    public bool IsDecidedLocally(LocalCommand command, CommandArgs args, ClientSession session)
+    {
+        if (command.Name is "auth" or "hello")
+            return IsClientLogin(args);
+
+        return (command.Has(CommandFlags.Admin) || command.Has(CommandFlags.PubSub)) && session.Node is null
+            && command != ConnectionCommands.Peer && !IsNodesUser(session.User);
+    }
+
+    /// <summary>The next request ends at this position in the client's input.</summary>
+    public void Offer(long end) => _position = end;
+
+    /// <summary>Asks for a barrier before the request; false if it is to be decided now.</summary>
+    public bool TryRequest()
+    {
+        IConsensus consensus = services.Host.Consensus;
+        return IsRequested = _position > _coveredBytes
+            && services.Host.Admission.State == NodeState.Up && consensus.State.Leader != 0
+            && services.Scripts.Watch.BusyError is null;
+    }
+
+    /// <summary>Completes when the users are current, or when the leader does not confirm that in time.</summary>
+    /// <param name="received">Bytes that the client has sent so far.</param>
+    public async Task PassAsync(long received)
+    {
+        (IsRequested, _coveredBytes) = (false, received);
+        Completion passed = new();
+        if (services.Host.Consensus.CatchUp(_ => passed.TrySetResult()))
+        {
+            await passed.Task.WaitAsync(services.Options.Raft.ProxyResponseTimeout, Platform.Time)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>The login of nodes never waits: a barrier needs the links that it opens.</summary>
+    private bool IsClientLogin(CommandArgs args)
+    {
+        int user = args.Is(0, "hello"u8) ? 3 : args.Count - 2;
+        if (args.Is(0, "hello"u8))
+        {
+            while (user + 1 < args.Count && !args.Is(user - 1, "auth"u8))
+                user++;
+        }
+
+        if (user + 1 >= args.Count)
+            return false;
+
+        ReadOnlySpan<byte> name = user == 0 ? "default"u8 : args[user];
+        return services.Options.NodeLogin is not { } login
+            || !name.SequenceEqual(ByteText.Bytes(services.Options.Raft.ClusterUser))
+            || !AclPassword.AreEqual(args[user + 1], ByteText.Bytes(login.Password));
+    }
+
+    /// <summary>The commands by which nodes form and repair a cluster never wait either.</summary>
+    private bool IsNodesUser(AclUser user) => user.Name == services.Options.Raft.ClusterUser;
+}

@@ -1,0 +1,108 @@
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Compares what the nodes demand of clients. A password on one node alone protects nothing, because the others have
+/// the same data. Each node asks the others now and then, and reports differences in the log and in INFO.
+/// </summary>
+internal sealed class AccessComparison(
+    IConsensus consensus, Admission admission, NodeIdentity self, NodeClient client, UserDirectory users,
+    Action<bool> noteOpenDoor, ServerOptions options, ILogger logger)
+    : IDisposable
+{
+    private const string Advice =
+        "Give all nodes the same requirepass and users, or the cluster its own: ACL SETUSER default resetpass >PASSWORD";
+
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan WhenInDoubt = TimeSpan.FromSeconds(1);
+
+    private readonly CancellationTokenSource _stop = new();
+    private Dictionary<int, string> _found = [];
+    private Dictionary<int, string> _said = [];
+
+    /// <summary>The present differences, in words; empty if there are none. Any thread.</summary>
+    public string Warning { get; private set; } = "";
+
+    /// <summary>What this node asks of clients.</summary>
+    public AccessDemand Own => AccessDemand.Of(users, options.Raft, self.ClusterId);
+
+    public void Start() => _ = RunAsync();
+
+    public void Dispose() => _stop.Cancel();
+
+    private async Task RunAsync()
+    {
+        try
+        {
+            while (true)
+            {
+                await Platform.Delay(_found.Count == _said.Count ? Interval : WhenInDoubt, _stop.Token)
+                    .ConfigureAwait(false);
+                GroupView group = GroupView.Of(consensus, self);
+                if (admission.State == NodeState.Up && group.Leader is not null)
+                {
+                    await LookAsync([.. group.LeaderFirst.Where(member => member.Id != group.Self)])
+                        .ConfigureAwait(false);
+                }
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // The node stops.
+        }
+    }
+
+    private async Task LookAsync(IReadOnlyList<Raft.Core.Member> members)
+    {
+        AccessDemand?[] demands = await Task.WhenAll(members.Select(AskAsync)).ConfigureAwait(false);
+        AccessDemand own = Own;
+        noteOpenDoor(!own.Password && demands.Any(static demand => demand is { Password: true }));
+        Dictionary<int, string> found = [];
+        for (int i = 0; i < members.Count; i++)
+        {
+            if (demands[i] is { } other && other != own)
+                found[members[i].Id] = DifferenceOf(members[i], other, own);
+        }
+
+        // An operator changes one node after the other, so a difference counts only when it is found twice.
+        Dictionary<int, string> lasting = found.Where(pair => _found.GetValueOrDefault(pair.Key) == pair.Value)
+            .ToDictionary();
+        foreach ((int id, string difference) in lasting)
+        {
+            if (_said.GetValueOrDefault(id) != difference)
+                logger.LogWarning("{Difference}. {Advice}", difference, Advice);
+        }
+
+        if (_said.Count > 0 && found.Count == 0)
+            logger.LogInformation("All nodes have the same users and passwords for clients again");
+
+        (_found, _said) = (found, lasting);
+        Warning = string.Join("; ", lasting.Values);
+    }
+
+    private static string DifferenceOf(Raft.Core.Member member, AccessDemand other, AccessDemand own) =>
+        !other.Password && own.Password
+            ? $"Node {member.Id} at {member.Address} asks clients for no password, but this node does: the data is open to everybody there"
+        : other.Password && !own.Password
+            ? $"This node asks clients for no password, but node {member.Id} at {member.Address} does: the data is open to everybody here"
+        : $"Node {member.Id} at {member.Address} has other users or passwords for clients than this node";
+
+    /// <summary>What another node asks of clients; null if it does not tell.</summary>
+    private async Task<AccessDemand?> AskAsync(Raft.Core.Member member)
+    {
+        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
+        Platform.CancelAfter(limit, options.Raft.ResponseTimeout);
+        try
+        {
+            RespReply reply = await client.AskAsync(member.Address, ["RAFT.ACCESS"], limit.Token)
+                .ConfigureAwait(false);
+            return AccessDemand.Parse([.. reply.Items.Select(item => item.Text)]);
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,45 @@
+using System.Security.Cryptography;
+using System.Text;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// A summary of a node's locally configured authentication. Nodes compare these summaries to detect mismatched
+/// configurations without revealing passwords.
+/// </summary>
+/// <param name="Password">Whether clients must authenticate.</param>
+/// <param name="Digest">SHA-256 of the node's local users and their password hashes.</param>
+internal sealed record AccessDemand(bool Password, string Digest)
+{
+    private const string Yes = "password";
+    private const string No = "nopass";
+
+    public IReadOnlyList<string> Words => [Password ? Yes : No, Digest];
+
+    public static AccessDemand Of(UserDirectory users, RaftSection nodes, string clusterId)
+    {
+        StringBuilder text = new(clusterId);
+        foreach (AclUser user in users.All)
+        {
+            bool isShared = !users.UsesFile && users.Shared.TryFind(user.Name, out _);
+            bool isOfNodes = user.Name == AclText.OfOption(nodes.ClusterUser) && user != users.Default;
+            if (!isShared && !isOfNodes)
+            {
+                text.Append('\n')
+                    .AppendJoin(' ',
+                        [user.Name, .. AclText.Flags(user.Rights),
+                            .. user.Rights.Passwords.Order(StringComparer.Ordinal)]);
+            }
+        }
+
+        return new AccessDemand(!users.LetsAnyoneIn,
+            Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text.ToString()))));
+    }
+
+    /// <summary>
+    /// Parses a peer's reply. Returns null if the reply has no summary, because the peer runs an older release or does
+    /// not know this node.
+    /// </summary>
+    public static AccessDemand? Parse(IReadOnlyList<string> words) =>
+        words is [Yes or No, var digest] ? new AccessDemand(words[0] == Yes, digest) : null;
+}

@@ -1,0 +1,137 @@
+using System.Text;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>Loads and saves the aclfile, which has one line "user NAME rules" per user.</summary>
+internal static class AclFile
+{
+    /// <summary>Parses the whole file.</summary>
+    /// <param name="path">The path of the file.</param>
+    /// <param name="rules">The rule interpreter.</param>
+    /// <param name="notUtf8">Receives the location of each line that is not valid UTF-8.</param>
+    /// <param name="users">The loaded users by name, including the default user.</param>
+    /// <returns>Null on success; otherwise all errors in the file.</returns>
+    public static string? Load(string path, AclRules rules, List<string> notUtf8,
+        out Dictionary<string, AclRights> users)
+    {
+        users = new Dictionary<string, AclRights>(StringComparer.Ordinal);
+        string text;
+        try
+        {
+            text = WrittenText.ReadFile(path);
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            return $"Error loading ACLs, opening file '{path}': {exception.Message}";
+        }
+
+        StringBuilder errors = new();
+        int number = 0;
+        foreach (string line in WrittenText.Lines(text))
+        {
+            Take(path, ++number, line.Trim(' ', '\t'), rules, users, errors);
+            if (ByteText.HasBytes(line))
+                notUtf8.Add($"{path}, line {number}");
+        }
+
+        if (errors.Length > 0)
+        {
+            return errors.Append(
+                "WARNING: ACL errors detected, no change to the previously active ACL rules was performed").ToString();
+        }
+
+        _ = rules.Apply(rules.NewUser(), UserDirectory.DefaultRules, out AclRights rights);
+        users.TryAdd(UserDirectory.DefaultName, rights);
+        return null;
+    }
+
+    /// <summary>Writes all users to the file, replacing it atomically.</summary>
+    /// <exception cref="IOException">The file could not be written.</exception>
+    public static void Save(string path, UserDirectory users)
+    {
+        StringBuilder text = new();
+        foreach (AclUser user in users.All)
+            text.Append(AclText.Line(user.Name, user.Rights)).Append('\n');
+
+        FileReplacement.Write(path, AclText.Bytes(text.ToString()));
+    }
+
+    private static void Take(string path, int number, string line, AclRules rules, Dictionary<string, AclRights> users,
+        StringBuilder errors)
+    {
+        if (line is [] or ['#', ..])
+            return;
+
+        if (!TrySplit(line, out List<byte[]> words))
+        {
+            errors.Append($"{path}:{number}: unbalanced quotes in acl line. ");
+        }
+        else if (words.Count < 2 || AclText.Of(words[0]) != "user")
+        {
+            errors.Append($"{path}:{number} should start with user keyword followed by the username. ");
+        }
+        else if (!AclRules.IsValidName(words[1]))
+        {
+            errors.Append($"'{path}:{number}: username '{AclText.Of(words[1])}' contains invalid characters. ");
+        }
+        else if (users.ContainsKey(AclText.Of(words[1])))
+        {
+            errors.Append($"WARNING: Duplicate user '{AclText.Of(words[1])}' found on line {number}. ");
+        }
+        else if (!AclRules.TryMerge([.. words.Skip(2).Select(word => AclText.Of(word))], out List<string> merged,
+            out _))
+        {
+            errors.Append($"{path}:{number}: Unmatched parenthesis in selector definition.");
+        }
+        else
+        {
+            AclRights rights = rules.NewUser();
+            if (TryApply($"{path}:{number}", merged, rules, rights, errors))
+                users.Add(AclText.Of(words[1]), rights.Complete());
+        }
+    }
+
+    /// <summary>
+    /// Splits a line into words. Redis splits at spaces and treats quotes as ordinary characters. Here a quote at the
+    /// start of a word or of a rule's value also groups, because <see cref="Save"/> writes such quotes. Returns false
+    /// if a word begins with an unbalanced quote.
+    /// </summary>
+    private static bool TrySplit(string line, out List<byte[]> words)
+    {
+        string[] plain = line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries);
+        if (plain.Any(BeginsQuotedValue) && InlineCommand.TrySplit(ByteText.Bytes(line), out words))
+            return true;
+
+        words = [.. plain.Select(word => ByteText.Bytes(word))];
+        return !plain.Any(word => word[0] is '"' or '\'');
+
+        static bool BeginsQuotedValue(string word) => word.AsSpan().IndexOfAny('"', '\'') is >= 0 and int quote
+            && (quote <= 1 || word[quote - 1] is '~' or '&' or '|' or '(');
+    }
+
+    /// <summary>
+    /// Applies a user's rules; returns false if any is invalid. Every unknown command is reported, but only the first
+    /// of the other errors, because later ones may be caused by it.
+    /// </summary>
+    private static bool TryApply(string place, List<string> merged, AclRules rules, AclRights rights,
+        StringBuilder errors)
+    {
+        bool isWhole = true, isTold = false;
+        foreach (string rule in merged)
+        {
+            AclRuleError error = rules.Apply(rights, rule);
+            isWhole &= error == AclRuleError.None;
+            if (error == AclRuleError.UnknownCommand)
+            {
+                errors.Append($"{place}: Error in applying operation '{rule}': {error.Text()}. ");
+            }
+            else if (error != AclRuleError.None && !isTold)
+            {
+                errors.Append($"{place}: {error.Text()}. ");
+                isTold = true;
+            }
+        }
+
+        return isWhole;
+    }
+}

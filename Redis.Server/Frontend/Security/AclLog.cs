@@ -1,0 +1,91 @@
+using System.Diagnostics;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>One entry of ACL LOG.</summary>
+internal sealed record AclLogEntry(AclReason Reason, AclContext Context, string Object, string User, string Client)
+{
+    /// <summary>The node-local entry id, starting at 0.</summary>
+    public long Id { get; set; }
+
+    public long Count { get; set; } = 1;
+
+    /// <summary>When the denial first occurred, in Unix milliseconds.</summary>
+    public long CreatedAt { get; set; } = Platform.UtcNow.ToUnixTimeMilliseconds();
+
+    public long UpdatedAt { get; } = Platform.UtcNow.ToUnixTimeMilliseconds();
+
+    public long At { get; set; } = Platform.Timestamp;
+
+    public TimeSpan Age => Platform.ElapsedSince(At);
+
+    /// <summary>
+    /// Whether another denial repeats this one, and so increments its count instead of adding an entry.
+    /// </summary>
+    public bool IsLike(AclLogEntry other) =>
+        Reason == other.Reason && Context == other.Context && Object == other.Object && User == other.User
+        && Stopwatch.GetElapsedTime(At, other.At) <= AclLog.Together;
+}
+
+/// <summary>ACL LOG: the denials on this node, newest first. Thread-safe.</summary>
+internal sealed class AclLog(Func<long> maxLength)
+{
+    /// <summary>Identical denials within this interval are merged into one entry.</summary>
+    public static readonly TimeSpan Together = TimeSpan.FromSeconds(60);
+
+    private const int LookedAt = 10;
+
+    private readonly LinkedList<AclLogEntry> _entries = new();
+    private readonly long[] _refusals = new long[Enum.GetValues<AclReason>().Length];
+    private long _nextId;
+
+    /// <summary>The number of denials for this reason since startup or CONFIG RESETSTAT.</summary>
+    public long CountOf(AclReason reason) => Volatile.Read(ref _refusals[(int)reason]);
+
+    public void Add(AclLogEntry entry)
+    {
+        lock (_entries)
+        {
+            _refusals[(int)entry.Reason]++;
+            LinkedListNode<AclLogEntry>? like = _entries.First;
+            for (int i = 0; like is not null && !like.Value.IsLike(entry); i++)
+                like = i + 1 < LookedAt ? like.Next : null;
+
+            if (like is not null)
+            {
+                entry.Count = like.Value.Count + 1;
+                entry.Id = like.Value.Id;
+                entry.CreatedAt = like.Value.CreatedAt;
+                _entries.Remove(like);
+            }
+            else
+            {
+                entry.Id = _nextId++;
+            }
+
+            _entries.AddFirst(entry);
+            while (_entries.Count > maxLength())
+                _entries.RemoveLast();
+        }
+    }
+
+    public IReadOnlyList<AclLogEntry> Latest(long count)
+    {
+        lock (_entries)
+            return [.. _entries.Take((int)Math.Min(count, int.MaxValue))];
+    }
+
+    /// <summary>Resets the denial counters (CONFIG RESETSTAT).</summary>
+    public void ResetCounts()
+    {
+        lock (_entries)
+            Array.Clear(_refusals);
+    }
+
+    public void Clear()
+    {
+        lock (_entries)
+            _entries.Clear();
+    }
+}

@@ -1,0 +1,46 @@
+using System.Globalization;
+using System.Net.Security;
+using System.Security.Cryptography.X509Certificates;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>Turns certificate validation errors into messages for operators.</summary>
+internal static class CertificateCheck
+{
+    /// <summary>
+    /// Describes why a peer's certificate was rejected. Returns null if it is valid or if none was presented.
+    /// </summary>
+    public static string? Objection(X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
+    {
+        if (certificate is null || errors == SslPolicyErrors.None)
+            return null;
+
+        X509ChainStatusFlags found = X509ChainStatusFlags.NoError;
+        foreach (X509ChainElement element in chain?.ChainElements ?? Enumerable.Empty<X509ChainElement>())
+        {
+            foreach (X509ChainStatus status in element.ChainElementStatus)
+            {
+                if (status.Status == X509ChainStatusFlags.NotTimeValid)
+                    return OutOfTime(element.Certificate);
+
+                found |= status.Status;
+            }
+        }
+
+        foreach (X509ChainStatus status in chain?.ChainStatus ?? [])
+            found |= status.Status;
+
+        return (found & (X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot)) != 0
+            ? $"its certificate '{certificate.Subject}' was issued by '{certificate.Issuer}', which is no authority of tls-ca-cert-file or "
+                + "tls-ca-cert-dir, or its file lacks the certificates in between"
+            : $"its certificate '{certificate.Subject}' will not do: {(found == 0 ? errors : found)}";
+    }
+
+    /// <summary>Formats a time in UTC, to the minute.</summary>
+    public static string Moment(DateTime time) =>
+        time.ToUniversalTime().ToString("yyyy-MM-dd HH:mm 'UTC'", CultureInfo.InvariantCulture);
+
+    private static string OutOfTime(X509Certificate2 certificate) => certificate.NotAfter < DateTime.Now
+        ? $"the certificate '{certificate.Subject}' expired on {Moment(certificate.NotAfter)}"
+        : $"the certificate '{certificate.Subject}' is valid only from {Moment(certificate.NotBefore)} on: is a clock wrong?";
+}

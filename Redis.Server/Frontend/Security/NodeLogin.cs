@@ -1,0 +1,29 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Authenticates peers with raft.cluster-user and raft.cluster-password, independently of the ACL users.
+/// </summary>
+/// <remarks>
+/// After a restart a node knows only its configured users until it has applied the log, and after a restore only those
+/// of the backup. If peers were checked against these stale users, a cluster whose password had changed could not elect
+/// a leader, and so would never apply the change.
+/// </remarks>
+internal sealed class NodeLogin(RaftSection options, UserDirectory users)
+{
+    private const string Rules =
+        "on -@all +raft.peer +raft.node +raft.nodeshutdown +raft.bootstrap +raft.access +raft.shardgroup +raft.import "
+        + "+raft.backup +cluster|nodes +replconf +sync";
+
+    private AclRights Rights => field ??= users.Rules.Parse(Rules);
+
+    /// <summary>
+    /// Returns a user restricted to the inter-node commands, or null if the credentials do not match this node's
+    /// options.
+    /// </summary>
+    public AclUser? Find(ReadOnlySpan<byte> name, ReadOnlySpan<byte> password) =>
+        options.ClusterPassword.Length > 0
+        && name.SequenceEqual(ByteText.Bytes(options.ClusterUser))
+        && AclPassword.AreEqual(password, ByteText.Bytes(options.ClusterPassword))
+            ? new AclUser(AclText.Of(name), Rights)
+            : null;
+}

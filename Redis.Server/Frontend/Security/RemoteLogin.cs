@@ -1,0 +1,52 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>The login of a client whose requests are forwarded, as reported by the forwarding node.</summary>
+/// <param name="User">The user name.</param>
+/// <param name="Password">The hash of the password that the client sent; empty if it sent none.</param>
+/// <param name="Permissions">The user's permissions on the forwarding node (<see cref="AclText.Permissions"/>).</param>
+internal sealed record RemoteLogin(string User, string Password, string Permissions)
+{
+    /// <summary>
+    /// Returns null if this node also accepts the client, or else the error reply. Replicated users are identical on
+    /// all nodes, so the forwarding node's password check is trusted. A login without a password is not trusted,
+    /// because that node may not have applied the entry that set one.
+    /// </summary>
+    /// <param name="users">This node's users.</param>
+    /// <param name="isOfCluster">Whether the forwarding node belongs to this cluster.</param>
+    public string? Refusal(UserDirectory users, bool isOfCluster)
+    {
+        if (users.Find(User) is not { } account || (!account.Rights.NeedsNoPassword && Password.Length == 0))
+        {
+            return $"NOAUTH the leader asks for a password that the node you are connected to does not ask for: AUTH {User} PASSWORD";
+        }
+
+        AclRights rights = account.Rights;
+        if (isOfCluster && !users.UsesFile && users.Shared.TryFind(User, out _))
+            return null;
+
+        return !rights.IsEnabled || !(rights.NeedsNoPassword || rights.Passwords.Contains(Password))
+                ? $"NOAUTH the leader has another password for '{User}' than the node you are connected to: give the nodes the same"
+            : rights.IsUnrestricted || IsAllowed(rights, users) ? null
+            : $"NOPERM '{User}' has other rights on the leader than on the node you are connected to: give the nodes the same users";
+    }
+
+    /// <summary>
+    /// Whether the remote permissions equal the local ones. They are normalized with this node's command table first,
+    /// because another release may serialize the same permissions differently.
+    /// </summary>
+    private bool IsAllowed(AclRights rights, UserDirectory users)
+    {
+        string own = AclText.Permissions(rights, users.Table);
+        if (own == Permissions)
+            return true;
+
+        try
+        {
+            return AclText.Permissions(users.Rules.Parse(Permissions), users.Table) == own;
+        }
+        catch (FormatException)
+        {
+            return false; // the other node has a command that this one does not know
+        }
+    }
+}

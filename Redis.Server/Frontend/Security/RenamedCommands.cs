@@ -1,0 +1,28 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>Implements rename-command, which renames or disables commands for clients.</summary>
+internal static class RenamedCommands
+{
+    /// <summary>Builds the command table that clients see. An empty new name disables a command.</summary>
+    /// <exception cref="ConfigurationException">A command is unknown, or a new name is already in use.</exception>
+    public static CommandTable Of(CommandTable table, IReadOnlyList<Directive> renames)
+    {
+        if (renames.Count == 0)
+            return table;
+
+        Dictionary<string, Command> byName = new(StringComparer.OrdinalIgnoreCase);
+        foreach (Command command in table.Commands)
+            byName.Add(command.Name, command);
+
+        foreach (Directive rename in renames)
+        {
+            (string name, string newName) = (rename.Arguments[0], rename.Arguments[1]);
+            if (!byName.Remove(name, out Command? command))
+                throw rename.Refused("No such command in rename-command");
+            if (newName.Length > 0 && !byName.TryAdd(newName, command))
+                throw rename.Refused("Target command name already exists");
+        }
+
+        return new CommandTable([.. byName.Select(pair => (pair.Key, pair.Value))]);
+    }
+}

@@ -1,0 +1,82 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Finds and redacts passwords in command arguments. The keyword before a password may be mistyped, so everything after
+/// an unknown keyword is treated as secret.
+/// </summary>
+internal sealed class SecretArguments(OptionTable options)
+{
+    private static readonly Clause[] HelloClauses = [new("auth", 2, true), new("setname", 1, false)];
+
+    private static readonly Clause[] MigrateClauses =
+        [new("copy", 0, false), new("replace", 0, false), new("auth", 1, true), new("auth2", 2, true),
+            new("keys", int.MaxValue, false)];
+
+    /// <summary>The placeholder that replaces a secret.</summary>
+    public static byte[] Shown { get; } = "(redacted)"u8.ToArray();
+
+    public bool IsSecret(Command command, CommandArgs args, int index) => IsSecret(command.FullName, args, index);
+
+    /// <summary>Returns a copy of the request with all passwords redacted.</summary>
+    public byte[] Hide(Command command, byte[] frame)
+    {
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        parser.Parse(frame, out _);
+        CommandArgs args = parser.Args(frame);
+        List<byte[]> words = [];
+        for (int i = 0; i < args.Count; i++)
+            words.Add(IsSecret(command, args, i) ? Shown : args[i].ToArray());
+
+        return FrameRewriting.Build(words, default, 0);
+    }
+
+    private bool IsSecret(string name, CommandArgs args, int index) => name switch
+    {
+        "auth" => index > 0,
+        "acl|setuser" => index > 1,
+        "hello" => IsSecretOf(HelloClauses, args, 2, index),
+        "migrate" => IsSecretOf(MigrateClauses, args, 6, index),
+        "config|set" =>
+            index > 1 && (index % 2 == 0 ? Find(args[index]) is null : IsSecretValue(Find(args[index - 1]))),
+        "config|get" => index > 2 && IsSecretValue(Find(args[index - 1])) && Find(args[index]) is null, // SET was meant
+        "raft.config" =>
+            index > 1 && IsSecretOfRaft(Find(args[2]) ?? options.Find($"raft.{ByteText.Of(args[2])}"), index),
+
+        // The remaining arguments are an arbitrary nested command, which may contain a password.
+        "raft.debug" => index > 2 && !args.Is(1, "nodecfg"u8),
+        "command|getkeys" or "command|getkeysandflags" => index > 2,
+        "acl|dryrun" => index > 3,
+        _ => false,
+    };
+
+    private Option? Find(ReadOnlySpan<byte> name) => options.Find(ByteText.Of(name));
+
+    private static bool IsSecretValue(Option? option) => option is null || option.Has(OptionFlags.Sensitive);
+
+    private static bool IsSecretOfRaft(Option? option, int index) =>
+        option is null || (index > 2 && IsSecretValue(option));
+
+    private static bool IsSecretOf(Clause[] clauses, CommandArgs args, int start, int index)
+    {
+        int at = start;
+        while (at <= index)
+        {
+            string word = ByteText.Of(args[at]);
+            if (Array.Find(clauses, known => known.Word.Equals(word, StringComparison.OrdinalIgnoreCase))
+                is not { } clause)
+            {
+                return true;
+            }
+
+            if (index - at <= clause.Arguments)
+                return index > at && clause.IsSecret;
+
+            at += clause.Arguments + 1;
+        }
+
+        return false;
+    }
+
+    /// <summary>A keyword of a command and the number of arguments that follow it.</summary>
+    private sealed record Clause(string Word, int Arguments, bool IsSecret);
+}

@@ -1,0 +1,181 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// The effective users of this node. Replicated users (<see cref="SharedUsers"/>) override local users, which are the
+/// default user and those in the configuration. With an aclfile all users are local. Modified at startup and on the
+/// apply thread; readable from any thread.
+/// </summary>
+internal sealed class UserDirectory
+{
+    public const string DefaultName = AclUser.DefaultName;
+
+    /// <summary>The rights of the default user without further configuration.</summary>
+    public static readonly IReadOnlyList<string> DefaultRules = ["on", "nopass", "~*", "&*", "+@all"];
+
+    private readonly Lock _lock = new();
+    private readonly SecuritySection _options;
+    private readonly SortedDictionary<string, AclRights> _own = new(StringComparer.Ordinal);
+    private readonly SortedDictionary<string, AclUser> _users = new(StringComparer.Ordinal);
+
+    public UserDirectory(CommandTable table, SecuritySection options)
+    {
+        Table = table;
+        _options = options;
+        Shared = new SharedUsers(table, Refresh);
+        AclRights rights = Rules.NewUser();
+        _ = Rules.Apply(rights, DefaultRules, out rights);
+        _own[DefaultName] = rights;
+        Default = _users[DefaultName] = new AclUser(DefaultName, rights);
+    }
+
+    /// <summary>The command table, ignoring rename-command.</summary>
+    public CommandTable Table { get; }
+
+    /// <summary>The replicated users.</summary>
+    public SharedUsers Shared { get; }
+
+    /// <summary>The user of a connection before it logs in. Never deleted.</summary>
+    public AclUser Default { get; }
+
+    /// <summary>The login of a connection that has not authenticated.</summary>
+    public ClientLogin Anonymous => new(Default, "", Table);
+
+    /// <summary>A rule interpreter that uses the current acl-pubsub-default.</summary>
+    public AclRules Rules => new(Table, _options.NewUsersSeeAllChannels);
+
+    public bool NewUsersSeeAllChannels => _options.NewUsersSeeAllChannels;
+
+    /// <summary>Whether users are in this node's aclfile instead of the log.</summary>
+    public bool UsesFile => _options.AclFile.Length > 0;
+
+    /// <summary>Whether connections need no password.</summary>
+    public bool LetsAnyoneIn => Default.Rights is { NeedsNoPassword: true, IsEnabled: true };
+
+    /// <summary>Raised when a user is deleted. Its connections must be closed.</summary>
+    public event Action<AclUser>? Deleted;
+
+    /// <summary>Raised when a user's rights change, with the previous rights.</summary>
+    public event Action<AclUser, AclRights>? Changed;
+
+    /// <summary>All users, sorted by name in ordinal order.</summary>
+    public IReadOnlyList<AclUser> All
+    {
+        get
+        {
+            lock (_lock)
+                return [.. _users.Values];
+        }
+    }
+
+    /// <summary>The local users, from this node's configuration.</summary>
+    public IReadOnlyList<(string Name, AclRights Rights)> Own
+    {
+        get
+        {
+            lock (_lock)
+                return [.. _own.Select(pair => (pair.Key, pair.Value))];
+        }
+    }
+
+    public AclUser? Find(string name)
+    {
+        lock (_lock)
+            return _users.GetValueOrDefault(name);
+    }
+
+    public AclUser? Find(ReadOnlySpan<byte> name) => Find(AclText.Of(name));
+
+    /// <summary>Looks up a local user, even if a replicated user hides it.</summary>
+    public AclRights? FindOwn(string name)
+    {
+        lock (_lock)
+            return _own.GetValueOrDefault(name);
+    }
+
+    /// <summary>The user, if it exists and is enabled and the password is right.</summary>
+    public AclUser? Authenticate(ReadOnlySpan<byte> name, ReadOnlySpan<byte> password) =>
+        Find(name) is { Rights: { IsEnabled: true } rights } user
+            && (rights.NeedsNoPassword || AclPassword.Matches(rights, password)) ? user : null;
+
+    /// <summary>Whether the user may run CONFIG SET. CONFIG GET shows passwords only to such users.</summary>
+    public bool MaySetOptions(AclUser user) =>
+        Table.FindSubcommand(Table.Find("config"u8)!, "set"u8) is { } set
+            && user.Rights.Selectors.Exists(selector => selector.Commands.Has(set));
+
+    /// <summary>Creates or updates a local user.</summary>
+    public void SetOwn(string name, AclRights rights)
+    {
+        lock (_lock)
+            _own[name] = rights;
+
+        Refresh(name);
+    }
+
+    /// <summary>Deletes a local user.</summary>
+    public bool DeleteOwn(string name)
+    {
+        bool existed;
+        lock (_lock)
+            existed = name != DefaultName && _own.Remove(name);
+
+        Refresh(name);
+        return existed;
+    }
+
+    /// <summary>Replaces the local users (ACL LOAD). Users that still exist keep their connections.</summary>
+    public void ReplaceOwn(IReadOnlyDictionary<string, AclRights> users)
+    {
+        foreach ((string name, _) in Own.Where(own => !users.ContainsKey(own.Name)))
+            DeleteOwn(name);
+
+        foreach ((string name, AclRights rights) in users)
+            SetOwn(name, rights);
+    }
+
+    /// <summary>Makes requirepass the default user's only password. An empty password means nopass.</summary>
+    public void SetDefaultPassword(string password)
+    {
+        string[] rules = password.Length > 0 ? ["resetpass", ">" + AclText.OfOption(password)] : ["nopass"];
+        AclRights before;
+        lock (_lock)
+            before = _own[DefaultName];
+
+        _ = Rules.Apply(before, rules, out AclRights rights);
+        SetOwn(DefaultName, rights);
+    }
+
+    /// <summary>Recomputes a user's effective rights: the replicated ones if present, or else the local ones.</summary>
+    private void Refresh(string name)
+    {
+        AclUser? deleted = null;
+        AclUser? changed = null;
+        AclRights? before = null;
+        lock (_lock)
+        {
+            AclRights? rights = !UsesFile && Shared.TryFind(name, out AclRights? shared)
+                ? shared : _own.GetValueOrDefault(name);
+            AclUser? user = _users.GetValueOrDefault(name);
+            if (rights is null)
+            {
+                deleted = user;
+                user?.IsDeleted = true;
+                _users.Remove(name);
+            }
+            else if (user is null)
+            {
+                _users.Add(name, new AclUser(name, rights));
+            }
+            else if (user.Rights != rights)
+            {
+                (changed, before) = (user, user.Rights);
+                user.Rights = rights;
+            }
+        }
+
+        if (deleted is not null)
+            Deleted?.Invoke(deleted);
+
+        if (changed is not null)
+            Changed?.Invoke(changed, before!);
+    }
+}

@@ -1,0 +1,190 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Rewrites ACL SETUSER and DELUSER into internal log commands, and applies those. The result depends on local
+/// configuration: locally defined users and acl-pubsub-default. The entry records these inputs, so that every node
+/// applies it identically. Clients cannot call the internal commands.
+/// </summary>
+internal sealed class UserEntries(UserDirectory users)
+{
+    private const CommandFlags Flags = CommandFlags.Write | CommandFlags.Admin | CommandFlags.NoScript |
+        CommandFlags.Fast;
+
+    private static readonly byte[] SetName = "raft.setuser"u8.ToArray();
+    private static readonly byte[] DeleteName = "raft.deluser"u8.ToArray();
+    private static readonly byte[] Yes = "1"u8.ToArray();
+    private static readonly byte[] No = "0"u8.ToArray();
+
+    // Arguments of raft.setuser: user name, acl-pubsub-default is allchannels, user is configured locally, its local
+    // rules, then the rules to apply.
+    private const int FirstRule = 5;
+
+    public IReadOnlyList<Command> Rows => field ??=
+    [
+        new("raft.setuser", -FirstRule, Flags, AclCategories.None,
+            Set) { Form = FormOf("setuser"u8,
+                static args => Enumerable.Repeat(SecretArguments.Shown, args.Count - FirstRule + 1)) },
+        new("raft.deluser", -3, Flags, AclCategories.None, Delete) { Form = FormOf("deluser"u8, NamesOf) },
+    ];
+
+    private static List<byte[]> NamesOf(CommandArgs args)
+    {
+        List<byte[]> names = [];
+        for (int i = 1; i < args.Count; i += 2)
+            names.Add(args[i].ToArray());
+
+        return names;
+    }
+
+    private EntryForm FormOf(ReadOnlySpan<byte> subcommand, EntryArguments arguments) =>
+        new(users.Table.FindSubcommand(users.Table.Find("acl"u8)!, subcommand)!, arguments);
+
+    /// <summary>The command and the request that replace ACL SETUSER or ACL DELUSER.</summary>
+    public (Command Row, byte[] Frame) Rewrite(CommandArgs args, int groupVersion) =>
+        args.Is(1, "setuser"u8) ? (Rows[0], RewriteSet(args, groupVersion)) : (Rows[1], RewriteDelete(args));
+
+    /// <summary>
+    /// Whether ACL SETUSER has a rule that is invalid for any user. Such a request is kept out of the log, because the
+    /// invalid rule may be a plaintext password whose prefix was forgotten.
+    /// </summary>
+    public bool IsInVain(CommandArgs args) => users.Rules.AreWrong(AclText.Of(args, 3));
+
+    /// <summary>
+    /// Maps each hashed password-removal rule back to the rule as typed, so that errors can quote the original.
+    /// </summary>
+    public static Dictionary<string, string> HiddenRules(CommandArgs args)
+    {
+        Dictionary<string, string> hidden = [];
+        for (int i = 3; i < args.Count; i++)
+        {
+            if (args[i] is [(byte)'<', ..])
+                hidden[AclText.Of(WithoutPassword(args[i]))] = AclText.Of(args[i]);
+        }
+
+        return hidden;
+    }
+
+    /// <summary>
+    /// Returns an error if ACL SETUSER or DELUSER would stop nodes from authenticating to each other; otherwise null.
+    /// Such a change could not be undone, because undoing it needs a quorum.
+    /// </summary>
+    public string? CutsNodesOff(CommandArgs args, ServerOptions options)
+    {
+        string nodes = AclText.OfOption(options.Raft.ClusterUser);
+        string password = options.NodeLogin?.Password ?? "";
+        AclRights? before = users.Find(nodes)?.Rights;
+        bool deletes = args.Is(1, "deluser"u8);
+        if (before is null || !LetsNodesIn(before, password) || (deletes && nodes == UserDirectory.DefaultName))
+            return null; // nothing changes, or the command fails anyway
+
+        AclRights? after = before;
+        for (int i = 2; i < (deletes ? args.Count : 3); i++)
+        {
+            if (AclText.Of(args[i]) == nodes)
+                after = deletes ? null : Changed(before, args);
+        }
+
+        return after is not null && LetsNodesIn(after, password)
+            ? null
+            : $"ERR the nodes of this cluster log in as '{nodes}' and would be locked out: see raft.cluster-user and raft.cluster-password";
+    }
+
+    private bool LetsNodesIn(AclRights rights, string password) =>
+        rights.IsEnabled
+        && (rights.NeedsNoPassword || AclPassword.Matches(rights, ByteText.Bytes(password)))
+        && users.Table.Find("raft.peer"u8) is { } peer
+        && rights.Selectors.Exists(selector => selector.Commands.Has(peer));
+
+    /// <summary>The rights after ACL SETUSER, or the current rights if it would fail.</summary>
+    private AclRights Changed(AclRights before, CommandArgs args) =>
+        users.Rules.Apply(before, AclText.Of(args, 3), out AclRights after) is null ? after : before;
+
+    private byte[] RewriteSet(CommandArgs args, int groupVersion)
+    {
+        string name = AclText.Of(args[2]);
+        AclRights? own = users.FindOwn(name);
+        List<byte[]> words =
+        [
+            SetName, args[2].ToArray(), users.NewUsersSeeAllChannels ? Yes : No, own is null ? No : Yes,
+            AclText.Bytes(own is null ? ""
+                : groupVersion >= GroupVersion.Redis88Details ? AclText.Rules(own) : AclText.PortableRules(own)),
+        ];
+        for (int i = 3; i < args.Count; i++)
+            words.Add(WithoutPassword(args[i]));
+
+        return FrameRewriting.Build(words, default, 0);
+    }
+
+    /// <summary>
+    /// Replaces the password in a rule with its hash, so that plaintext passwords never enter the log.
+    /// </summary>
+    private static byte[] WithoutPassword(ReadOnlySpan<byte> rule) => rule switch
+    {
+        [(byte)'>', ..] => AclText.Bytes('#' + AclPassword.Hash(rule[1..])),
+        [(byte)'<', ..] => AclText.Bytes('!' + AclPassword.Hash(rule[1..])),
+        _ => rule.ToArray(),
+    };
+
+    private byte[] RewriteDelete(CommandArgs args)
+    {
+        List<byte[]> words = [DeleteName];
+        for (int i = 2; i < args.Count; i++)
+        {
+            words.Add(args[i].ToArray());
+            words.Add(users.FindOwn(AclText.Of(args[i])) is null ? No : Yes);
+        }
+
+        return FrameRewriting.Build(words, default, 0);
+    }
+
+    private void Set(CommandContext context, CommandArgs args)
+    {
+        string name = AclText.Of(args[1]);
+        AclRules rules = new(users.Table, args.Is(2, Yes), context.Version);
+        bool isOwn = args.Is(3, Yes);
+        if (!users.Shared.TryFind(name, out AclRights? before))
+            before = isOwn ? rules.Parse(AclText.Of(args[4])) : null;
+
+        if (!AclRules.IsValidName(args[1]))
+        {
+            context.Reply.Error(AclRules.InvalidName);
+        }
+        else if (rules.Apply(before ?? rules.NewUser(), AclText.Of(args, FirstRule), out AclRights after) is { } error)
+        {
+            // Only this node knows the typed password, so a reply that all nodes store must quote the hash.
+            IRefusalWitness? witness = context.Once.IsRecording ? null : context.Witness;
+            context.Reply.Error($"ERR {witness?.AsTyped(error) ?? error}");
+        }
+        else
+        {
+            users.Shared.Set(name, after, isOwn);
+            context.Common?.Changed(CommonKind.User, name);
+            context.Reply.Ok();
+        }
+    }
+
+    private void Delete(CommandContext context, CommandArgs args)
+    {
+        int deleted = 0;
+        for (int i = 1; i < args.Count; i += 2)
+        {
+            if (AclText.Of(args[i]) == UserDirectory.DefaultName)
+            {
+                context.Reply.Error(AclRules.DefaultStays);
+                return;
+            }
+        }
+
+        for (int i = 1; i < args.Count; i += 2)
+        {
+            string name = AclText.Of(args[i]);
+            if (users.Shared.Delete(name, args.Is(i + 1, Yes)))
+            {
+                deleted++;
+                context.Common?.Changed(CommonKind.User, name);
+            }
+        }
+
+        context.Reply.Integer(deleted);
+    }
+}

@@ -1,0 +1,131 @@
+using System.Diagnostics;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Measures each command for the statistics, the slow log and latency events. If one command follows another at once,
+/// the end of the first is the start of the second, which saves reading the clock. Application's turn only.
+/// </summary>
+internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICallMeter
+{
+    private readonly DiagnosticsSection _options = options.Diagnostics;
+    private long _ended;
+
+    public CommandStatistics Statistics { get; } = new();
+
+    public SlowLog SlowLog { get; } = new(options.Diagnostics, new SecretArguments(options.Table));
+
+    public LatencyEvents Latency { get; } = new();
+
+    /// <summary>Which keys cost most, since somebody wants to know; null: nobody does.</summary>
+    public HotKeySearch? HotKeys { get; set; }
+
+    public MonitorFeed Monitors { get; } = new(new SecretArguments(options.Table));
+
+    /// <summary>The time before a command runs.</summary>
+    public long Start() => _ended != 0 ? _ended : Platform.Timestamp;
+
+    /// <summary>Work that follows is not part of a command's time.</summary>
+    public void Pause() => _ended = 0;
+
+    /// <summary>Records a command that ran.</summary>
+    /// <param name="command">Its row.</param>
+    /// <param name="args">Its arguments, for the slow log.</param>
+    /// <param name="started">What <see cref="Start"/> read.</param>
+    /// <param name="failed">Whether it answered an error.</param>
+    /// <param name="client">Who asked; null when another node did.</param>
+    /// <param name="replyBytes">How long its answer is.</param>
+    public void Ran(Command command, CommandArgs args, long started, bool failed, IClientIdentity? client,
+        long replyBytes = 0)
+    {
+        if (Monitors.Count > 0 && client is not null)
+            Monitors.Show(command, args, client);
+
+        _ended = Platform.Timestamp;
+        long nanoseconds = (_ended - started) * (1_000_000_000 / Stopwatch.Frequency);
+        Statistics.Ran(command.Form?.Of ?? command, nanoseconds, failed, _options.LatencyTracking);
+        client?.Took(nanoseconds);
+        if (HotKeys is not null && args.Count > 0)
+            HotKeys.Ran(command, args, nanoseconds, client is null ? 0 : args.Frame.Length + replyBytes);
+        long microseconds = nanoseconds / 1000;
+        NoteIfSlow(command, args, microseconds, client);
+        if (_options.LatencyMonitorThreshold is > 0 and long threshold && microseconds / 1000 >= threshold)
+            Latency.Add(command.Has(CommandFlags.Fast) ? "fast-command" : "command", microseconds / 1000);
+    }
+
+    void ICommandMeter.Ran(
+        Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes) =>
+        Ran(command, args, started, failed, (RequestStream?)client, replyBytes);
+
+    ICallWitness? ICommandMeter.OnScriptStarting(Command command, CommandArgs args, EngineClient client)
+    {
+        if (Monitors.Count == 0)
+            return null;
+
+        Monitors.ShowScript(command, args, (RequestStream)client);
+        return Monitors;
+    }
+
+    long ICallMeter.Now => Platform.Timestamp;
+
+    void ICallMeter.Ran(Command command, CommandArgs args, long started, ReadOnlySpan<byte> reply)
+    {
+        if (reply is [(byte)'-', .. ReadOnlySpan<byte> error])
+            Statistics.CountError(error);
+
+        long nanoseconds = (Platform.Timestamp - started) * (1_000_000_000 / Stopwatch.Frequency);
+        Statistics.Ran(command, nanoseconds, reply is [(byte)'-', ..], _options.LatencyTracking);
+        NoteIfSlow(command, args, nanoseconds / 1000, ScriptIdentity.Instance);
+    }
+
+    void ICallMeter.Refused(Command? command, ReadOnlySpan<byte> error)
+    {
+        Statistics.CountError(error);
+        if (command is not null)
+            Statistics.Rejected(command);
+    }
+
+    void ICallMeter.FailedLate(Command command, bool isRefused)
+    {
+        if (isRefused)
+            Statistics.Rejected(command);
+        else
+            Statistics.FailedLate(command);
+    }
+
+    /// <summary>
+    /// Records a request that was answered without running a command: a refusal, or a reply of MULTI.
+    /// </summary>
+    public void Answered(in InFlightRequest request, IClientIdentity client)
+    {
+        bool failed = request.Bytes.Span is [(byte)'-', ..];
+        if (failed)
+            Statistics.CountError(request.Bytes.Span[1..]);
+
+        if (request.Command is not { } command)
+            return;
+
+        if (failed && request.Kind != RequestKind.Failure)
+        {
+            Statistics.Rejected(command);
+        }
+        else
+        {
+            Statistics.Ran(command, 0, failed, _options.LatencyTracking);
+            NoteIfSlow(command, default, 0, client);
+            if (Monitors.Count > 0)
+                Monitors.Show(command, default, client);
+        }
+    }
+
+    private void NoteIfSlow(Command command, CommandArgs args, long microseconds, IClientIdentity? client)
+    {
+        // Compared as unsigned numbers, so that -1 turns it off.
+        if ((ulong)_options.SlowLogSlowerThanMicroseconds <= (ulong)microseconds
+            && !command.Has(CommandFlags.SkipSlowlog))
+        {
+            SlowLog.Add(command, args, microseconds, client);
+        }
+    }
+}

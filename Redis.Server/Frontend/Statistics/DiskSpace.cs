@@ -1,0 +1,11 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>Free space on the disk of the data directory.</summary>
+internal static class DiskSpace
+{
+    /// <summary>Free bytes; -1 if the system does not tell.</summary>
+    public static long FreeBytes(string directory) =>
+        new PosixDisk().FreeBytes(directory) is var free and < long.MaxValue ? free : -1;
+}

@@ -1,0 +1,195 @@
+using System.Collections;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>What HOTKEYS START is called with.</summary>
+internal sealed class HotKeyOptions
+{
+    private const int MostKeys = 64;
+    private const long LongestDuration = 1_000_000;
+
+    public bool CountsTime { get; private set; }
+
+    public bool CountsBytes { get; private set; }
+
+    /// <summary>COUNT: how many keys are shown.</summary>
+    public int Count { get; private set; } = 10;
+
+    /// <summary>DURATION: it ends by itself after that; 0: it does not.</summary>
+    public long Seconds { get; private set; }
+
+    /// <summary>SAMPLE: one of so many commands counts.</summary>
+    public long Ratio { get; private set; } = 1;
+
+    /// <summary>SLOTS: only their keys count; null: those of all slots.</summary>
+    public BitArray? Slots { get; private set; }
+
+    public bool Has(int slot) => Slots is null || Slots[slot];
+
+    /// <summary>Null after an error reply.</summary>
+    /// <param name="args">The whole command.</param>
+    /// <param name="sharesSlots">Whether slots mean something here.</param>
+    /// <param name="reply">Gets the error.</param>
+    public static HotKeyOptions? Parse(CommandArgs args, bool sharesSlots, RespWriter reply)
+    {
+        HotKeyOptions options = new();
+        if (args.Count < 4 || !args.Is(2, "metrics"u8))
+        {
+            reply.Error("ERR METRICS parameter is required"u8);
+            return null;
+        }
+
+        int at = 3;
+        if (!options.TryMetrics(args, ref at, reply))
+            return null;
+        for (; at < args.Count; at += 2)
+        {
+            if (at + 1 == args.Count)
+            {
+                reply.Error(Errors.Syntax);
+                return null;
+            }
+
+            if (args.Is(at, "slots"u8) && !sharesSlots)
+            {
+                reply.Error("ERR SLOTS parameter cannot be used in non-cluster mode"u8);
+                return null;
+            }
+
+            if (args.Is(at, "slots"u8) ? !options.TrySlots(args, ref at, reply) : !options.TryNumber(args, at, reply))
+                return null;
+        }
+
+        return options;
+    }
+
+    /// <summary>The slots as ranges: one number, or the first and the last.</summary>
+    public void WriteSlots(RespWriter reply)
+    {
+        int place = reply.BeginDeferred();
+        int ranges = 0;
+        for (int first = 0; first < KeySlot.Count; first++)
+        {
+            if (!Has(first))
+                continue;
+            int last = first;
+            while (last + 1 < KeySlot.Count && Has(last + 1))
+                last++;
+            reply.ArrayHeader(first == last ? 1 : 2);
+            reply.Integer(first);
+            if (last > first)
+                reply.Integer(last);
+            first = last;
+            ranges++;
+        }
+
+        reply.EndDeferred(place, '*', ranges);
+    }
+
+    private static bool TryRead(ReadOnlySpan<byte> text, long min, long max, RespWriter reply, ReadOnlySpan<byte> error,
+        out long value)
+    {
+        if (Numbers.TryParseInteger(text, out value) && value >= min && value <= max)
+            return true;
+        reply.Error(error);
+        return false;
+    }
+
+    private bool TryMetrics(CommandArgs args, ref int at, RespWriter reply)
+    {
+        if (!TryRead(args[at++], 1, 2, reply, "ERR METRICS count must be > 0 and <= 2"u8, out long count))
+            return false;
+        int found = 0;
+        for (; found < count && at < args.Count; found++, at++)
+        {
+            bool isTime = args.Is(at, "cpu"u8);
+            if (!isTime && !args.Is(at, "net"u8))
+                break;
+            if (isTime ? CountsTime : CountsBytes)
+            {
+                reply.Error($"ERR METRICS {(isTime ? "CPU" : "NET")} defined more than once!");
+                return false;
+            }
+
+            CountsTime |= isTime;
+            CountsBytes |= !isTime;
+        }
+
+        if (found == count)
+            return true;
+        reply.Error(found == 0 && at < args.Count ? "ERR METRICS no valid metrics passed. Supported: CPU|NET"u8
+            : "ERR METRICS count does not match number of metric types provided"u8);
+        return false;
+    }
+
+    private bool TryNumber(CommandArgs args, int at, RespWriter reply)
+    {
+        ReadOnlySpan<byte> operand = args[at + 1];
+        if (args.Is(at, "count"u8))
+        {
+            bool isRead = TryRead(operand, 1, MostKeys, reply, "ERR COUNT must be between 1 and 64"u8, out long count);
+            Count = (int)count;
+            return isRead;
+        }
+
+        if (args.Is(at, "duration"u8))
+        {
+            bool isRead = TryRead(operand, 1, LongestDuration, reply, "ERR DURATION must be between 1 and 1000000"u8,
+                out long seconds);
+            Seconds = seconds;
+            return isRead;
+        }
+
+        if (args.Is(at, "sample"u8))
+        {
+            bool isRead = TryRead(operand, 1, int.MaxValue, reply, "ERR SAMPLE ratio must be positive"u8, out long ratio);
+            Ratio = ratio;
+            return isRead;
+        }
+
+        reply.Error(Errors.Syntax);
+        return false;
+    }
+
+    private bool TrySlots(CommandArgs args, ref int at, RespWriter reply)
+    {
+        if (Slots is not null)
+        {
+            reply.Error("ERR SLOTS parameter already specified"u8);
+            return false;
+        }
+
+        if (!TryRead(args[at + 1], 1, KeySlot.Count, reply, "ERR SLOTS count must be between 1 and 16384"u8,
+            out long count))
+        {
+            return false;
+        }
+
+        if (count > args.Count - at - 2)
+        {
+            reply.Error("ERR not enough slot numbers provided"u8);
+            return false;
+        }
+
+        Slots = new BitArray(KeySlot.Count);
+        for (int i = 0; i < count; i++)
+        {
+            if (!TryRead(args[at + 2 + i], 0, KeySlot.Count - 1, reply, "ERR Invalid or out of range slot"u8,
+                out long slot))
+            {
+                return false;
+            }
+
+            if (Slots[(int)slot])
+            {
+                reply.Error("ERR duplicate slot number"u8);
+                return false;
+            }
+
+            Slots[(int)slot] = true;
+        }
+
+        at += (int)count;
+        return true;
+    }
+}

@@ -1,0 +1,231 @@
+using System.Buffers.Binary;
+using System.Formats.Tar;
+using System.Security.Cryptography;
+using System.Text;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>What the beginning of a backup tells.</summary>
+/// <param name="Contents">Its description.</param>
+/// <param name="HasKeys">Whether any group has a key.</param>
+/// <param name="Origins">Ids of the groups whose backups its cluster was restored from.</param>
+internal sealed record BackupSummary(BackupContents Contents, bool HasKeys, IReadOnlyList<string> Origins);
+
+/// <summary>
+/// A backup as one stream of bytes: a tar archive of its description (<see cref="BackupContents"/>), an RDB file for
+/// each group, and the SHA-256 of all bytes before that. It is written and read sequentially, so it can be piped.
+/// </summary>
+/// <remarks>Release 0.2.0 wrote no SHA-256. It stops reading after the last RDB file, so it restores these too.</remarks>
+internal static class BackupArchive
+{
+    private const string HashFileName = "archive.sha256";
+    private const int BlockSize = 512;
+    private const int HashLength = 2 * SHA256.HashSizeInBytes;
+
+    // After the last header: the block with the hash, and the two empty blocks that end a tar archive.
+    private const int TailLength = 3 * BlockSize;
+    private const int ChecksumLength = 8;
+    private const int PieceSize = 1024 * 1024;
+    private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+
+    /// <param name="output">The destination.</param>
+    /// <param name="contents">The description.</param>
+    /// <param name="files">Of each group, with the size that the description gives.</param>
+    public static void Write(Stream output, BackupContents contents, IReadOnlyList<Stream> files)
+    {
+        using HashingStream hashed = new(output);
+
+        // Not disposed: that would end the archive before the hash.
+        TarWriter archive = new(hashed, TarEntryFormat.Pax, leaveOpen: true);
+        using MemoryStream description = new(contents.ToJson());
+        Add(BackupContents.FileName, description);
+        foreach ((BackedUpGroup group, Stream file) in contents.Groups.Zip(files))
+            Add(group.FileName, file);
+
+        hashed.Write(HashHeader(contents.Time));
+        output.Write(Tail(hashed));
+
+        void Add(string name, Stream data) => archive.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, name)
+        {
+            ModificationTime = contents.Time,
+            Mode = Private,
+            DataStream = data,
+        });
+    }
+
+    /// <summary>Reads it to its end, and checks that it is whole.</summary>
+    /// <param name="input">The source.</param>
+    /// <param name="begin">Gets the description, which is not checked yet, before the first group.</param>
+    /// <param name="take">Takes the next piece of a group's file.</param>
+    /// <exception cref="InvalidDataException">Something is missing or damaged.</exception>
+    public static BackupContents Read(Stream input, Action<BackupContents>? begin = null,
+        Action<BackedUpGroup, ReadOnlyMemory<byte>>? take = null)
+    {
+        try
+        {
+            using HashingStream hashed = new(input);
+            using TarReader archive = new(hashed, leaveOpen: true);
+            BackupContents contents = ReadContents(archive);
+            begin?.Invoke(contents);
+            foreach (BackedUpGroup group in contents.Groups)
+                Read(NextFile(archive, group).DataStream!, group, take);
+
+            CheckHash(archive, hashed, input, contents.HasHash);
+            return contents;
+        }
+        catch (EndOfStreamException exception)
+        {
+            throw EndsEarly(exception);
+        }
+    }
+
+    /// <summary>Reads no more than the first key. A stream that can seek is also checked for truncation.</summary>
+    /// <exception cref="InvalidDataException">Something is missing or damaged.</exception>
+    public static BackupSummary ReadSummary(Stream input)
+    {
+        try
+        {
+            using TarReader archive = new(input, leaveOpen: true);
+            BackupSummary summary = new(ReadContents(archive), HasKeys: false, []);
+            long hashBytes = summary.Contents.HasHash ? BlockSize + TailLength : 0;
+            foreach (BackedUpGroup group in summary.Contents.Groups.TakeWhile(_ => input.CanSeek || !summary.HasKeys))
+            {
+                TarEntry file = NextFile(archive, group);
+                if (input.CanSeek && input.Length < file.DataOffset + file.Length + hashBytes)
+                    throw EndsEarly(null);
+
+                RdbReader start = new(file.DataStream!, new DataOptions());
+                summary = summary with
+                {
+                    HasKeys = start.ReadStart() || summary.HasKeys,
+                    Origins = [.. summary.Origins, .. BackupOrigins.In(start.Extras)],
+                };
+            }
+
+            return summary;
+        }
+        catch (EndOfStreamException exception)
+        {
+            throw EndsEarly(exception);
+        }
+        catch (RdbFormatException exception)
+        {
+            throw new InvalidDataException($"the file of a group is damaged: {exception.Message}", exception);
+        }
+    }
+
+    private static InvalidDataException EndsEarly(Exception? cause) => new("it ends too early", cause);
+
+    private static byte[] HashHeader(DateTimeOffset time)
+    {
+        using MemoryStream bytes = new();
+        using MemoryStream placeholder = new(new byte[HashLength]);
+        using TarWriter writer = new(bytes, leaveOpen: true);
+        writer.WriteEntry(new UstarTarEntry(TarEntryType.RegularFile, HashFileName)
+        {
+            ModificationTime = time,
+            Mode = Private,
+            DataStream = placeholder,
+        });
+        return bytes.ToArray()[..BlockSize];
+    }
+
+    private static byte[] Tail(HashingStream hashed)
+    {
+        byte[] tail = new byte[TailLength];
+        Encoding.ASCII.GetBytes(Convert.ToHexStringLower(hashed.CurrentHash()), tail);
+        return tail;
+    }
+
+    /// <summary>A hash that is there is checked even if it was not announced: the announcement may be damaged.</summary>
+    private static void CheckHash(TarReader archive, HashingStream hashed, Stream input, bool isAnnounced)
+    {
+        try
+        {
+            if (NextEntry(archive)?.Name != HashFileName)
+                throw new InvalidDataException("its checksum is missing");
+        }
+        catch (Exception exception) when (exception is InvalidDataException or EndOfStreamException && !isAnnounced)
+        {
+            return;
+        }
+
+        byte[] tail = new byte[TailLength];
+        input.ReadExactly(tail);
+        bool isIntact = tail.AsSpan().SequenceEqual(Tail(hashed));
+
+        // Tape drives and tar itself pad an archive with zeros.
+        while (isIntact && input.Read(tail) is > 0 and int count)
+            isIntact = !tail.AsSpan(0, count).ContainsAnyExcept((byte)0);
+
+        if (!isIntact)
+            throw new InvalidDataException("it is damaged: its checksum does not match");
+    }
+
+    /// <summary>TarReader has several exceptions for a damaged header.</summary>
+    private static TarEntry? NextEntry(TarReader archive)
+    {
+        try
+        {
+            return archive.GetNextEntry();
+        }
+        catch (Exception exception) when (exception is InvalidDataException or FormatException or OverflowException
+            or ArgumentException or InvalidOperationException or NotSupportedException)
+        {
+            throw new InvalidDataException("a header in it is damaged", exception);
+        }
+    }
+
+    private static TarEntry NextFile(TarReader archive, BackedUpGroup group) =>
+        NextEntry(archive) is { DataStream: not null } entry && entry.Name == group.FileName
+            && entry.Length == group.Size
+            ? entry : throw new InvalidDataException($"the file of group {group.Id} is missing");
+
+    private static BackupContents ReadContents(TarReader archive)
+    {
+        TarEntry? first;
+        try
+        {
+            first = NextEntry(archive);
+        }
+        catch (Exception exception) when (exception is InvalidDataException or EndOfStreamException)
+        {
+            throw new InvalidDataException("this is no backup, or its beginning is damaged", exception);
+        }
+
+        if (first is not { Name: BackupContents.FileName, DataStream: { } data, Length: < 1 << 24 })
+            throw new InvalidDataException("this is no backup, or an empty one");
+
+        byte[] json = new byte[first.Length];
+        data.ReadExactly(json);
+        return BackupContents.Parse(json);
+    }
+
+    /// <summary>An RDB file ends with a checksum of all before it.</summary>
+    private static void Read(Stream file, BackedUpGroup group, Action<BackedUpGroup, ReadOnlyMemory<byte>>? take)
+    {
+        byte[] piece = new byte[Math.Min(PieceSize, group.Size)];
+        ulong checksum = 0;
+        long left = group.Size;
+        while (left > 0)
+        {
+            int count = (int)Math.Min(left, piece.Length);
+            if (left > count && left - count <= ChecksumLength)
+                count -= ChecksumLength; // it is in one piece, behind something else
+
+            file.ReadExactly(piece, 0, count);
+            left -= count;
+            int summed = left > 0 ? count : Math.Max(0, count - ChecksumLength);
+            checksum = Crc64.Update(checksum, piece.AsSpan(0, summed));
+            bool isIntact = left > 0
+                || (count > ChecksumLength && BinaryPrimitives.ReadUInt64LittleEndian(piece.AsSpan(summed)) == checksum
+                    && checksum != 0); // that of zeros, which a disk may have in the place of what was written
+            if (!isIntact)
+            {
+                throw new InvalidDataException($"the file of group {group.Id} is damaged");
+            }
+
+            take?.Invoke(group, piece.AsMemory(0, count));
+        }
+    }
+}

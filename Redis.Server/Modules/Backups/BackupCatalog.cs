@@ -1,0 +1,226 @@
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// The backups in a store, by cluster: which one to restore, and which ones to delete. Backups belong to one cluster if
+/// they have a group in common, so a cluster keeps its backups when groups are added or removed.
+/// </summary>
+internal sealed class BackupCatalog
+{
+    private readonly IBackupStore _store;
+    private readonly HashSet<string> _markers;
+    private readonly List<StoredBackup> _all;
+    private readonly List<Cluster> _clusters = [];
+
+    /// <exception cref="IOException">The store cannot be listed.</exception>
+    public BackupCatalog(IBackupStore store)
+    {
+        _store = store;
+        IReadOnlyList<string> names = store.List();
+        _markers = store.IsAtomic ? [] : [.. names.Where(BackupName.IsUnfinished)];
+        _all =
+        [
+            .. names.Where(BackupName.IsBackup).Distinct().OrderDescending(StringComparer.Ordinal)
+                .Select(name => new StoredBackup(store, name, _markers.Contains(name + BackupName.Unfinished))),
+        ];
+        _all.ForEach(Assign);
+
+        // Only the newest backup of each name was read. The oldest may have a group that was removed since.
+        foreach (StoredBackup oldest in _clusters.Count > 1 ? _clusters.ConvertAll(cluster => cluster.Backups[^1]) : [])
+        {
+            if (oldest.Summary is { } summary)
+                Merge(summary.Contents.Groups.Select(group => group.ShortId));
+        }
+    }
+
+    public bool IsEmpty => _all.Count == 0;
+
+    /// <summary>A heading, and a line for each backup, the newest first.</summary>
+    public IEnumerable<string> Lines()
+    {
+        int width = _all.Max(backup => backup.Name.Length);
+        yield return $"{"name".PadRight(width)}  {"cluster",-8}  {"time",-23}  {"groups",6}  {"size",8}";
+        foreach (StoredBackup backup in _all)
+        {
+            string facts = backup.IsUnfinished ? "unfinished"
+                : backup.Summary is not { Contents: var contents } summary ? $"unreadable: {backup.Failure!.Message}"
+                : $"{contents.TimeText}  {contents.Groups.Count,6}  {InfoText.Human(contents.Size),8}"
+                    + (summary.HasKeys ? "" : "  no keys");
+            yield return $"{backup.Name.PadRight(width)}  {ClusterOf(backup)?.Id ?? "?",-8}  {facts}";
+        }
+    }
+
+    /// <summary>The newest backup of the cluster that the operator must mean; null if there is none.</summary>
+    /// <param name="clusterId">The beginning of the id of one of its groups; empty: any.</param>
+    /// <param name="targetGroups">Asks for the ids of the groups that are restored into.</param>
+    /// <param name="output">Gets a line for what is skipped.</param>
+    /// <exception cref="IOException">The choice is the operator's; the message says between what.</exception>
+    public string? Choose(string clusterId, Func<IEnumerable<string>> targetGroups, Action<string> output)
+    {
+        clusterId = clusterId[..Math.Min(clusterId.Length, BackupName.ClusterLength)];
+        List<Cluster> candidates = _clusters.FindAll(cluster => cluster.Finished.Any()
+            && cluster.Groups.Any(group => group.StartsWith(clusterId, StringComparison.OrdinalIgnoreCase)));
+        if (candidates.Count == 0 && clusterId.Length > 0)
+            return null;
+
+        Cluster? chosen = candidates.Count > 1 ? ChooseAmong(candidates, targetGroups) : candidates.FirstOrDefault();
+        foreach (Cluster other in candidates.Where(cluster => cluster != chosen))
+            output($"skipping the backups of cluster {other.Id}{(other.MayHaveKeys ? "" : ", which have no keys")}");
+
+        List<StoredBackup> backups = BackupsOf(chosen);
+        foreach (StoredBackup unfinished in backups.TakeWhile(backup => backup.IsUnfinished))
+            output($"skipping {unfinished.Name}, which is unfinished");
+
+        StoredBackup? newest = backups.Find(backup => !backup.IsUnfinished);
+        if (newest?.Summary is { HasKeys: false }
+            && chosen?.Finished.FirstOrDefault(backup => backup.Summary is { HasKeys: true }) is { } earlier)
+        {
+            throw new IOException($"the newest backup, {newest.Name}, has no keys. The last one with keys is "
+                + $"{earlier.Name}: choose with --name");
+        }
+
+        return newest?.Name;
+    }
+
+    /// <summary>The same cluster's backup before this one, or null.</summary>
+    public string? Before(string name) => _all.Find(backup => backup.Name == name) is { } known
+        ? (ClusterOf(known)?.Backups ?? _all).SkipWhile(backup => backup != known).Skip(1)
+            .FirstOrDefault(backup => !backup.IsUnfinished)?.Name
+        : null;
+
+    /// <summary>
+    /// Deletes the oldest backups of one cluster, so that <paramref name="keep"/> complete ones stay. An incomplete one
+    /// never counts, and stays while it is among the newest, because another process may be writing it.
+    /// </summary>
+    /// <param name="written">The backup that was just checked. It stays, even if others are dated later.</param>
+    /// <param name="contents">Its description.</param>
+    /// <param name="keep">At least 1.</param>
+    /// <param name="output">Gets a line for what cannot be deleted.</param>
+    public void Prune(string written, BackupContents contents, int keep, Action<string> output)
+    {
+        Cluster own = Merge(contents.Groups.Select(group => group.ShortId));
+        int complete = 1;
+        foreach ((int newer, StoredBackup backup) in BackupsOf(own).Where(backup => backup.Name != written).Index())
+        {
+            bool isOwn = own.Backups.Contains(backup);
+            if (isOwn && complete < keep && backup.IsComplete)
+                complete++;
+            else if ((isOwn && complete == keep) || (backup.IsDamaged && newer + 1 >= keep))
+                Delete(backup, output);
+        }
+
+        // Markers of backups that never arrived, unless one may still be on its way.
+        string oldest = own.Backups.LastOrDefault()?.Name ?? written;
+        foreach (string name in _markers.Select(marker => marker[..^BackupName.Unfinished.Length]))
+        {
+            if (own.Groups.Contains(BackupName.GroupOf(name) ?? "") && string.CompareOrdinal(name, oldest) < 0)
+                TryDelete(name + BackupName.Unfinished, output);
+        }
+    }
+
+    private static Cluster ChooseAmong(List<Cluster> clusters, Func<IEnumerable<string>> targetGroups)
+    {
+        // A cluster that replaces a lost one backs itself up before anybody has restored it.
+        List<Cluster> left = clusters.FindAll(cluster => cluster.MayHaveKeys);
+        if (left.Count <= 1)
+            return left.FirstOrDefault() ?? clusters[0];
+
+        HashSet<string> target = [.. targetGroups().Select(id => id[..BackupName.ClusterLength])];
+        Cluster? own = left.Find(cluster => cluster.Groups.Overlaps(target));
+        left = left.FindAll(cluster => cluster == own || !left.Exists(other => other.Succeeds(cluster)));
+        if (left is [var only])
+            return only;
+
+        // Clusters that ran beside this one are not the one that it replaces.
+        if (own is not null && left.TrueForAll(other => other == own || !other.EndedBefore(own)))
+            return own;
+
+        throw new IOException("there are backups of several clusters: "
+            + string.Join(", ", left.Select(cluster => $"{cluster.Id} (newest: {cluster.Backups[0].Name})"))
+            + ". Choose with --cluster or --name");
+    }
+
+    private void Assign(StoredBackup backup)
+    {
+        Cluster? cluster = _clusters.Find(known => known.Groups.Contains(backup.NamedGroup ?? ""));
+        if (cluster is null)
+        {
+            string[] groups = [.. (backup.Summary?.Contents.Groups.Select(group => group.ShortId) ?? [])
+                .Append(backup.NamedGroup).OfType<string>()];
+            cluster = groups.Length > 0 ? Merge(groups) : null;
+        }
+
+        cluster?.Backups.Add(backup);
+    }
+
+    /// <summary>The cluster that has these groups; clusters that turn out to be the same become one.</summary>
+    private Cluster Merge(IEnumerable<string> groups)
+    {
+        HashSet<string> ids = [.. groups];
+        List<Cluster> same = _clusters.FindAll(cluster => cluster.Groups.Overlaps(ids));
+        if (same.Count == 0)
+        {
+            _clusters.Add(new Cluster(ids.First(), ids));
+            return _clusters[^1];
+        }
+
+        same[0].Groups.UnionWith(ids);
+        foreach (Cluster other in same.Skip(1))
+        {
+            same[0].Groups.UnionWith(other.Groups);
+            same[0].Backups.AddRange(other.Backups);
+            same[0].Backups.Sort((a, b) => string.CompareOrdinal(b.Name, a.Name));
+            _clusters.Remove(other);
+        }
+
+        return same[0];
+    }
+
+    private Cluster? ClusterOf(StoredBackup backup) => _clusters.Find(cluster => cluster.Backups.Contains(backup));
+
+    /// <summary>Those of a cluster and those whose cluster is unknown, the newest first.</summary>
+    private List<StoredBackup> BackupsOf(Cluster? cluster) =>
+        _all.FindAll(backup => ClusterOf(backup) is not { } owner || owner == cluster);
+
+    private void Delete(StoredBackup backup, Action<string> output)
+    {
+        if (TryDelete(backup.Name, output) && backup.IsMarked)
+            TryDelete(backup.Name + BackupName.Unfinished, output);
+    }
+
+    private bool TryDelete(string name, Action<string> output)
+    {
+        try
+        {
+            _store.Delete(name);
+            return true;
+        }
+        catch (IOException exception)
+        {
+            output($"{name} could not be deleted: {exception.Message}");
+            return false;
+        }
+    }
+
+    /// <param name="id">The first group of its newest backup.</param>
+    /// <param name="groups">All groups that it had, by their short ids.</param>
+    private sealed class Cluster(string id, HashSet<string> groups)
+    {
+        public string Id => id;
+
+        public HashSet<string> Groups => groups;
+
+        /// <summary>The newest first.</summary>
+        public List<StoredBackup> Backups { get; } = [];
+
+        public IEnumerable<StoredBackup> Finished => Backups.Where(backup => !backup.IsUnfinished);
+
+        public bool MayHaveKeys => Finished.Any(backup => backup.Summary is not { HasKeys: false });
+
+        public bool EndedBefore(Cluster other) => string.CompareOrdinal(Backups[0].Name, other.Backups[^1].Name) < 0;
+
+        /// <summary>Whether this cluster was restored from the other one, which has made no backup since.</summary>
+        public bool Succeeds(Cluster other) => other.EndedBefore(this)
+            && Finished.Select(backup => backup.Summary).OfType<BackupSummary>().FirstOrDefault() is { } newest
+            && newest.Origins.Any(origin => other.Groups.Any(group => origin.StartsWith(group, StringComparison.Ordinal)));
+    }
+}

@@ -1,0 +1,110 @@
+using System.Globalization;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Redis.Server.Modules.Sharding;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>A group in a backup.</summary>
+/// <param name="Id">Its cluster id.</param>
+/// <param name="Slots">As CLUSTER NODES writes them: 0-8191, 9000.</param>
+/// <param name="Size">Bytes of its RDB file.</param>
+internal sealed record BackedUpGroup(string Id, IReadOnlyList<string> Slots, long Size)
+{
+    /// <summary>Slots of other groups that were on their way to this one, which has some of their keys.</summary>
+    public IReadOnlyList<string> Arriving { get; init; } = [];
+
+    /// <summary>The beginning of its id, as messages and the names of backups have it.</summary>
+    public string ShortId => Id[..BackupName.ClusterLength];
+
+    /// <summary>Both kinds of slots.</summary>
+    /// <exception cref="FormatException">They are none.</exception>
+    public IReadOnlyList<SlotRange> Ranges() =>
+        [.. SlotText.Ranges(Slots, SlotRole.Stable), .. SlotText.Ranges(Arriving, SlotRole.Importing)];
+
+    /// <summary>The name of its file, which redis-server loads, too.</summary>
+    public string FileName => $"{Id}.rdb";
+}
+
+/// <summary>What a backup has: the first file in it, so that one that ends too early is noticed.</summary>
+/// <param name="Time">When it was begun.</param>
+/// <param name="Groups">In the order of their files.</param>
+internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedUpGroup> Groups)
+{
+    public const string FileName = "backup.json";
+
+    // A reader that does not know the number does not know what else there is.
+    private const int Format = 1;
+    private const int FormatWithMoves = 2;
+
+    private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
+
+    /// <summary>Whether the archive ends with a hash of all its bytes. Those of release 0.2.0 do not.</summary>
+    public bool HasHash { get; private init; } = true;
+
+    /// <summary>Bytes of all RDB files.</summary>
+    public long Size => Groups.Sum(group => group.Size);
+
+    public string TimeText => Time.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss 'UTC'", CultureInfo.InvariantCulture);
+
+    public byte[] ToJson()
+    {
+        JsonArray groups = new([.. Groups.Select(group => (JsonNode)new JsonObject
+        {
+            ["id"] = group.Id,
+            ["slots"] = string.Join(' ', group.Slots),
+            ["arriving"] = string.Join(' ', group.Arriving),
+            ["file"] = group.FileName,
+            ["size"] = group.Size,
+        })]);
+        JsonObject all = new()
+        {
+            ["format"] = Groups.Any(group => group.Arriving.Count > 0) ? FormatWithMoves : Format,
+            ["time"] = Time.ToString("O", CultureInfo.InvariantCulture),
+            ["checksum"] = "sha256",
+            ["groups"] = groups,
+        };
+        return System.Text.Encoding.UTF8.GetBytes(all.ToJsonString(Indented));
+    }
+
+    /// <exception cref="InvalidDataException">It is something else, or of a later version.</exception>
+    public static BackupContents Parse(ReadOnlySpan<byte> json)
+    {
+        try
+        {
+            JsonNode all = JsonNode.Parse(json)!;
+            if (all["format"]!.GetValue<int>() is not (Format or FormatWithMoves))
+                throw new InvalidDataException("a later version wrote this backup: restore it with that one");
+
+            BackupContents contents = new(
+                DateTimeOffset.Parse(all["time"]!.GetValue<string>(), CultureInfo.InvariantCulture),
+                [
+                    .. all["groups"]!.AsArray().Select(group => new BackedUpGroup(
+                        group!["id"]!.GetValue<string>(), Words(group["slots"]!), group["size"]!.GetValue<long>())
+                    {
+                        Arriving = group["arriving"] is { } arriving ? Words(arriving) : [],
+                    }),
+                ])
+            {
+                HasHash = all["checksum"] is not null,
+            };
+            if (contents.Groups is [] || contents.Groups.Any(group => group.Id.Length != ShardGroup.IdLength))
+                throw new FormatException("it does not name its groups");
+
+            _ = contents.Plan();
+            return contents;
+        }
+        catch (Exception exception) when (exception is JsonException or NullReferenceException or FormatException
+            or InvalidOperationException or ArgumentException or OverflowException)
+        {
+            throw new InvalidDataException($"its {FileName} cannot be read: {exception.Message}", exception);
+        }
+
+        static string[] Words(JsonNode text) =>
+            text.GetValue<string>().Split(' ', StringSplitOptions.RemoveEmptyEntries);
+    }
+
+    /// <summary>Which group had each slot, and where it was going.</summary>
+    /// <exception cref="FormatException">They are no slots, or two groups have the same.</exception>
+    public SlotPlan Plan() => new([.. Groups.Select(group => new ShardGroup(group.Id, group.Ranges(), []))]);
+}

@@ -1,0 +1,95 @@
+using Raft.Storage;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>Backups as files in a directory. Whatever interrupts the writing, none is there under its name then.</summary>
+internal sealed class BackupDirectory(string directory) : IBackupStore
+{
+    // Nobody writes a file that has not grown for so long.
+    private static readonly TimeSpan LeftBehind = TimeSpan.FromHours(1);
+
+    public bool IsAtomic => true;
+
+    public IReadOnlyList<string> List() => Attempt(() => new PosixDisk().List(directory));
+
+    public void Put(string name, Action<Stream> write, Action<Stream> check)
+    {
+        string path = Path.Combine(directory, name);
+        string unfinished = path + BackupName.Unfinished;
+        RemoveLeftBehind();
+        Attempt(() =>
+        {
+            // Outside of the try block: a file that is there already is another process's.
+            FileStream file = Create(unfinished);
+            string written = unfinished;
+            try
+            {
+                using (file)
+                {
+                    write(file);
+                    FileSync.Sync(file);
+                }
+
+                using (FileStream again = File.OpenRead(unfinished))
+                    check(again);
+
+                File.Move(unfinished, path);
+                written = path;
+                new PosixDisk().SyncDirectory(directory);
+                return true;
+            }
+            catch
+            {
+                File.Delete(written);
+                throw;
+            }
+        });
+    }
+
+    public void ReadStart(string name, Action<Stream> read) => Read(name, read);
+
+    public void Read(string name, Action<Stream> read) => Attempt(() =>
+    {
+        using FileStream file = File.OpenRead(Path.Combine(directory, name));
+        read(file);
+        return true;
+    });
+
+    public void Delete(string name) => Attempt(() =>
+    {
+        File.Delete(Path.Combine(directory, name));
+        return true;
+    });
+
+    /// <summary>It has all data, and what passwords are checked by.</summary>
+    private static FileStream Create(string path)
+    {
+        FileStreamOptions options = new() { Mode = FileMode.CreateNew, Access = FileAccess.Write };
+        if (!OperatingSystem.IsWindows())
+            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+
+        return new FileStream(path, options);
+    }
+
+    private static T Attempt<T>(Func<T> action)
+    {
+        try
+        {
+            return action();
+        }
+        catch (UnauthorizedAccessException exception)
+        {
+            throw new IOException(exception.Message, exception);
+        }
+    }
+
+    private void RemoveLeftBehind()
+    {
+        foreach (string name in List().Where(BackupName.IsUnfinished))
+        {
+            FileInfo file = new(Path.Combine(directory, name));
+            if (DateTime.UtcNow - file.LastWriteTimeUtc > LeftBehind)
+                Delete(name);
+        }
+    }
+}

@@ -1,0 +1,34 @@
+using System.Globalization;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// Names of backups, such as redis-raft-20260731T041500Z-139d2eae.tar: the time, by which they sort, and the first
+/// group of the cluster, so that clusters never overwrite each other's. Release 0.2.0 wrote only the time.
+/// </summary>
+internal static class BackupName
+{
+    /// <summary>Digits of a group's id that a name has.</summary>
+    public const int ClusterLength = 8;
+
+    public const string Extension = ".tar";
+
+    /// <summary>Appended to a name while that backup is written.</summary>
+    public const string Unfinished = ".unfinished";
+
+    private const string Prefix = "redis-raft-";
+
+    public static string Of(DateTimeOffset time, string groupId) => string.Create(CultureInfo.InvariantCulture,
+        $"{Prefix}{time.UtcDateTime:yyyyMMdd'T'HHmmss'Z'}-{groupId[..ClusterLength]}{Extension}");
+
+    public static bool IsBackup(string name) =>
+        name.StartsWith(Prefix, StringComparison.Ordinal) && name.EndsWith(Extension, StringComparison.Ordinal);
+
+    public static bool IsUnfinished(string name) =>
+        name.EndsWith(Unfinished, StringComparison.Ordinal) && IsBackup(name[..^Unfinished.Length]);
+
+    /// <summary>The group in a backup's name, or null.</summary>
+    public static string? GroupOf(string name) =>
+        name[Prefix.Length..^Extension.Length].Split('-') is [[.., 'Z'], { Length: ClusterLength } group]
+            && group.All(char.IsAsciiHexDigitLower) ? group : null;
+}

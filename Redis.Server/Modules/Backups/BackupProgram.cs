@@ -1,0 +1,274 @@
+using System.Diagnostics;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// Backups that a program of the operator's keeps, anywhere. It is called with "put NAME" and gets the backup on its
+/// standard input, with "get NAME" and writes it to its standard output, with "list", and with "delete NAME".
+/// </summary>
+/// <param name="program">Its file.</param>
+/// <param name="patience">How long it may take no bytes, give none, or not end.</param>
+/// <param name="stop">Ends it.</param>
+internal sealed class BackupProgram(string program, TimeSpan patience, CancellationToken stop) : IBackupStore
+{
+    private const int PieceSize = 64 * 1024;
+    private static readonly TimeSpan TimeToDie = TimeSpan.FromSeconds(2);
+
+    public bool IsAtomic => false;
+
+    public IReadOnlyList<string> List()
+    {
+        List<string> names = [];
+        Run("list", "", (process, goesOn) =>
+        {
+            process.StandardInput.Close();
+            while (process.StandardOutput.ReadLine() is { } name)
+            {
+                names.Add(name.Trim());
+                goesOn();
+            }
+        });
+        return names;
+    }
+
+    public void Put(string name, Action<Stream> write, Action<Stream> check)
+    {
+        // If this process is killed, the program sees the end of its input and keeps a part. The marker shows that.
+        string marker = name + BackupName.Unfinished;
+        Send(marker, _ => { });
+        try
+        {
+            Send(name, write);
+            Read(name, check);
+        }
+        catch
+        {
+            if (TryDelete(name) || IsAbsent(name))
+                TryDelete(marker);
+
+            throw;
+        }
+
+        TryDelete(marker); // if it stays, the backup is only checked again before it counts
+    }
+
+    public void Read(string name, Action<Stream> read) => Get(name, stream =>
+    {
+        read(stream);
+        stream.CopyTo(Stream.Null, PieceSize); // the program is to end by itself
+    });
+
+    public void ReadStart(string name, Action<Stream> read)
+    {
+        try
+        {
+            Get(name, stream =>
+            {
+                read(stream);
+                throw new RestNotWantedException();
+            });
+        }
+        catch (RestNotWantedException)
+        {
+            // The program has been ended.
+        }
+    }
+
+    public void Delete(string name) => Run("delete", name, (process, _) => process.StandardInput.Close());
+
+    /// <summary>If the writing fails, the program is ended before it could take that for the end of the data.</summary>
+    private void Send(string name, Action<Stream> write) => Run("put", name, (process, goesOn) =>
+    {
+        _ = process.StandardOutput.BaseStream.CopyToAsync(Stream.Null);
+        using (WatchedStream input = new(process.StandardInput.BaseStream, goesOn))
+            write(input);
+
+        process.StandardInput.Close();
+    });
+
+    private void Get(string name, Action<Stream> read) => Run("get", name, (process, goesOn) =>
+    {
+        process.StandardInput.Close();
+        using WatchedStream output = new(process.StandardOutput.BaseStream, goesOn);
+        try
+        {
+            read(output);
+        }
+        catch (InvalidDataException exception) when (output.HasEnded && process.WaitForExit(patience)
+            && process.ExitCode != 0)
+        {
+            // The program has failed, which says nothing about the backup.
+            throw new BrokenPipeException(exception);
+        }
+    });
+
+    private bool TryDelete(string name)
+    {
+        try
+        {
+            Delete(name);
+            return true;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    private bool IsAbsent(string name)
+    {
+        try
+        {
+            return !List().Contains(name);
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    private void Run(string verb, string name, Action<Process, Action> talk)
+    {
+        string called = $"{Path.GetFileName(program)} {verb} {name}".TrimEnd();
+        using Process process = Start([verb, .. name.Length > 0 ? (string[])[name] : []]);
+        Task<string> said = Task.Run(() => EndOf(process.StandardError));
+        bool isTooSlow = false;
+        using Timer limit = new(_ =>
+        {
+            isTooSlow = true;
+            End(process);
+        }, null, patience, Timeout.InfiniteTimeSpan);
+        using CancellationTokenRegistration stopping = stop.Register(() => End(process));
+        Exception? trouble = null;
+        try
+        {
+            talk(process, () => limit.Change(patience, Timeout.InfiniteTimeSpan));
+        }
+        catch (Exception exception)
+        {
+            trouble = exception;
+            if (exception is not BrokenPipeException)
+                End(process);
+        }
+
+        process.WaitForExit(patience + TimeToDie);
+        stop.ThrowIfCancellationRequested();
+        if (isTooSlow)
+            throw new IOException($"'{called}' did nothing for {patience.TotalSeconds:0} s, and was ended", trouble);
+
+        if (trouble is not (null or BrokenPipeException))
+            System.Runtime.ExceptionServices.ExceptionDispatchInfo.Throw(trouble);
+
+        if (process.ExitCode != 0 || trouble is not null)
+        {
+            string reason = said.Wait(TimeToDie) ? said.Result : ""; // a child of it may go on
+            throw new IOException($"'{called}' ended with exit code {process.ExitCode}{reason}", trouble);
+        }
+    }
+
+    private static void End(Process process)
+    {
+        try
+        {
+            process.Kill(entireProcessTree: true);
+        }
+        catch (InvalidOperationException)
+        {
+            // It has ended just now.
+        }
+    }
+
+    private Process Start(IReadOnlyList<string> arguments)
+    {
+        try
+        {
+            return Process.Start(new ProcessStartInfo(program, arguments)
+            {
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+            })!;
+        }
+        catch (System.ComponentModel.Win32Exception exception)
+        {
+            throw new IOException($"'{program}' cannot be run: {exception.Message}", exception);
+        }
+    }
+
+    /// <summary>The last lines that it said, to go behind something; empty if it said nothing.</summary>
+    private static string EndOf(StreamReader errors)
+    {
+        const int most = 5;
+        Queue<string> last = new();
+        while (errors.ReadLine() is { } line)
+        {
+            last.Enqueue(line.Trim());
+            if (last.Count > most)
+                last.Dequeue();
+        }
+
+        return last.Count > 0 ? $": {string.Join(" / ", last)}" : "";
+    }
+
+    /// <summary>The program has closed its end: why, it says when it ends.</summary>
+    private sealed class BrokenPipeException(Exception inner) : IOException(inner.Message, inner);
+
+    /// <summary>Ends a program whose remaining output nobody reads.</summary>
+    private sealed class RestNotWantedException : Exception;
+
+    /// <summary>A pipe to or from the program, which tells of every step.</summary>
+    private sealed class WatchedStream(Stream pipe, Action goesOn) : Stream
+    {
+        /// <summary>Whether the program has closed its output.</summary>
+        public bool HasEnded { get; private set; }
+
+        public override bool CanRead => pipe.CanRead;
+
+        public override bool CanSeek => false;
+
+        public override bool CanWrite => pipe.CanWrite;
+
+        public override long Length => throw new NotSupportedException();
+
+        public override long Position
+        {
+            get => throw new NotSupportedException();
+            set => throw new NotSupportedException();
+        }
+
+        public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
+
+        public override int Read(Span<byte> buffer)
+        {
+            int count = pipe.Read(buffer);
+            HasEnded |= count == 0 && !buffer.IsEmpty;
+            goesOn();
+            return count;
+        }
+
+        public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
+
+        public override void Write(ReadOnlySpan<byte> buffer)
+        {
+            for (; !buffer.IsEmpty; buffer = buffer[Math.Min(buffer.Length, PieceSize)..])
+            {
+                try
+                {
+                    pipe.Write(buffer[..Math.Min(buffer.Length, PieceSize)]);
+                }
+                catch (IOException exception)
+                {
+                    throw new BrokenPipeException(exception);
+                }
+
+                goesOn();
+            }
+        }
+
+        public override void Flush() => pipe.Flush();
+
+        public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
+
+        public override void SetLength(long value) => throw new NotSupportedException();
+    }
+}

@@ -1,0 +1,26 @@
+using Redis.Server.Modules.RedisReplication;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>Scheduled backups, and the backup and restore subcommands.</summary>
+internal sealed class BackupsModule : ServerModule
+{
+    public override IEnumerable<Command> Commands => BackupCommands.Rows;
+
+    public override void AddOptions(ServerOptions options)
+    {
+        BackupSection backups = options.Backups;
+        options.Table.Pairs =
+        [
+            .. options.Table.Pairs,
+            new OptionPair("backup-every", "backup-to", () => backups.Every > TimeSpan.Zero && backups.To.Length == 0
+                ? "backup-every needs a directory or program in backup-to" : null),
+        ];
+    }
+
+    public override void AddState(CommandContext context)
+    {
+        context.SnapshotParts.Add(context.BackupTimes);
+        context.SnapshotParts.Add(new BackupOrigins(context));
+    }
+}

@@ -1,0 +1,49 @@
+using Microsoft.Extensions.Logging;
+using Redis.Server.Modules.RedisReplication;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>Logs the beginning and the end of a restore, and warns repeatedly while one makes no progress.</summary>
+internal sealed class RestoreLog(Restoring restoring, Func<long> now, ILogger logger) : IDisposable
+{
+    private const double StalledSeconds = 10;
+    private const long RepeatMilliseconds = 60_000;
+
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
+
+    private Timer? _timer;
+    private long _warnedAt;
+
+    /// <summary>To be called before the log is replayed, which may leave a restore unfinished.</summary>
+    public RestoreLog Attach()
+    {
+        Timer timer = _timer = new Timer(_ => WarnIfStalled());
+        restoring.Begun += () =>
+        {
+            logger.LogInformation("A restore from a backup has begun. Writes are refused until it ends");
+            timer.Change(Interval, Interval);
+        };
+        restoring.Ended += isRestored =>
+        {
+            timer.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            logger.LogInformation("The restore has ended: {Outcome}",
+                isRestored ? "the backup has replaced the data" : "it was aborted, and the data is as before");
+        };
+        return this;
+    }
+
+    public void Dispose() => _timer?.Dispose();
+
+    public void WarnIfStalled()
+    {
+        long time = now();
+        if (restoring.Progress is not { } progress || progress.IdleSeconds(time) < StalledSeconds
+            || time - _warnedAt < RepeatMilliseconds)
+        {
+            return;
+        }
+
+        _warnedAt = time;
+        logger.LogWarning("No progress: {Warning}", progress.Warning(time));
+    }
+}

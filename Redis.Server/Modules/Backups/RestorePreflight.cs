@@ -1,0 +1,179 @@
+using System.Globalization;
+using Raft.Storage;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>Where a group of a backup goes.</summary>
+/// <param name="Group">The group, if it exists already.</param>
+/// <param name="Named">The nodes that the operator has named for it; those without a cluster will join it.</param>
+internal sealed record RestorePlace(MappedGroup? Group, IReadOnlyList<string> Named);
+
+/// <summary>
+/// Finds a place for each group of a backup, and checks all that could make the restore fail there. It only asks: a
+/// refused restore leaves every node as it was.
+/// </summary>
+internal sealed class RestorePreflight(BackupArguments wanted, Action<string> output)
+{
+    private const long WorkingMemory = 64 << 20;
+
+    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(5);
+
+    /// <summary>Of the groups that exist already.</summary>
+    public IEnumerable<string> GroupIds => Places.Select(place => place.Group?.Id).OfType<string>();
+
+    private List<RestorePlace> Places => field ??= FindPlaces();
+
+    /// <summary>
+    /// The most data that a process can hold during a restore. The rest of its memory is for the program, garbage, and
+    /// pieces of the backup on their way.
+    /// </summary>
+    public static long DataCapacity(long memory) => memory - Math.Max(memory / 4, Math.Min(memory / 2, WorkingMemory));
+
+    /// <summary>The place of each group, in the order of the backup.</summary>
+    /// <param name="contents">The backup.</param>
+    /// <param name="memory">Bytes that each group's data takes in memory, by its id.</param>
+    /// <exception cref="IOException">The restore is refused; the message says why.</exception>
+    public IReadOnlyList<RestorePlace> Check(BackupContents contents, IReadOnlyDictionary<string, long> memory)
+    {
+        int count = contents.Groups.Count;
+        if (wanted.Groups.Count > count)
+        {
+            throw new IOException($"the backup has {count} groups, and {wanted.Groups.Count} are named: "
+                + "nodes of one group stand together, with commas between them");
+        }
+
+        if (Places.Count != count)
+        {
+            throw new IOException($"the backup has {count} groups, and there are {Places.Count} at these addresses: "
+                + "name the nodes of as many groups, with blanks between the groups, and rebalance afterwards");
+        }
+
+        // A group that is still there gets its own data back.
+        Queue<RestorePlace> others = new(Places.Where(place => contents.Groups.All(saved => saved.Id != place.Group?.Id)));
+        RestorePlace[] places =
+            [.. contents.Groups.Select(saved => Places.Find(place => place.Group?.Id == saved.Id) ?? others.Dequeue())];
+        bool needsSharding = contents.Groups is not [{ Slots: [RestoreRun.AllSlots] }];
+        Dictionary<string, RestorePlace> processes = [];
+        foreach ((BackedUpGroup saved, RestorePlace place) in contents.Groups.Zip(places))
+        {
+            if (place.Group is { } group)
+                CheckGroup(group, needsSharding);
+
+            foreach (string node in place.Named.Union(place.Group?.Addresses ?? []))
+            {
+                if (AskNode(node, isRequired: place.Named.Contains(node)) is not { } info)
+                    continue;
+
+                // A node has many names, so addresses cannot show this.
+                if (!processes.TryAdd(info.Field("run_id"), place) && processes[info.Field("run_id")] != place)
+                    throw new IOException($"{node} is named in two groups");
+
+                if (needsSharding && info.IsUninitialized && Call(node, "CONFIG", "GET", "raft.sharding").Items is [_, { Text: "no" }])
+                    throw new IOException($"sharding is not enabled on {node}: set raft.sharding to yes on all nodes");
+
+                CheckCapacity(node, info, memory[saved.Id], saved.Size);
+            }
+        }
+
+        return places;
+    }
+
+    private List<RestorePlace> FindPlaces()
+    {
+        GroupFounding founding = new(wanted.Access, output);
+        List<(string Id, string[] Members, IReadOnlyList<string> Named)> formed = [];
+        List<RestorePlace> unformed = [];
+        foreach (IReadOnlyList<string> nodes in wanted.Groups)
+        {
+            if (nodes.Distinct().Count() < nodes.Count)
+                throw new IOException($"a node is named twice in {string.Join(',', nodes)}");
+
+            (string Node, RaftInfo Info)[] members =
+                [.. nodes.Zip(founding.Survey(nodes)).Where(pair => !pair.Second.IsUninitialized)];
+            switch (members.Select(member => member.Info.Field("raft_dbid")).Distinct().ToArray())
+            {
+                case []:
+                    unformed.Add(new RestorePlace(null, nodes));
+                    break;
+                case [var id]:
+                    formed.Add((id, [.. members.Select(member => member.Node)], nodes));
+                    break;
+                default:
+                    throw new IOException($"{string.Join(',', nodes)} are nodes of different groups: "
+                        + "put blanks between groups, and commas between the nodes of one");
+            }
+        }
+
+        return
+        [
+            .. ClusterMap.Ask(wanted.Access, [.. formed.Select(group => group.Members)]).Select(group =>
+                new RestorePlace(group, [.. formed.Where(one => one.Id == group.Id).SelectMany(one => one.Named)])),
+            .. unformed,
+        ];
+    }
+
+    private void CheckGroup(MappedGroup group, bool needsSharding)
+    {
+        string name = $"group {group.Id[..BackupName.ClusterLength]} ({group.Addresses[0]})";
+        RaftInfo leader = new(Call(group.Addresses[0], "INFO", "raft", "replication", "keyspace").Text);
+        if (leader.IsLeader && leader.Field("role") == "slave")
+            throw new IOException($"{name} follows a Redis: end that with REPLICAOF NO ONE");
+
+        long keys = leader.Fields.Values.Where(line => line.StartsWith("keys=", StringComparison.Ordinal))
+            .Sum(line => long.Parse(line.Split('=', ',')[1], CultureInfo.InvariantCulture));
+        if (keys > 0 && !wanted.Replaces)
+            throw new IOException($"{name}: the cluster has {keys} keys. With --replace they are lost");
+
+        if (needsSharding)
+        {
+            using RestoreTarget target = new(wanted.Access, group);
+            target.EnsureSharding();
+        }
+    }
+
+    /// <summary>All nodes hold the same data, so too little memory would end them all, and again at each start.</summary>
+    private void CheckCapacity(string node, RaftInfo info, long incoming, long size)
+    {
+        long used = info.Number("used_memory");
+        long capacity = DataCapacity(info.Number("total_system_memory"));
+        if (capacity > 0 && used + incoming > capacity)
+        {
+            throw new IOException($"{node} has memory for {InfoText.Human(capacity)} of data, and would need "
+                + $"{InfoText.Human(incoming)} for the backup beside the {InfoText.Human(used)} that it holds. "
+                + "Give the nodes more memory" + (incoming <= capacity ? ", or remove their keys first (FLUSHALL)" : ""));
+        }
+
+        // The backup goes into the log, and then into a snapshot before the log can shrink.
+        long free = info.Number("raft_disk_free_bytes");
+        if (free > 0 && free < 2 * size)
+        {
+            throw new IOException(
+                $"{node} has {InfoText.Human(free)} of free disk space, and would need {InfoText.Human(2 * size)}");
+        }
+
+        if (info.Number("maxmemory") is > 0 and long limit && incoming > limit)
+            output($"warning: the backup's {InfoText.Human(incoming)} exceed maxmemory of {node}, so writes will be refused");
+    }
+
+    private RaftInfo? AskNode(string node, bool isRequired)
+    {
+        try
+        {
+            RespReply reply = Call(node, "INFO", "server", "memory", "raft");
+            return reply.IsError ? throw new NodeRefusalException(node, reply.Text) : new RaftInfo(reply.Text);
+        }
+        catch (IOException exception) when (!isRequired)
+        {
+            output($"warning: memory and disk space of {node} are not checked: {exception.Message}");
+            return null;
+        }
+    }
+
+    private RespReply Call(string node, params IReadOnlyList<string> words)
+    {
+        (string host, int port) = HostPort.Parse(node);
+        using RespClient client = wanted.Access.Connect(host, port, AnswerLimit);
+        return client.Call(words);
+    }
+}

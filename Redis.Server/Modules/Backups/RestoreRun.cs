@@ -1,0 +1,175 @@
+using Redis.Server.Modules.Sharding;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// Gives the groups of a cluster the data, users, scripts and slots of a backup. The clients of a group see either what
+/// it had before, or all of the backup.
+/// </summary>
+/// <param name="wanted">What was asked for.</param>
+/// <param name="preflight">Checks the nodes.</param>
+/// <param name="output">For a person.</param>
+/// <param name="stop">Ends it; the groups keep what they had.</param>
+internal sealed class RestoreRun(BackupArguments wanted, RestorePreflight preflight, Action<string> output,
+    CancellationToken stop) : IDisposable
+{
+    public const string AllSlots = "0-16383";
+
+    private readonly List<RestoreTarget> _targets = [];
+    private readonly Dictionary<string, long> _memory = [];
+    private SlotPlan? _plan;
+    private bool _isDone;
+
+    /// <summary>Reads the whole backup, checks it, and describes it.</summary>
+    /// <exception cref="InvalidDataException">It is damaged.</exception>
+    public BackupContents Verify(IBackupStore store, string name)
+    {
+        BackupContents contents = Read(store, name, "checked", (group, piece) =>
+        {
+            if (!_memory.ContainsKey(group.Id))
+                _memory[group.Id] = Math.Max(group.Size, UsedMemoryOf(piece));
+        });
+        Describe(contents, output);
+        return contents;
+    }
+
+    /// <summary>Nothing is changed until the backup and all nodes have been checked.</summary>
+    /// <exception cref="IOException">Nothing was restored; the message says why.</exception>
+    public void Run(IBackupStore store, string name)
+    {
+        output($"restoring {name}");
+        BackupContents contents = Verify(store, name);
+        IReadOnlyList<RestorePlace> places = preflight.Check(contents, _memory);
+        stop.ThrowIfCancellationRequested();
+        Prepare(contents, places);
+
+        Dictionary<string, RestoreTarget> targets = contents.Groups.Select(group => group.Id).Zip(_targets).ToDictionary();
+        BackupContents sent = Read(store, name, "sent", (group, piece) => targets.GetValueOrDefault(group.Id)?.Send(piece));
+        if (!sent.ToJson().SequenceEqual(contents.ToJson()))
+            throw new IOException($"{name} was replaced while it was restored");
+
+        _targets.ForEach(target => target.Check());
+        stop.ThrowIfCancellationRequested();
+
+        // Not before: groups that keep their keys, because the backup is damaged, have to keep their slots.
+        if (_plan is not null)
+            Assign(_plan);
+
+        // All at once: groups tell each other their users, among which this program's own need not be.
+        Task<string>[] ending = [.. _targets.Select(target => Task.Run(target.End))];
+        string[] keys = Task.WhenAll(ending).GetAwaiter().GetResult();
+        _isDone = true;
+        foreach ((RestoreTarget target, string count) in _targets.Zip(keys))
+            output($"  {target.Group.Id[..8]} ({target.Group.Addresses[0]}): {count} keys");
+
+        if (_plan?.Unfinished is [_, ..] moves)
+            FinishMoves(moves);
+    }
+
+    /// <summary>What a backup has.</summary>
+    public static void Describe(BackupContents contents, Action<string> output)
+    {
+        output($"from {contents.TimeText}");
+        foreach (BackedUpGroup group in contents.Groups)
+        {
+            string arriving = group.Arriving.Count > 0 ? $", taking over {string.Join(' ', group.Arriving)}" : "";
+            output($"  {group.ShortId}: slots {string.Join(' ', group.Slots)}{arriving}, {InfoText.Human(group.Size)}");
+        }
+    }
+
+    public void Dispose()
+    {
+        foreach (RestoreTarget target in _targets)
+        {
+            if (!_isDone)
+                target.GiveUp();
+
+            target.Dispose();
+        }
+    }
+
+    /// <summary>What the first piece of an RDB file says that its writer used; 0 if it does not say.</summary>
+    private static long UsedMemoryOf(ReadOnlyMemory<byte> piece)
+    {
+        using MemoryStream start = new(piece.ToArray());
+        RdbReader reader = new(start, new DataOptions());
+        try
+        {
+            reader.ReadFields();
+        }
+        catch (Exception exception) when (exception is RdbFormatException or EndOfStreamException)
+        {
+            // Later fields may reach beyond the piece. Damage shows in the checksum.
+        }
+
+        return reader.UsedMemory;
+    }
+
+    private BackupContents Read(IBackupStore store, string name, string verb,
+        Action<BackedUpGroup, ReadOnlyMemory<byte>> take)
+    {
+        BackupContents? contents = null;
+        TransferProgress? progress = null;
+        store.Read(name, stream => contents = BackupArchive.Read(stream,
+            announced => progress = new TransferProgress(verb, announced.Size, output), (group, piece) =>
+            {
+                stop.ThrowIfCancellationRequested();
+                take(group, piece);
+                progress!.Add(piece.Length);
+            }));
+        return contents!;
+    }
+
+    /// <summary>Forms the groups that do not exist yet, and begins the restore in all, in the backup's order.</summary>
+    private void Prepare(BackupContents contents, IReadOnlyList<RestorePlace> places)
+    {
+        GroupFounding founding = new(wanted.Access, output);
+        string[] ids = [.. places.Select(place => place.Named.Count > 0 ? founding.Ensure(place.Named) : place.Group!.Id)];
+        IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(wanted.Access, wanted.Groups);
+        if (!groups.Select(group => group.Id).Order(StringComparer.Ordinal).SequenceEqual(ids.Order(StringComparer.Ordinal)))
+            throw new IOException("the groups of the cluster have changed meanwhile: try again");
+
+        _targets.AddRange(ids.Select(id => new RestoreTarget(wanted.Access, groups.First(group => group.Id == id))));
+        bool isAlone = contents.Groups is [var only] && only.Slots is [AllSlots] && _targets[0].Group.Slots is [AllSlots];
+        if (!isAlone)
+        {
+            _targets.ForEach(target => target.EnsureSharding());
+            _plan = contents.Plan();
+        }
+
+        _targets.ForEach(Begin);
+    }
+
+    private void Begin(RestoreTarget target)
+    {
+        try
+        {
+            target.Begin(wanted.Replaces);
+        }
+        catch (NodeRefusalException refusal) when (refusal.Answer.EndsWith("keys", StringComparison.Ordinal))
+        {
+            throw new IOException($"{refusal.Message}. With --replace they are lost", refusal);
+        }
+    }
+
+    private void Assign(SlotPlan plan)
+    {
+        IReadOnlyList<string> words = plan.Words(
+            [.. _targets.Select(target => target.Group.With([]))], DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+        foreach (RestoreTarget target in _targets)
+            target.Assign(words);
+    }
+
+    /// <summary>All keys are served whether or not this succeeds; it may not be able to log in any more.</summary>
+    private void FinishMoves(IReadOnlyList<SlotBatch> moves)
+    {
+        using StringWriter said = new();
+        ReshardArguments finish =
+            ReshardArguments.ToFinish(wanted.Access, _targets[moves[0].To].Group, moves[0].Slots[0]);
+        int count = moves.Sum(move => move.Slots.Count);
+        output(Reshard.Run(finish, said, stop) == ExitCode.Success
+            ? $"{count} slots that were on their way have arrived"
+            : $"{count} slots are still on their way; rebalance or reshard goes on with them:\n{said}".TrimEnd());
+    }
+}

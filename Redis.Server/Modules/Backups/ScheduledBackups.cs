@@ -1,0 +1,163 @@
+using System.Runtime.InteropServices;
+using Microsoft.Extensions.Logging;
+using Redis.Server.Modules.RedisReplication;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// backup-every: one node of the cluster backs it up when it is time (<see cref="Replication.BackupTimes"/> decides
+/// which), on a thread that runs only when the others leave it time.
+/// </summary>
+internal sealed partial class ScheduledBackups(
+    IConsensus consensus, Admission admission, NodeIdentity self, Func<long> now, BackupTimes times,
+    ServerOptions options, ILogger logger) : IDisposable
+{
+    private const int Niceness = 10;
+
+    private static readonly TimeSpan LongestLook = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan RenewInterval = TimeSpan.FromSeconds(4);
+    private static readonly TimeSpan LongestPause = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan TimeToEnd = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan ProgramPatience = TimeSpan.FromMinutes(5);
+
+    private readonly CancellationTokenSource _stop = new();
+    private readonly Lock _gate = new();
+    private Thread? _thread;
+
+    private TimeSpan Every => options.Backups.Every;
+
+    private bool IsDue => Every > TimeSpan.Zero && admission.State == NodeState.Up
+        && now() - times.LastAt >= Every.TotalMilliseconds;
+
+    /// <summary>Begins to look whether it is time, as soon as backup-every is set.</summary>
+    public void Start()
+    {
+        options.Table.Changed += _ => Look();
+        Look();
+    }
+
+    /// <summary>
+    /// Ends a backup that is being written. The program that takes it must not outlive this process: it would take what
+    /// it has for all.
+    /// </summary>
+    public void Dispose()
+    {
+        _stop.Cancel();
+        _thread?.Join(TimeToEnd);
+    }
+
+    private void Look()
+    {
+        lock (_gate)
+        {
+            if (_thread is null && Every > TimeSpan.Zero && !_stop.IsCancellationRequested)
+            {
+                _thread = new Thread(Run) { Name = "backups", IsBackground = true };
+                _thread.Start();
+            }
+        }
+    }
+
+    /// <summary>Whether the thread is needed any longer.</summary>
+    private bool GoesOn()
+    {
+        lock (_gate)
+        {
+            bool isWanted = Every > TimeSpan.Zero && !_stop.IsCancellationRequested;
+            _thread = isWanted || _stop.IsCancellationRequested ? _thread : null;
+            return isWanted;
+        }
+    }
+
+    private void Run()
+    {
+        if (OperatingSystem.IsLinux())
+            _ = SetPriority(0, 0, Niceness); // of this thread
+
+        string before = "";
+        while (GoesOn())
+        {
+            TimeSpan pause = Least(LongestLook, Every / 10);
+            if (IsDue)
+            {
+                string trouble = TryBackUp();
+                if (trouble.Length > 0 && trouble != before)
+                    logger.LogWarning("The cluster could not be backed up: {Reason}", trouble);
+
+                pause = trouble.Length > 0 ? Least(LongestPause, Every / 4) : pause;
+                before = trouble;
+            }
+
+            _stop.Token.WaitHandle.WaitOne(pause);
+        }
+    }
+
+    /// <summary>Backs the cluster up if no other node does. Answers what was in the way.</summary>
+    private string TryBackUp()
+    {
+        try
+        {
+            NodeAccess access = Access();
+            IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(access, [options.AdvertisedAddress]);
+            using LeaderLink leader = new(access, groups[0].Addresses);
+            if (!MayBackUp(leader))
+                return "";
+
+            IBackupStore store = BackupStores.Open(options.PathOf(options.Backups.To), ProgramPatience, _stop.Token);
+            using Timer renewing = new(_ => Renew(leader), null, RenewInterval, RenewInterval);
+            (string name, BackupContents contents) = new BackupRun(access, groups[0].Addresses, store,
+                line => logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(options.Backups.Keep);
+            logger.LogInformation("The cluster is backed up: {Name}, {Bytes} bytes", name, contents.Size);
+            return "";
+        }
+        catch (Exception exception) when (exception is IOException or FormatException or OperationCanceledException)
+        {
+            return _stop.IsCancellationRequested ? "" : exception.Message;
+        }
+        catch (Exception exception)
+        {
+            logger.LogError(exception, "A backup failed because of a bug. Please report the following");
+            return exception.Message; // no reason for the node to end
+        }
+    }
+
+    /// <summary>As nodes log in to each other.</summary>
+    private NodeAccess Access()
+    {
+        (string user, string password) = options.NodeLogin ?? ("", "");
+        return new NodeAccess(user, password, options.PeersUseTls ? TlsSettings.Load(options).ClientTo : null);
+    }
+
+    private bool MayBackUp(LeaderLink leader) => leader.Call("RAFT.BACKUP", "BEGIN",
+        GroupView.Of(consensus, self).NameOf(self.NodeId), ((long)Every.TotalMilliseconds).ToString()) switch
+    {
+        { IsError: true } refusal => throw new IOException(refusal.Text),
+        var reply => reply.Text == "1",
+    };
+
+    /// <summary>Says that it goes on, so that no other node begins.</summary>
+    private void Renew(LeaderLink leader)
+    {
+        if (!Monitor.TryEnter(leader))
+            return; // the last time is not over
+
+        try
+        {
+            _ = MayBackUp(leader);
+        }
+        catch (IOException)
+        {
+            // Perhaps the next time.
+        }
+        finally
+        {
+            Monitor.Exit(leader);
+        }
+    }
+
+    private static TimeSpan Least(TimeSpan one, TimeSpan other) => one < other ? one : other;
+
+    [LibraryImport("libc", EntryPoint = "setpriority")]
+    private static partial int SetPriority(int which, int who, int niceness);
+}

@@ -1,0 +1,94 @@
+using Redis.Server.Modules.RedisReplication;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// RAFT.BACKUP and RAFT.RESTORE: what "backup" and "restore" of the program, and nodes with backup-every, tell the
+/// cluster.
+/// </summary>
+internal static class BackupCommands
+{
+    private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti
+        | CommandFlags.SkipMonitor | CommandFlags.SkipSlowlog | CommandFlags.Logged;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("raft.backup", -2, Flags, AclCategories.None, Backup) { Since = GroupVersion.Backups },
+        new("raft.restore", -2, Flags, AclCategories.None, Restore) { Since = GroupVersion.Backups },
+    ];
+
+    /// <summary>BEGIN node milliseconds: 1 if this node is to do it now. DONE: there is one.</summary>
+    private static void Backup(CommandContext context, CommandArgs args)
+    {
+        if (args.Count == 4 && args.Is(1, "begin"u8))
+        {
+            if (context.TryInteger(args[3], 1, long.MaxValue / 2, out long interval))
+                context.Reply.Integer(context.BackupTimes.TryBegin(NameOf(args[2]), interval) ? 1 : 0);
+        }
+        else if (args.Count == 2 && args.Is(1, "done"u8))
+        {
+            context.BackupTimes.Done();
+            context.Reply.Ok();
+        }
+        else
+        {
+            context.Reply.Error(Errors.Syntax);
+        }
+    }
+
+    /// <summary>
+    /// BEGIN [REPLACE]: its number, which the others name. PIECE number offset bytes: 1 if the next had better wait.
+    /// CHECK, END and ABORT.
+    /// </summary>
+    private static void Restore(CommandContext context, CommandArgs args)
+    {
+        Restoring restoring = context.Restoring;
+        long number = 0;
+        if (args.Is(1, "begin"u8) && (args.Count == 2 || (args.Count == 3 && args.Is(2, "replace"u8))))
+        {
+            if (restoring.Begin(replaces: args.Count == 3, out string error) is > 0 and long begun)
+                context.Reply.Integer(begun);
+            else
+                context.Reply.Error(error);
+        }
+        else if (args.Count == 2 && args.Is(1, "abort"u8))
+        {
+            restoring.GiveUp();
+            context.Reply.Ok();
+        }
+        else if (args.Count > 2 && !context.TryInteger(args[2], out number))
+        {
+            // It has been said.
+        }
+        else if (args.Count == 5 && args.Is(1, "piece"u8))
+        {
+            if (context.TryInteger(args[3], out long offset))
+                Answer(context, restoring.Add(number, offset, args[4]), restoring.IsFull ? 1 : 0);
+        }
+        else if (args.Count == 3 && args.Is(1, "check"u8))
+        {
+            Answer(context, restoring.Complete(number), 0);
+        }
+        else if (args.Count == 3 && args.Is(1, "end"u8))
+        {
+            string? refusal = restoring.End(number);
+            Answer(context, refusal, context.Databases.Count);
+        }
+        else
+        {
+            context.Reply.Error(Errors.Syntax);
+        }
+    }
+
+    private static void Answer(CommandContext context, string? error, long answer)
+    {
+        if (error is null)
+            context.Reply.Integer(answer);
+        else
+            context.Reply.Error(error);
+    }
+
+    /// <summary>As it fits between blanks.</summary>
+    private static string NameOf(ReadOnlySpan<byte> name) =>
+        System.Text.Encoding.Latin1.GetString(name[..Math.Min(name.Length, 64)]).Replace(' ', '_');
+}

@@ -1,0 +1,36 @@
+using System.Text;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// The groups whose backups this one was restored from, the latest first. Its own backups carry them, so that
+/// "restore" can tell the successor of a lost cluster from a stranger. Part of the replicated state.
+/// </summary>
+internal sealed class BackupOrigins(CommandContext context) : ISnapshotPart
+{
+    private const string Field = "raft-backup-origins";
+    private const string WriterField = "raft-cluster-id";
+    private const int MostOrigins = 32;
+
+    private string[] _origins = [];
+
+    /// <summary>Those that an RDB file names.</summary>
+    public static string[] In(RdbExtras extras) => Words(extras, Field);
+
+    public void Save(RdbExtras extras)
+    {
+        if (_origins.Length > 0)
+            extras.Add(Field, Encoding.Latin1.GetBytes(string.Join(' ', _origins)));
+    }
+
+    public void Restore(RdbExtras extras) => _origins = In(extras);
+
+    public void RestoreBackup(RdbExtras extras)
+    {
+        if (context.Version >= GroupVersion.BackupOrigins)
+            _origins = [.. Words(extras, WriterField).Union(In(extras)).Union(_origins).Take(MostOrigins)];
+    }
+
+    private static string[] Words(RdbExtras extras, string field) =>
+        Encoding.Latin1.GetString(extras.Find(field) ?? []).Split(' ', StringSplitOptions.RemoveEmptyEntries);
+}

@@ -1,0 +1,29 @@
+using System.Diagnostics;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>Reports a long transfer at each tenth, and at least every few seconds. A small one is not reported.</summary>
+/// <param name="verb">What is done with the bytes, such as "sent".</param>
+/// <param name="total">How many there are.</param>
+/// <param name="output">For a person.</param>
+internal sealed class TransferProgress(string verb, long total, Action<string> output)
+{
+    private const long Small = 4 << 20;
+
+    private static readonly TimeSpan LongestSilence = TimeSpan.FromSeconds(5);
+
+    private long _done;
+    private long _reportedAt = Stopwatch.GetTimestamp();
+
+    public void Add(long bytes)
+    {
+        long before = _done;
+        _done += bytes;
+        if (total > Small
+            && (_done * 10 / total > before * 10 / total || Stopwatch.GetElapsedTime(_reportedAt) > LongestSilence))
+        {
+            output($"  {verb} {InfoText.Human(_done)} of {InfoText.Human(total)} ({_done * 100 / total} %)");
+            _reportedAt = Stopwatch.GetTimestamp();
+        }
+    }
+}

@@ -1,0 +1,79 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.Metrics;
+using System.Globalization;
+using System.Text;
+
+namespace Redis.Server.Modules.Monitoring;
+
+/// <summary>The figures of <see cref="NodeMetrics"/> in Prometheus's text format 0.0.4.</summary>
+internal sealed class PrometheusText : IDisposable
+{
+    private readonly MeterListener _listener = new();
+    private readonly StringBuilder _text = new();
+    private readonly Lock _scraping = new();
+    private readonly ConcurrentQueue<PrometheusHistogram> _histograms = new();
+    private string _described = "";
+
+    public PrometheusText()
+    {
+        _listener.InstrumentPublished = (instrument, listener) =>
+        {
+            if (instrument.Meter.Name == NodeMetrics.MeterName)
+            {
+                listener.EnableMeasurementEvents(instrument,
+                    instrument is Histogram<double> histogram ? Add(histogram) : null);
+            }
+        };
+        _listener.SetMeasurementEventCallback<long>((instrument, value, tags, _) => Write(instrument, value, tags));
+        _listener.SetMeasurementEventCallback<double>((instrument, value, tags, state) =>
+        {
+            if (state is PrometheusHistogram histogram)
+                histogram.Record(value);
+            else
+                Write(instrument, value, tags);
+        });
+        _listener.Start();
+    }
+
+    public void Dispose() => _listener.Dispose();
+
+    /// <summary>All figures as of now.</summary>
+    public string Scrape()
+    {
+        lock (_scraping)
+        {
+            _text.Clear();
+            _described = "";
+            _listener.RecordObservableInstruments();
+            foreach (PrometheusHistogram histogram in _histograms)
+                histogram.Write(_text);
+
+            return _text.ToString();
+        }
+    }
+
+    private PrometheusHistogram Add(Histogram<double> instrument)
+    {
+        PrometheusHistogram histogram = new(instrument);
+        _histograms.Enqueue(histogram);
+        return histogram;
+    }
+
+    private void Write(Instrument instrument, double value, ReadOnlySpan<KeyValuePair<string, object?>> tags)
+    {
+        bool isCounter = instrument.GetType().GetGenericTypeDefinition() == typeof(ObservableCounter<>);
+        string name = instrument.Name.Replace('.', '_') + (isCounter ? "_total" : "");
+        if (_described != name)
+        {
+            _described = name;
+            _text.Append(
+                CultureInfo.InvariantCulture, $"# HELP {name} {instrument.Description}\n# TYPE {name} {(isCounter ? "counter" : "gauge")}\n");
+        }
+
+        _text.Append(name);
+        if (tags.Length > 0)
+            _text.Append(CultureInfo.InvariantCulture, $"{{{tags[0].Key}=\"{tags[0].Value}\"}}");
+
+        _text.Append(CultureInfo.InvariantCulture, $" {value}\n");
+    }
+}

@@ -1,0 +1,70 @@
+using System.Buffers.Binary;
+using Raft.Storage;
+
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>
+/// A snapshot as Redis 7.4 and later write it: hashes say themselves when their fields expire. For redis-cli --rdb.
+/// </summary>
+internal sealed class CopyWithFieldTimes : IKeyLoader, IRdbChunks
+{
+    private const int PieceSize = 256 * 1024;
+
+    private readonly Action<ReadOnlyMemory<byte>> _send;
+    private readonly RdbOutput _output;
+    private readonly RdbValueWriter _values = new(new RdbDialect(IsDump: false, HasFieldTimes: true));
+    private int _database = -1;
+    private ulong _checksum;
+
+    private CopyWithFieldTimes(Action<ReadOnlyMemory<byte>> send)
+    {
+        _send = send;
+        _output = new RdbOutput(compress: true, this, PieceSize);
+    }
+
+    /// <summary>Reads a snapshot and sends the copy. Takes as long as that.</summary>
+    public static void Send(Stream snapshot, Action<ReadOnlyMemory<byte>> send, CancellationToken stop)
+    {
+        snapshot.Position = 0;
+        RdbReader start = new(snapshot, new DataOptions());
+        start.ReadStart();
+        CopyWithFieldTimes copy = new(send);
+        RdbFile.WriteHeader(copy._output, start.Extras);
+        snapshot.Position = 0;
+        new RdbReader(snapshot, new DataOptions()) { Loader = () => copy, KeepsKeys = false }
+            .Load(new Databases(), stop);
+    }
+
+    void IRdbChunks.Add(byte[] chunk, int length)
+    {
+        _checksum = Crc64.Update(_checksum, chunk.AsSpan(0, length));
+        _send(chunk.AsMemory(0, length));
+        Buffers.Return(chunk);
+    }
+
+    public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
+    {
+        if (keyspace.Number != _database)
+            RdbFile.WriteDatabase(_output, _database = keyspace.Number);
+
+        if (value.Object is StreamValue stream)
+            ActiveTimes.Write(stream, _output);
+
+        if (value.Object is SetValue set)
+            SetForm.Write(set, _output);
+
+        RdbFile.WriteKey(_output, key, _values.TypeOf(value), expiry);
+        _values.Write(value, _output);
+    }
+
+    public void Finish()
+    {
+        _output.Byte((byte)RdbOpcode.Eof);
+        _output.Flush();
+        byte[] checksum = new byte[sizeof(ulong)];
+        BinaryPrimitives.WriteUInt64LittleEndian(checksum, _checksum);
+        _send(checksum);
+    }
+
+    public void Dispose() => _output.Dispose();
+}

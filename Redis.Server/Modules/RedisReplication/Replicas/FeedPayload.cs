@@ -1,0 +1,24 @@
+using Raft.Storage;
+
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>
+/// Announces that a node is streaming to Redis replicas. Layout: kind, the cluster time until which the stream is kept
+/// (8 bytes, little-endian), and the replication id to use if this entry starts the stream (20 bytes).
+/// </summary>
+internal static class FeedPayload
+{
+    private const int HistoryAt = 9;
+    private const int HistorySize = 20;
+
+    public static byte[] Build(long until)
+    {
+        byte[] payload = new byte[HistoryAt + HistorySize];
+        new ByteWriter(payload).Put(EntryPayload.Feed).Put(until);
+        System.Security.Cryptography.RandomNumberGenerator.Fill(payload.AsSpan(HistoryAt));
+        return payload;
+    }
+
+    public static (long Until, string History) Read(ReadOnlySpan<byte> payload) =>
+        (new ByteReader(payload, 1).Long(), Convert.ToHexStringLower(payload[HistoryAt..]));
+}

@@ -1,0 +1,95 @@
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>What a plain Redis, or redis-cli --rdb, says to become a replica. Any node takes replicas.</summary>
+/// <remarks>The protocol: https://redis.io/docs/latest/operate/oss_and_stack/management/replication/</remarks>
+internal static class ReplicaCommands
+{
+    private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
+    private const CommandFlags Sync = Admin | CommandFlags.NoAsyncLoading | CommandFlags.NoMulti;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new LocalCommand("replconf", -1, Admin | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.AllowBusy,
+            AclCategories.None, ReplConf),
+        new LocalCommand("psync", -3, Sync, AclCategories.None, PSync),
+        new LocalCommand("sync", 1, Sync, AclCategories.None, (client, _, reply) => Begin(client, null, 0, reply)),
+    ];
+
+    private static void ReplConf(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        ReplicaDescription replica = client.Replica ??= new ReplicaDescription();
+        if (args.Count % 2 == 0)
+        {
+            reply.Error(Errors.Syntax);
+            return;
+        }
+
+        for (int i = 1; i < args.Count; i += 2)
+        {
+            ReadOnlySpan<byte> value = args[i + 1];
+            if (args.Is(i, "listening-port"u8) && Numbers.TryParseInteger(value, out long port))
+            {
+                replica.Port = (int)port;
+            }
+            else if (args.Is(i, "ip-address"u8))
+            {
+                replica.Host = ByteText.Of(value);
+            }
+            else if (args.Is(i, "capa"u8))
+            {
+                replica.TakesNewHistory |= args.Is(i + 1, "psync2"u8);
+                replica.TakesMark |= args.Is(i + 1, "eof"u8);
+            }
+            else if (args.Is(i, "rdb-filter-only"u8))
+            {
+                if (value.Length > 0 && !args.Is(i + 1, "functions"u8))
+                {
+                    reply.Error("ERR Unsupported rdb-filter-only option: "u8, value, default);
+                    return;
+                }
+
+                replica.Content = value.Length > 0 ? CopyContent.Functions : CopyContent.Nothing;
+            }
+            else if (args.Is(i, "ack"u8) || args.Is(i, "getack"u8))
+            {
+                return; // without a reply, as by Redis
+            }
+            else if (args.Is(i, ClusterIdentity.Option))
+            {
+                if (ClusterIdentity.LeadsBack(value, client.Services.Host.Self.ClusterId,
+                    client.Services.Following.Source))
+                {
+                    reply.Error(ClusterIdentity.Loop);
+                    return;
+                }
+            }
+            else if (args.Is(i, "rdb-only"u8))
+            {
+                replica.IsOnlyFile = args.Is(i + 1, "1"u8);
+            }
+            else if (!args.Is(i, "version"u8))
+            {
+                reply.Error("ERR Unrecognized REPLCONF option: "u8, args[i], default);
+                return;
+            }
+        }
+
+        reply.Ok();
+    }
+
+    private static void PSync(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (Numbers.TryParseInteger(args[2], out long next))
+            Begin(client, ByteText.Of(args[1]), next - 1, reply);
+        else
+            reply.Error(Errors.NotInteger);
+    }
+
+    private static void Begin(ClientConnection client, string? history, long offset, RespWriter reply)
+    {
+        if (client.Services.Host.Admission.State == NodeState.Up)
+            client.BecomeReplica(new ReplicaFeeding(client, client.Services.Replicas, history, offset));
+        else
+            reply.Error("NOMASTERLINK Can't SYNC while not connected with my master"u8);
+    }
+}

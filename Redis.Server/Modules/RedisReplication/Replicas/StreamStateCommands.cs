@@ -1,0 +1,91 @@
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>
+/// Sends a replica the state of a stream that Redis 7.0 lacks: the ids of producers (XADD IDMP, XCFGSET) and released
+/// entries (XNACK). Each command is a script, in which older servers ignore what they do not know.
+/// </summary>
+internal static class StreamStateCommands
+{
+    private const int IdsPerCommand = 500;
+
+    // XCFGSET with unchanged limits keeps what is remembered.
+    private static ReadOnlySpan<byte> ProducersScript =>
+        "redis.pcall('XCFGSET',KEYS[1],'IDMP-DURATION',ARGV[1],'IDMP-MAXSIZE',ARGV[2]) "u8
+        + "for i=3,#ARGV,3 do redis.pcall('XIDMPRECORD',KEYS[1],ARGV[i],ARGV[i+1],ARGV[i+2]) end"u8;
+
+    // For older servers a consumer without a name owns released entries. It goes where XNACK has taken them from it.
+    private static ReadOnlySpan<byte> ReleasedScript =>
+        "local n=redis.pcall('XNACK',KEYS[1],ARGV[1],'FAIL','IDS',#ARGV-2,unpack(ARGV,3)) "u8
+        + "if type(n)=='number' and ARGV[2]=='1' then redis.pcall('XGROUP','DELCONSUMER',KEYS[1],ARGV[1],'') end"u8;
+
+    /// <summary>
+    /// Begins one command with the stream's limits, which <paramref name="ids"/> calls of Add complete.
+    /// </summary>
+    public static void BeginProducers(RespWriter commands, ReadOnlySpan<byte> key, StreamProducers producers, int ids)
+    {
+        Begin(commands, ProducersScript, key, 2 + (3 * ids));
+        commands.BulkInteger(producers.Duration);
+        commands.BulkInteger(producers.Most);
+    }
+
+    /// <summary>Adds what a producer calls an entry.</summary>
+    public static void Add(RespWriter commands, ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, StreamId entry)
+    {
+        commands.BulkString(producer);
+        commands.BulkString(id);
+        commands.StreamId(entry);
+    }
+
+    /// <summary>One command that releases pending entries.</summary>
+    /// <param name="commands">The output.</param>
+    /// <param name="key">The stream.</param>
+    /// <param name="group">Its group.</param>
+    /// <param name="ids">The entries.</param>
+    /// <param name="isLast">Whether the replica has no other entries to release.</param>
+    public static void WriteReleased(
+        RespWriter commands, ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<StreamId> ids, bool isLast)
+    {
+        Begin(commands, ReleasedScript, key, 2 + ids.Length);
+        commands.BulkString(group.Name);
+        commands.BulkInteger(isLast && group.FindConsumer(default) is null ? 1 : 0);
+        foreach (StreamId id in ids)
+            commands.StreamId(id);
+    }
+
+    /// <summary>All such state of a stream, for a replica that has loaded it from a snapshot.</summary>
+    public static void Write(RespWriter commands, ReadOnlySpan<byte> key, StreamValue stream)
+    {
+        if (stream.Producers is { } producers)
+            WriteProducers(commands, key, producers);
+
+        foreach (StreamGroup group in stream.Groups)
+        {
+            int left = group.GivenBackCount;
+            foreach (StreamId[] ids in group.GivenBack().Chunk(IdsPerCommand))
+                WriteReleased(commands, key, group, ids, isLast: (left -= ids.Length) == 0);
+        }
+    }
+
+    private static void WriteProducers(RespWriter commands, ReadOnlySpan<byte> key, StreamProducers producers)
+    {
+        IdTable<StreamProducers.Sent> all = producers.All;
+        BeginProducers(commands, key, producers, Math.Min(all.Count, IdsPerCommand));
+        int written = 0;
+        for (IdPlace at = all.First; !all.IsNone(at); at = all.Next(at), written++)
+        {
+            if (written > 0 && written % IdsPerCommand == 0)
+                BeginProducers(commands, key, producers, Math.Min(all.Count - written, IdsPerCommand));
+
+            Add(commands, all.ValueAt(at).Producer, all.ValueAt(at).Id, all.IdAt(at));
+        }
+    }
+
+    private static void Begin(RespWriter commands, ReadOnlySpan<byte> script, ReadOnlySpan<byte> key, int arguments)
+    {
+        commands.ArrayHeader(4 + arguments);
+        commands.BulkString("EVAL"u8);
+        commands.BulkString(script);
+        commands.BulkString("1"u8);
+        commands.BulkString(key);
+    }
+}

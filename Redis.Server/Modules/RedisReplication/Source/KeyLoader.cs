@@ -1,0 +1,103 @@
+using System.Collections.Concurrent;
+using System.Runtime.ExceptionServices;
+
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>
+/// Puts keys into keyspaces on a thread of its own, in their order, while the next ones are being parsed: finding a
+/// key's place takes about as long as reading it.
+/// </summary>
+internal sealed class KeyLoader : IKeyLoader
+{
+    private const int BatchSize = 256;
+    private const int Batches = 8;
+
+    private readonly BlockingCollection<Batch> _full = new(Batches);
+    private readonly ConcurrentBag<Batch> _empty = [];
+    private readonly Thread _thread;
+    private Batch _batch = new();
+    private volatile Exception? _failure;
+
+    public KeyLoader()
+    {
+        _thread = new Thread(Run) { Name = "key loader", IsBackground = true };
+        _thread.Start();
+    }
+
+    public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
+    {
+        _batch.Keys[_batch.Count++] = new LoadedKey(keyspace, key, value, expiry);
+        if (_batch.Count == BatchSize)
+            Send();
+    }
+
+    public void Finish()
+    {
+        Send();
+        End();
+        ThrowFailure();
+    }
+
+    /// <summary>Ends the thread. The keyspaces are of use only after <see cref="Finish"/>.</summary>
+    public void Dispose()
+    {
+        End();
+        _full.Dispose();
+    }
+
+    private void ThrowFailure()
+    {
+        if (_failure is { } failure)
+            ExceptionDispatchInfo.Throw(failure);
+    }
+
+    private void Send()
+    {
+        ThrowFailure();
+        _full.Add(_batch);
+        _batch = _empty.TryTake(out Batch? used) ? used : new Batch();
+    }
+
+    private void End()
+    {
+        if (!_full.IsAddingCompleted)
+            _full.CompleteAdding();
+        _thread.Join();
+    }
+
+    private void Run()
+    {
+        foreach (Batch batch in _full.GetConsumingEnumerable())
+        {
+            // After a failure the rest is only taken off the queue, so that the other thread never waits.
+            try
+            {
+                for (int i = 0; i < batch.Count && _failure is null; i++)
+                    Load(batch.Keys[i]);
+            }
+            catch (Exception exception)
+            {
+                _failure = exception; // thrown where the file is read
+            }
+
+            batch.Keys.AsSpan(0, batch.Count).Clear();
+            batch.Count = 0;
+            _empty.Add(batch);
+        }
+    }
+
+    private static void Load(in LoadedKey key)
+    {
+        if (!key.Keyspace.TryLoad(key.Name, key.Value, key.Expiry))
+            throw RdbReader.Twice(key.Name);
+    }
+
+    private readonly record struct LoadedKey(Keyspace Keyspace, byte[] Name, RedisValue Value, long Expiry);
+
+    private sealed class Batch
+    {
+        public LoadedKey[] Keys { get; } = new LoadedKey[BatchSize];
+
+        public int Count { get; set; }
+    }
+}

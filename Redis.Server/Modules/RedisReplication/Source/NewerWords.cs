@@ -1,0 +1,54 @@
+using System.Text;
+
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>
+/// Writes that newer servers have: MSETEX, and SET with IFEQ, IFNE and the like (Valkey 8.1, Redis 8.4). Here they are
+/// said as plain SET: their conditions were met where they come from.
+/// </summary>
+internal static class NewerWords
+{
+    public static bool Has(CommandArgs args) => args.Is(0, "set"u8) ? HasCondition(args)
+        : args.Is(0, "msetex"u8) && args.Count > 3 && KeysOf(args) > 0;
+
+    public static void Translate(CommandArgs args, RespWriter commands)
+    {
+        (int first, int end) = args.Is(0, "set"u8) ? (1, 3) : (2, 2 + (2 * KeysOf(args)));
+        List<int> options = [];
+        for (int i = end; i < args.Count; i++)
+        {
+            if (IsCondition(args[i]))
+                i++; // with its operand
+            else if (!args.Is(i, "nx"u8) && !args.Is(i, "xx"u8))
+                options.Add(i);
+        }
+
+        for (int key = first; key < end; key += 2)
+        {
+            commands.ArrayHeader(3 + options.Count);
+            commands.BulkString("SET"u8);
+            commands.BulkString(args[key]);
+            commands.BulkString(args[key + 1]);
+            foreach (int option in options)
+                commands.BulkString(args[option]);
+        }
+    }
+
+    /// <summary>How many keys MSETEX sets; 0: it is not well-formed.</summary>
+    private static int KeysOf(CommandArgs args) =>
+        Numbers.TryParseInteger(args[1], out long keys) && keys > 0 && keys <= (args.Count - 2) / 2 ? (int)keys : 0;
+
+    private static bool HasCondition(CommandArgs args)
+    {
+        for (int i = 3; i < args.Count - 1; i++)
+        {
+            if (IsCondition(args[i]))
+                return true;
+        }
+
+        return false;
+    }
+
+    private static bool IsCondition(ReadOnlySpan<byte> option) =>
+        option.Length > 2 && Ascii.EqualsIgnoreCase(option[..2], "if"u8);
+}

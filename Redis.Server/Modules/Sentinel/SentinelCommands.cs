@@ -1,0 +1,228 @@
+using System.Globalization;
+using System.Text;
+using Raft.Storage;
+using Redis.Server.Modules.RedisReplication;
+
+namespace Redis.Server.Modules.Sentinel;
+
+/// <summary>
+/// SENTINEL: the questions with which client libraries find the master. Every node answers them, on its ports for
+/// clients and on sentinel-port. https://redis.io/docs/latest/develop/reference/sentinel-clients/
+/// </summary>
+internal static class SentinelCommands
+{
+    private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
+    private const string NoSuchMaster = "ERR No such master with that name";
+
+    // Other commands that a Redis Sentinel has.
+    private static readonly string[] OthersOnItsPort =
+    [
+        "acl", "auth", "client", "command", "hello", "info", "ping", "psubscribe", "punsubscribe", "quit", "reset",
+        "role", "subscribe", "unsubscribe",
+    ];
+
+    private delegate void OfMaster(ClientConnection client, SentinelView view, string name, RespWriter reply);
+
+    public static IReadOnlyList<Command> Rows { get; } =
+    [
+        new("sentinel", -2, CommandFlags.None, AclCategories.None,
+        [
+            Row("get-master-addr-by-name", 3, Address),
+            Row("masters", 2, Masters),
+            Row("master", 3, OfKnown(Master)),
+            Row("replicas", 3, OfKnown(Replicas)),
+            Row("slaves", 3, OfKnown(Replicas)),
+            Row("sentinels", 3, OfKnown(Sentinels)),
+            Row("ckquorum", 3, OfKnown(CheckQuorum)),
+            Row("myid", 2, (client, _, reply) =>
+                reply.BulkString(client.Services.Sentinel.Group.NameOf(client.Services.Host.Self.NodeId))),
+            HelpRow.Of("SENTINEL"),
+        ]),
+    ];
+
+    /// <summary>The commands that sentinel-port takes.</summary>
+    public static CommandTable TableOf(CommandTable all) =>
+        new(all.Commands.Where(command => command.Name == "sentinel" || OthersOnItsPort.Contains(command.Name)));
+
+    /// <summary>ROLE on sentinel-port.</summary>
+    public static void Role(SentinelView view, RespWriter reply)
+    {
+        reply.ArrayHeader(2);
+        reply.BulkString("sentinel"u8);
+        reply.ArrayHeader(view.Names.Count);
+        foreach (string name in view.Names)
+            reply.BulkString(name);
+    }
+
+    /// <summary>The section that INFO has on sentinel-port.</summary>
+    public static void Info(SentinelView view, StringBuilder text)
+    {
+        IReadOnlyList<string> names = view.Master is null ? [] : view.Names;
+        InfoText.Section(text, "Sentinel",
+            ("sentinel_masters", names.Count),
+            ("sentinel_tilt", 0),
+            ("sentinel_tilt_since_seconds", -1),
+            ("sentinel_running_scripts", 0),
+            ("sentinel_scripts_queue_length", 0),
+            ("sentinel_simulate_failure_flags", 0));
+        string status = view.Group.Leader is null ? "odown" : "ok";
+        int members = view.Group.LeaderFirst.Count;
+        for (int i = 0; i < names.Count; i++)
+        {
+            string address = HostPort.Plain(view.Master!.Address);
+            text.Append(CultureInfo.InvariantCulture, $"master{i}:name={names[i]},status={status},address={address},");
+            text.Append(CultureInfo.InvariantCulture, $"slaves={members - 1},sentinels={members}\r\n");
+        }
+    }
+
+    private static LocalCommand Row(string name, int arity, LocalReplyHandler run) =>
+        new(name, arity, Flags, AclCategories.None, run) { IsTransparent = true };
+
+    private static LocalReplyHandler OfKnown(OfMaster answer) => (client, args, reply) =>
+    {
+        string name = Encoding.UTF8.GetString(args[2]);
+        if (client.Services.Sentinel.Knows(name))
+            answer(client, client.Services.Sentinel, name, reply);
+        else
+            reply.Error(NoSuchMaster);
+    };
+
+    private static void Address(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        SentinelView view = client.Services.Sentinel;
+        if (!view.Knows(Encoding.UTF8.GetString(args[2])))
+        {
+            reply.NullArray();
+            return;
+        }
+
+        (string host, int port) = ClientPorts.PlaceOf(view.Master!.Address, client);
+        reply.ArrayHeader(2);
+        reply.BulkString(host);
+        reply.BulkInteger(port);
+    }
+
+    private static void Masters(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        SentinelView view = client.Services.Sentinel;
+        IReadOnlyList<string> names = view.Master is null ? [] : view.Names;
+        reply.ArrayHeader(names.Count);
+        foreach (string name in names)
+            Master(client, view, name, reply);
+    }
+
+    private static void Master(ClientConnection client, SentinelView view, string name, RespWriter reply)
+    {
+        Raft.Core.Member master = view.Master!;
+        int others = view.Group.LeaderFirst.Count - 1;
+        Write(reply,
+        [
+            .. Instance(client, view, name, ClientPorts.PlaceOf(master.Address, client), master,
+                view.Group.Leader is null ? "s_down,o_down,master" : "master"),
+            .. Reported("master"),
+            ("config-epoch", view.Group.Term),
+            ("num-slaves", others),
+            ("num-other-sentinels", others),
+            ("quorum", view.Majority),
+            ("failover-timeout", Silence(client)),
+            ("parallel-syncs", 1),
+        ]);
+    }
+
+    private static void Replicas(ClientConnection client, SentinelView view, string name, RespWriter reply)
+    {
+        Raft.Core.Member master = view.Master!;
+        Raft.Core.Member[] replicas = [.. view.Group.LeaderFirst.Where(member => member.Id != master.Id)];
+        (string masterHost, int masterPort) = ClientPorts.PlaceOf(master.Address, client);
+        reply.ArrayHeader(replicas.Length);
+        foreach (Raft.Core.Member replica in replicas)
+        {
+            bool isUp = view.Reaches(replica);
+            (string host, int port) = ClientPorts.PlaceOf(replica.Address, client);
+            Write(reply,
+            [
+                .. Instance(
+                    client, view, $"{host}:{port}", (host, port), replica,
+                    isUp ? "slave" : "s_down,slave,disconnected"),
+                .. Reported("slave"),
+                ("master-link-down-time", 0),
+                ("master-link-status", isUp && view.Group.Leader is not null ? "ok" : "err"),
+                ("master-host", masterHost),
+                ("master-port", masterPort),
+                ("slave-priority", 100),
+                ("slave-repl-offset", client.Services.Host.Application.AppliedIndex),
+                ("replica-announced", 1),
+            ]);
+        }
+    }
+
+    private static void Sentinels(ClientConnection client, SentinelView view, string name, RespWriter reply)
+    {
+        Raft.Core.Member[] others = [.. view.Group.LeaderFirst.Where(member => member.Id != view.Group.Self)];
+        string leader = view.Group.Leader is { } known ? view.Group.NameOf(known.Id) : "?";
+        reply.ArrayHeader(others.Length);
+        foreach (Raft.Core.Member other in others)
+        {
+            (string, int) address = client.Session.IsOnSentinelPort
+                ? view.SentinelOf(other) : ClientPorts.PlaceOf(other.Address, client);
+            Write(reply,
+            [
+                .. Instance(client, view, view.Group.NameOf(other.Id), address, other,
+                    view.Reaches(other) ? "sentinel" : "s_down,sentinel,disconnected"),
+                ("last-hello-message", 0),
+                ("voted-leader", leader),
+                ("voted-leader-epoch", view.Group.Term),
+            ]);
+        }
+    }
+
+    private static void CheckQuorum(ClientConnection client, SentinelView view, string name, RespWriter reply)
+    {
+        int usable = view.Group.LeaderFirst.Count(member => member.IsVoter && view.Reaches(member));
+        if (usable >= view.Majority)
+        {
+            string text = $"OK {usable} usable Sentinels. Quorum and failover authorization can be reached";
+            reply.SimpleString(Encoding.ASCII.GetBytes(text));
+            return;
+        }
+
+        reply.Error($"NOQUORUM {usable} usable Sentinels. "
+            + "Not enough available Sentinels to reach the specified quorum for this master. "
+            + "Not enough available Sentinels to reach the majority and authorize a failover");
+    }
+
+    /// <summary>The fields with which Sentinel begins every description.</summary>
+    private static (string Name, object Value)[] Instance(
+        ClientConnection client, SentinelView view, string name, (string Host, int Port) address,
+        Raft.Core.Member member, string flags) =>
+    [
+        ("name", name),
+        ("ip", address.Host),
+        ("port", address.Port),
+        ("runid", view.Group.NameOf(member.Id)),
+        ("flags", flags),
+        ("link-pending-commands", 0),
+        ("link-refcount", 1),
+        ("last-ping-sent", 0),
+        ("last-ok-ping-reply", 0),
+        ("last-ping-reply", 0),
+        ("down-after-milliseconds", Silence(client)),
+    ];
+
+    private static (string Name, object Value)[] Reported(string role) =>
+        [("info-refresh", 0), ("role-reported", role), ("role-reported-time", 0)];
+
+    private static long Silence(ClientConnection client) =>
+        (long)client.Services.Options.Raft.ElectionTimeout.TotalMilliseconds;
+
+    /// <summary>Like Sentinel's, all values are strings.</summary>
+    private static void Write(RespWriter reply, (string Name, object Value)[] fields)
+    {
+        reply.MapHeader(fields.Length);
+        foreach ((string name, object value) in fields)
+        {
+            reply.BulkString(name);
+            reply.BulkString(string.Create(CultureInfo.InvariantCulture, $"{value}"));
+        }
+    }
+}

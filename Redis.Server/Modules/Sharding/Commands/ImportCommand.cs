@@ -1,0 +1,32 @@
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>RAFT.IMPORT: keys of another group arrive.</summary>
+internal static class ImportCommand
+{
+    public static Command Row { get; } = new LocalCommand(
+        "raft.import", -5, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None, Run);
+
+    private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        RaftHost host = client.Services.Host;
+        byte[]? refusal = host.Consensus.RefusalUnlessLeader();
+        if (refusal is not null && !host.Consensus.IsStarted)
+        {
+            reply.Raw(refusal);
+            return true;
+        }
+
+        // As Redis refuses RESTORE: the keys stay where they are, and whoever moves them hears why.
+        if (refusal is null && client.Services.IsOutOfMemory)
+        {
+            reply.Raw(Gate.OutOfMemory);
+            return true;
+        }
+
+        if (ImportRequest.Read(args, out string error) is { } entry && refusal is null)
+            return ShardCommands.Propose(client, entry);
+
+        reply.Error(error.Length > 0 ? error : "ERR not leader");
+        return true;
+    }
+}

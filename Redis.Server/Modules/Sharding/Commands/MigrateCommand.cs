@@ -1,0 +1,140 @@
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>
+/// MIGRATE "" "" "" "" "" [AUTH2 user password] KEYS key ...: takes keys of one slot to the group that takes the slot
+/// over. Host, port, database, time-out and the other options of Redis's MIGRATE are taken and without meaning.
+/// </summary>
+internal static class MigrateCommand
+{
+    private const int KeyAt = 3;
+    private const int FirstOption = 6;
+    private const int LongestWord = 255;
+    private const KeyFlags Moved = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
+
+    public static Command Row { get; } = new LocalCommand(
+        "migrate", -6, CommandFlags.Write | CommandFlags.MovableKeys, AclCategories.Keyspace | AclCategories.Dangerous,
+        Run,
+        Keys.At(KeyAt, Moved), Keys.BehindRange("KEYS", -2, -1, Moved | KeyFlags.Incomplete))
+    { IsBarredFromMulti = true, ParsesKeys = ParseKeys };
+
+    /// <summary>MIGRATE … KEYS a b has an empty text in the place of its single key.</summary>
+    private static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
+    {
+        int option = FirstOption;
+        while (option < args.Count && !args.Is(option, "keys"u8))
+            option += args.Is(option, "auth2"u8) ? 3 : args.Is(option, "auth"u8) ? 2 : 1;
+
+        if (option + 1 >= args.Count || !args[KeyAt].IsEmpty)
+            keys.Add(new KeyPosition(KeyAt, Moved));
+
+        for (int i = option + 1; i < args.Count; i++)
+            keys.Add(new KeyPosition(i, Moved));
+
+        return true;
+    }
+
+    private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (!ShardCommands.Leads(client, reply))
+            return true;
+
+        KeyMigration migration = client.Services.Migration;
+        if (!TryParse(args, out List<byte[]> keys, out (string, string)? login, out string? error))
+        {
+            reply.Error(error!);
+        }
+        else if (!migration.TryBegin())
+        {
+            reply.Error(KeyMigration.Busy);
+        }
+        else if (Objection(client.Services.Shards, keys) is { } objection)
+        {
+            migration.End();
+            reply.Error(objection);
+        }
+        else if (!keys.Exists(key => !client.Services.Databases[0].Peek(key).IsNone
+            || client.Services.Shards.Moving.Includes(key)))
+        {
+            migration.End();
+            reply.BulkString("OK"u8);
+        }
+        else
+        {
+            _ = MigrateAsync(client, migration.Portions(keys), login);
+            return false;
+        }
+
+        return true;
+    }
+
+    private static async Task MigrateAsync(ClientConnection client, List<KeyPortion> portions,
+        (string, string)? login)
+    {
+        string? failure = "ERR internal error, see the server's log";
+        try
+        {
+            failure = await client.Services.Migration.RunAsync(portions, login).ConfigureAwait(false);
+        }
+        finally
+        {
+            client.Services.Migration.End();
+            ShardCommands.Answer(client, failure);
+        }
+    }
+
+    private static bool TryParse(CommandArgs args, out List<byte[]> keys, out (string User, string Password)? login,
+        out string? error)
+    {
+        keys = [];
+        login = null;
+        error = args[KeyAt].Length > 0 ? "ERR RedisRaft doesn't support old style single key migration" : null;
+        for (int i = FirstOption; i < args.Count && error is null; i++)
+        {
+            int left = args.Count - i - 1;
+            if (args.Is(i, "keys"u8))
+            {
+                for (i++; i < args.Count; i++)
+                    keys.Add(args[i].ToArray());
+            }
+            else if (args.Is(i, "auth2"u8) && left >= 2)
+            {
+                string? tooLong = args[i + 1].Length > LongestWord ? "username" : args[i + 2].Length > LongestWord
+                    ? "password" : null;
+                error = tooLong is null ? null : $"ERR {tooLong} is too long: limited to 255 characters";
+                login = (ByteText.Of(args[i + 1]), ByteText.Of(args[i + 2]));
+                i += 2;
+            }
+            else if (args.Is(i, "auth"u8) && left >= 1)
+            {
+                i++;
+            }
+            else if (!args.Is(i, "copy"u8) && !args.Is(i, "replace"u8))
+            {
+                error = "ERR syntax error";
+            }
+        }
+
+        error ??= keys.Count == 0 ? "ERR Didn't provide any keys to migrate" : null;
+        return error is null;
+    }
+
+    /// <summary>Why the keys cannot go; null: they can.</summary>
+    private static string? Objection(ShardState state, List<byte[]> keys)
+    {
+        int slot = KeySlot.Of(keys[0]);
+        if (keys.Exists(key => KeySlot.Of(key) != slot))
+            return "CROSSSLOT Keys in request don't hash to the same slot";
+
+        if (state.Table is not { } table)
+            return "ERR keys are not migratable";
+
+        ShardGroup? target = table.Owner(slot, SlotRole.Importing);
+        return table.Owner(slot, SlotRole.Stable) is { } stable
+            ? (stable == table.Own ? "ERR keys are not migratable"
+                : "ERR This RedisRaft cluster doesn't own these keys")
+            : table.Owner(slot, SlotRole.Migrating) != table.Own ? "ERR This RedisRaft cluster doesn't own these keys"
+            : target is null ? "ERR no RedisRaft cluster to import keys into"
+            : target == table.Own ? "ERR trying to import keys into self RedisCluster"
+            : null;
+    }
+}

@@ -1,0 +1,42 @@
+using System.Globalization;
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>
+/// Compares this group's cluster time with that of the group to which keys or tokens move. One migration at a time.
+/// </summary>
+internal sealed class GroupClocks(Func<long> clusterTime, RaftSection options, ILogger logger)
+{
+    private static readonly byte[] TimeRequest = RespClient.Request("RAFT.SHARDGROUP", "TIME");
+
+    private string? _warnedAbout;
+
+    /// <summary>The shift, or an error reply if no leader of the group answers.</summary>
+    public async Task<(TimeShift Shift, string? Failure)> CompareAsync(ImportLink link, ShardGroup target)
+    {
+        long sent = clusterTime();
+        ImportOutcome outcome = await link.SendAsync(target, TimeRequest, options.ProxyResponseTimeout)
+            .ConfigureAwait(false);
+        if (outcome.IsLate)
+            return (default, outcome.Reason);
+
+        bool isKnown = long.TryParse(outcome.Reply?.Text, NumberStyles.None, CultureInfo.InvariantCulture,
+            out long theirs);
+        TimeShift shift = isKnown ? TimeShift.Measure(sent, theirs, clusterTime()) : default;
+        bool isFirst = _warnedAbout != target.Id;
+        _warnedAbout = isKnown && shift == default ? null : target.Id;
+        if (isFirst && !isKnown)
+        {
+            logger.LogWarning("Shard group {Group} does not report its cluster time (it runs release 0.2.0, or refuses "
+                + "RAFT.SHARDGROUP TIME): expiry times are copied unchanged", target.Id);
+        }
+        else if (isFirst && shift != default)
+        {
+            logger.LogWarning("The cluster time of shard group {Group} differs by {Milliseconds} ms: expiry times of "
+                + "the keys and tokens that move there are shifted by as much", target.Id, shift.Milliseconds);
+        }
+
+        return (shift, null);
+    }
+}

@@ -1,0 +1,170 @@
+using System.Runtime.InteropServices;
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>
+/// raft.follower-proxy with several groups: passes clients' requests on to the leaders of the groups that have their
+/// keys. To those this node is one of no group, with the number 0. Any thread.
+/// </summary>
+internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity, ServerOptions options,
+    ShardState shards, IApplyLoop application, ProxyCounters counters, ILogger logger) : IProxyLinkOwner, IDisposable
+{
+    /// <summary>The node id in handshakes between groups, for both sides.</summary>
+    public const int Stranger = 0;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<string, GroupRoute> _routes = [];
+    private readonly List<ProxyCandidate> _candidates = [];
+    private readonly RequestPacker _packer = new(new PayloadPacker(isPooled: true));
+    private volatile ProxyLink[] _links = [];
+
+    /// <summary>Whether requests of this node's own clients go to the groups that have their keys.</summary>
+    public bool IsOn => shards.Table is not null && options.Raft.FollowerProxy;
+
+    bool IProxyLinkOwner.TriesOthers => true;
+
+    /// <summary>The connection to a group's leader; null while none of its nodes is known.</summary>
+    /// <param name="group">Which.</param>
+    /// <param name="address">Where its leader is said to be.</param>
+    public ProxyLink? LinkTo(ShardGroup group, string? address = null)
+    {
+        lock (_lock)
+        {
+            GroupRoute route = RouteTo(group.Id);
+            if (address is not null)
+                route.Name(address);
+
+            return route.LinkTo(group);
+        }
+    }
+
+    /// <summary>Takes a client's requests; those about data are for the group at the other end of a link.</summary>
+    public void Submit(RequestStream stream, Span<StagedRequest> staged, ProxyLink link)
+    {
+        bool hasReady = false;
+        foreach (ref StagedRequest request in staged)
+            RequestPacker.CopyIfLarge(ref request);
+
+        lock (_lock)
+        {
+            foreach (ref readonly StagedRequest request in staged)
+            {
+                bool isReady = request.Kind is not (RequestKind.Read or RequestKind.Write);
+                InFlightRequest taken = InFlightRequest.Of(request, isReady ? request.Kind : RequestKind.Proxied);
+                taken.Bytes = _packer.Pack(request);
+                PayloadBlock.Retain(taken.Bytes); // it may have to be asked again
+                stream.Add(taken);
+                hasReady |= isReady;
+                if (!isReady)
+                    _candidates.Add(ProxyCandidate.Of(stream, request, stream.Added));
+            }
+
+            link.Send(stream, CollectionsMarshal.AsSpan(_candidates));
+            _candidates.Clear();
+            _packer.Settle();
+        }
+
+        link.Flush();
+        if (hasReady)
+            application.Add(Work.Advance(stream));
+
+        application.Signal();
+    }
+
+    /// <summary>Completes when more requests may be passed on.</summary>
+    public Task RoomAsync(int mostWaiting)
+    {
+        foreach (ProxyLink link in _links)
+        {
+            if (link.Waiting > mostWaiting)
+                return link.EmptiedAsync();
+        }
+
+        return Task.CompletedTask;
+    }
+
+    /// <inheritdoc cref="FollowerProxy.Tell"/>
+    public bool Tell(RequestStream stream, ProxyNote note)
+    {
+        bool isWaiting = false;
+        foreach (ProxyLink link in _links)
+            isWaiting |= link.Tell(stream, note);
+
+        return isWaiting;
+    }
+
+    /// <summary>Time passed.</summary>
+    public void Tick()
+    {
+        foreach (ProxyLink link in _links)
+        {
+            if (!link.Tick(options.Raft.ProxyResponseTimeout))
+                Forget(link);
+        }
+    }
+
+    public void Dispose()
+    {
+        foreach (ProxyLink link in _links)
+            link.Close();
+    }
+
+    /// <summary>
+    /// Never: what is refused is asked elsewhere. But the next requests need not go the same way.
+    /// </summary>
+    bool IProxyLinkOwner.HasLostOffice(ProxyLink link, ReadOnlySpan<byte> refusal)
+    {
+        // A leader that is about to hand over still knows best who leads.
+        if (!SlotRefusal.IsOne(refusal) || refusal.StartsWith("-TRYAGAIN"u8))
+            return false;
+
+        string? address = SlotRefusal.AddressIn(refusal);
+        if (address is null)
+            Skip(link);
+        else if (shards.Table?.GroupAt(link.Leader.Address) is { } group && shards.Table.GroupAt(address) == group)
+            _ = LinkTo(group, address);
+
+        return false;
+    }
+
+    void IProxyLinkOwner.Ended(ProxyLink link)
+    {
+        Skip(link);
+        Forget(link);
+    }
+
+    private void Skip(ProxyLink link)
+    {
+        lock (_lock)
+        {
+            foreach (GroupRoute route in _routes.Values)
+                route.Skip(link);
+        }
+    }
+
+    private void Forget(ProxyLink link)
+    {
+        lock (_lock)
+            _links = [.. _links.Where(one => one != link)];
+    }
+
+    private GroupRoute RouteTo(string groupId)
+    {
+        if (!_routes.TryGetValue(groupId, out GroupRoute? route))
+            _routes.Add(groupId, route = new GroupRoute(address => Open(groupId, address), options.Raft));
+
+        return route;
+    }
+
+    private ProxyLink Open(string groupId, string address)
+    {
+        Raft.Core.Member leader = new(Stranger, IsVoter: true, address);
+        ProxyLink link = new(leader,
+            dialer.DialAsync(() => identity() with { ClusterId = groupId, NodeId = Stranger }, leader), application,
+            counters, this, logger);
+        _links = [.. _links, link];
+        return link;
+    }
+}

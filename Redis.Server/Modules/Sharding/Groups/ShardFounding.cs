@@ -1,0 +1,38 @@
+using Raft.Storage;
+
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>
+/// Gives a new cluster the slots of raft.slot-config, by an entry: later only the log counts, whatever the option says
+/// on some node. One that begins with the data of a group goes on in its place: it knows the others, which tell it what
+/// has changed since.
+/// </summary>
+internal static class ShardFounding
+{
+    /// <exception cref="StorageException">The entry could not be made.</exception>
+    public static async Task RunAsync(
+        NodeIdentity self, ShardProposals proposals, ShardState state, RaftSection options)
+    {
+        ShardWriter entry;
+        if (state.Table is { } known)
+        {
+            if (known.Own.Id == self.ClusterId)
+                return;
+
+            entry = new ShardWriter(ShardAction.Succeed).Text(known.Own.Id).Text(self.ClusterId);
+        }
+        else
+        {
+            _ = SlotRanges.TryParse(options.SlotConfig, out List<(int First, int Last)> slots);
+            ShardTable wanted = ShardTable.Of(self.ClusterId,
+                [.. slots.Select(range => new SlotRange(range.First, range.Last, SlotRole.Stable, 0))]);
+            if (wanted.IsTrivial)
+                return;
+
+            entry = new ShardWriter(ShardAction.Found).Text(self.ClusterId).Ranges(wanted.Own.Ranges);
+        }
+
+        if (await proposals.RunAsync(entry).ConfigureAwait(false) is { } failure)
+            throw new StorageException($"The cluster could not be given its slots: {failure}");
+    }
+}

@@ -1,0 +1,35 @@
+using System.Text;
+using Raft.Storage;
+
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>
+/// What a follower answers: MOVED with the slot of the request's first key and who has it, so that a client corrects
+/// the right line of its map. Without a key it is slot 0. Under the consensus lock.
+/// </summary>
+internal sealed class SlotRedirection(ShardState state, CommandTable table)
+{
+    private const string Moved = "-MOVED 0 ";
+
+    private readonly PayloadCommands _commands = new(table);
+
+    /// <summary>Whether there are other groups, which may have to be asked.</summary>
+    public bool HasGroups => state.Table is not null;
+
+    public byte[] Correct(byte[] refusal, StagedRequest request)
+    {
+        if (request.Kind is not (RequestKind.Read or RequestKind.Write) || !refusal.AsSpan().StartsWith("-MOVED 0 "u8))
+            return refusal;
+
+        ReadOnlySpan<byte> payload = request.Bytes.Span;
+        bool isAsking = state.Table is not null && new Envelope(payload).IsAsking;
+        if (_commands.FirstSlot(payload) is not { } slot)
+            return refusal;
+
+        string leader = Encoding.ASCII.GetString(refusal)[Moved.Length..^2];
+        bool isHere = isAsking || state.Table?.PlaceOf(slot) is null or SlotPlace.Here or SlotPlace.Leaving;
+        string address = isHere || state.Table!.Serving(slot)?.Address is not { } other ? leader
+            : HostPort.Plain(other);
+        return Encoding.ASCII.GetBytes($"-{(isAsking ? "ASK" : "MOVED")} {slot} {address}\r\n");
+    }
+}

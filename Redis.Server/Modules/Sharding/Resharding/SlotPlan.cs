@@ -1,0 +1,194 @@
+using System.Globalization;
+
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>Slots that go from one group to another together. Groups are numbers.</summary>
+/// <param name="From">Who has them; <see cref="SlotPlan.Nobody"/>: they are new, and have no keys.</param>
+/// <param name="To">Who gets them.</param>
+/// <param name="Slots">In order.</param>
+internal sealed record SlotBatch(int From, int To, IReadOnlyList<int> Slots)
+{
+    /// <summary>The way back.</summary>
+    public SlotBatch Back => new(To, From, Slots);
+}
+
+/// <summary>Which group has each slot, and to which one it is moving.</summary>
+internal sealed class SlotPlan
+{
+    public const int Nobody = -1;
+
+    // How many slots move at a time: requests for them take two steps meanwhile.
+    private const int BatchSlots = 512;
+
+    private readonly int _groups;
+    private readonly int[] _owners = new int[KeySlot.Count];
+    private readonly int[] _targets = new int[KeySlot.Count];
+
+    /// <summary>Combines what the groups say of themselves; they may be in the middle of a move.</summary>
+    /// <exception cref="FormatException">Two groups serve the same slot.</exception>
+    public SlotPlan(IReadOnlyList<ShardGroup> groups)
+    {
+        _groups = groups.Count;
+        int[] importing = new int[KeySlot.Count];
+        int[] migrating = new int[KeySlot.Count];
+        foreach (int[] owners in new[] { _owners, _targets, importing, migrating })
+            Array.Fill(owners, Nobody);
+
+        for (int group = 0; group < groups.Count; group++)
+        {
+            foreach (SlotRange range in groups[group].Ranges)
+            {
+                for (int slot = range.First; slot <= range.Last; slot++)
+                {
+                    if (range.Role == SlotRole.Stable && _owners[slot] != Nobody)
+                    {
+                        throw new FormatException($"groups {groups[_owners[slot]].Id} and {groups[group].Id} both serve slot {slot}: "
+                            + "a new group begins with raft.slot-config \"\"");
+                    }
+
+                    int[] owners = range.Role switch
+                    {
+                        SlotRole.Stable => _owners,
+                        SlotRole.Importing => importing,
+                        _ => migrating
+                    };
+                    // was turning back
+                    migrating[slot] = range.Role == SlotRole.Importing && importing[slot] != Nobody
+                        ? importing[slot] : migrating[slot];
+                    owners[slot] = group;
+                }
+            }
+        }
+
+        for (int slot = 0; slot < KeySlot.Count; slot++)
+        {
+            bool isEnding = _owners[slot] != Nobody && migrating[slot] != Nobody; // all its keys have moved
+            _targets[slot] = isEnding ? Nobody : importing[slot];
+            _owners[slot] = _owners[slot] != Nobody ? _owners[slot] : migrating[slot];
+            if (_owners[slot] == Nobody)
+                (_owners[slot], _targets[slot]) = (importing[slot], Nobody);
+        }
+    }
+
+    /// <summary>Moves that have begun and not ended.</summary>
+    public IReadOnlyList<SlotBatch> Unfinished =>
+        Batches(Enumerable.Range(0, KeySlot.Count).Where(slot => _targets[slot] != Nobody)
+            .Select(slot => (slot, _owners[slot], _targets[slot])), haveBegun: true);
+
+    /// <summary>Slots of a group, including those that are moving away.</summary>
+    public int CountOf(int group) => _owners.Count(owner => owner == group);
+
+    /// <summary>The same, each of them.</summary>
+    public IEnumerable<int> SlotsOf(int group) =>
+        Enumerable.Range(0, KeySlot.Count).Where(slot => _owners[slot] == group);
+
+    /// <summary>Slots that are on their way to a group.</summary>
+    public IEnumerable<int> ArrivingAt(int group) =>
+        Enumerable.Range(0, KeySlot.Count).Where(slot => _targets[slot] == group);
+
+    /// <summary>Moves that give slots to a group.</summary>
+    public IReadOnlyList<SlotBatch> Give(IEnumerable<int> slots, int group) =>
+        Batches(slots.Where(slot => _owners[slot] != group).Select(slot => (slot, _owners[slot], group)));
+
+    /// <summary>
+    /// The fewest moves after which all groups have as many slots as their weights say, and every slot has a group.
+    /// </summary>
+    public IReadOnlyList<SlotBatch> Spread(IReadOnlyList<double> weights)
+    {
+        double[] exact = [.. weights.Select(weight => KeySlot.Count * weight / weights.Sum())];
+        int[] shares = [.. exact.Select(share => (int)share)];
+
+        // The slots that are left after rounding go to the groups that have most already, so that fewer move.
+        foreach (int group in Enumerable.Range(0, _groups).Where(group => exact[group] > shares[group])
+            .OrderByDescending(group => CountOf(group) - shares[group]).Take(KeySlot.Count - shares.Sum()).ToArray())
+        {
+            shares[group]++;
+        }
+
+        int[] counts = [.. Enumerable.Range(0, _groups).Select(CountOf)];
+        int[] surplus = [.. counts.Zip(shares, (count, share) => count - share)];
+        List<(int Slot, int From)> free = [];
+        for (int slot = KeySlot.Count - 1; slot >= 0; slot--)
+        {
+            int owner = _owners[slot];
+            if (owner == Nobody || surplus[owner]-- > 0)
+                free.Add((slot, owner));
+        }
+
+        free.Reverse();
+        List<(int, int, int)> moves = [];
+        for (int group = 0; group < _groups; group++)
+        {
+            int missing = Math.Max(0, shares[group] - counts[group]);
+            moves.AddRange(free.Take(missing).Select(one => (one.Slot, one.From, group)));
+            free.RemoveRange(0, missing);
+        }
+
+        return Batches(moves);
+    }
+
+    /// <summary>The slots are on their way.</summary>
+    public void Begin(SlotBatch batch) => Set(batch, batch.From, batch.To);
+
+    /// <summary>The slots have arrived.</summary>
+    public void End(SlotBatch batch) => Set(batch, batch.To, Nobody);
+
+    /// <summary>What a group has, as RAFT.SHARDGROUP REPLACE takes it.</summary>
+    /// <param name="group">Its number.</param>
+    /// <param name="session">That of the moves under way.</param>
+    public IReadOnlyList<SlotRange> RangesOf(int group, long session)
+    {
+        List<SlotRange> ranges = [];
+        for (int slot = 0; slot < KeySlot.Count; slot++)
+        {
+            SlotRole role = _targets[slot] == group ? SlotRole.Importing
+                : _owners[slot] != group ? default
+                : _targets[slot] == Nobody ? SlotRole.Stable
+                : SlotRole.Migrating;
+            if (role != default)
+                SlotRange.Add(ranges, slot, role, role == SlotRole.Stable ? 0 : session);
+        }
+
+        return ranges;
+    }
+
+    /// <summary>All groups, as RAFT.SHARDGROUP REPLACE takes them.</summary>
+    /// <param name="groups">Their ids and nodes.</param>
+    /// <param name="session">That of the moves under way.</param>
+    public IReadOnlyList<string> Words(IReadOnlyList<ShardGroup> groups, long session)
+    {
+        List<string> words = [Text(groups.Count)];
+        foreach ((int number, ShardGroup group) in groups.Index())
+        {
+            IReadOnlyList<SlotRange> ranges = RangesOf(number, session);
+            words.AddRange([group.Id, Text(ranges.Count), Text(group.Nodes.Count)]);
+            foreach (SlotRange range in ranges)
+                words.AddRange([Text(range.First), Text(range.Last), Text((int)range.Role), Text(range.Session)]);
+
+            words.AddRange(group.Nodes.SelectMany(node => new[] { node.Id, node.Address }));
+        }
+
+        return words;
+
+        static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
+    }
+
+    /// <summary>
+    /// A group without slots begins with one: clients know nodes by their slots, and some could not follow ASK to it.
+    /// </summary>
+    private IReadOnlyList<SlotBatch> Batches(IEnumerable<(int Slot, int From, int To)> moves, bool haveBegun = false) =>
+    [
+        .. from move in moves
+           group move.Slot by (move.From, move.To) into way
+           let alone = !haveBegun && CountOf(way.Key.To) == 0 ? 1 : 0
+           let slots = way.Order().ToArray()
+           from batch in slots.Take(alone).Chunk(1).Concat(slots.Skip(alone).Chunk(BatchSlots))
+           select new SlotBatch(way.Key.From, way.Key.To, batch),
+    ];
+
+    private void Set(SlotBatch batch, int owner, int target)
+    {
+        foreach (int slot in batch.Slots)
+            (_owners[slot], _targets[slot]) = (owner, target);
+    }
+}

@@ -1,0 +1,58 @@
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>
+/// Runs commands that make and change one key, as another group had them: the key comes in pieces. Application's turn
+/// only.
+/// </summary>
+internal sealed class KeyCommands(CommandContext context)
+{
+    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    private readonly List<KeyPosition> _found = [];
+
+    /// <summary>What the command that runs replies, to nobody.</summary>
+    private RespWriter Reply { get; } = new();
+
+    /// <summary>Runs them in order; false at one that fails, or is about anything else.</summary>
+    public bool TryRun(ReadOnlySpan<byte> key, ReadOnlySpan<byte> commands)
+    {
+        RespWriter outer = context.Reply;
+        context.Reply = Reply;
+        context.IsInTransaction = true; // nothing waits
+        try
+        {
+            while (!commands.IsEmpty)
+            {
+                if (_parser.Parse(commands, out int length) != ParseStatus.Complete)
+                    return false;
+
+                CommandArgs args = _parser.Args(commands[..length]);
+                if (context.Table.Named(args) is not { Handler: not null, IsWrite: true } command
+                    || !command.Accepts(args.Count) || !IsAbout(key, command, args))
+                {
+                    return false;
+                }
+
+                Reply.Clear();
+                context.Run(command, args);
+                if (Reply.ErrorCount > 0)
+                    return false;
+
+                commands = commands[length..];
+            }
+
+            return true;
+        }
+        finally
+        {
+            Reply.Clear();
+            context.IsInTransaction = false;
+            context.Reply = outer;
+        }
+    }
+
+    private bool IsAbout(ReadOnlySpan<byte> key, Command command, CommandArgs args)
+    {
+        _found.Clear();
+        return KeyFinder.TryFind(command, args, _found) && _found.Count == 1 && args[_found[0].Position].SequenceEqual(key);
+    }
+}

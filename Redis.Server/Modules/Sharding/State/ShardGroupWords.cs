@@ -1,0 +1,71 @@
+using System.Globalization;
+using Raft.Storage;
+
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>
+/// Groups as RAFT.SHARDGROUP takes them: id, number of ranges, number of nodes, then for each range first slot, last
+/// slot, role and session, and for each node its id and address.
+/// </summary>
+/// <param name="words">The request's words.</param>
+/// <param name="position">Where the next group begins.</param>
+/// <param name="numberedFrom">The word that errors count from.</param>
+internal sealed class ShardGroupWords(IReadOnlyList<string> words, int position, int numberedFrom)
+{
+    private const string TooFew = "ERR wrong number of arguments for 'raft.shardgroup' command";
+    private const int RangeLength = 4;
+    private const int NodeLength = 2;
+
+    public bool IsAtEnd => position == words.Count;
+
+    /// <summary>The next group; null with the error reply when there is none.</summary>
+    public ShardGroup? Read(out string error)
+    {
+        (string id, int ranges, int nodes) = ("", 0, 0);
+        error = words.Count - position < 3 ? TooFew
+            : (id = words[position]).Length != ShardGroup.IdLength
+                ? $"ERR shard group id must be 32 characters ({Name(position)})"
+            : !Words.IsOne(id) ? $"ERR shard group id must have no spaces or control characters ({Name(position)})"
+            : !IsCount(words[position + 1], out ranges) ? $"ERR failed to parse number of slots ({Name(position + 1)})"
+            : !IsCount(words[position + 2], out nodes) ? $"ERR failed to parse number of nodes ({Name(position + 2)})"
+            : ((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3 ? TooFew
+            : "";
+        position += 3;
+        List<SlotRange> slots = [];
+        for (; ranges > 0 && error.Length == 0; ranges--, position += RangeLength)
+        {
+            error = TryRange(out SlotRange range)
+                ? "" : $"ERR failed to parse slot range ({Name(position)}:{Name(position + RangeLength - 1)})";
+            slots.Add(range);
+        }
+
+        List<ShardNode> members = [];
+        for (; nodes > 0 && error.Length == 0; nodes--, position += NodeLength)
+        {
+            error = words[position].Length != ShardGroup.NodeIdLength
+                ? $"ERR node id must be 40 characters ({Name(position)})"
+                : !Words.IsOne(words[position])
+                    ? $"ERR node id must have no spaces or control characters ({Name(position)})"
+                : !HostPort.TryParse(words[position + 1], out _, out _)
+                    ? $"ERR failed to parse node address ({Name(position + 1)})"
+                : "";
+            members.Add(new ShardNode(words[position], words[position + 1]));
+        }
+
+        return error.Length == 0 ? new ShardGroup(id, slots, members) : null;
+    }
+
+    private bool TryRange(out SlotRange range)
+    {
+        bool isRange = IsCount(words[position], out int first) & IsCount(words[position + 1], out int last)
+            & IsCount(words[position + 2], out int role) &
+            long.TryParse(words[position + 3], NumberStyles.None, CultureInfo.InvariantCulture, out long session);
+        range = new SlotRange(first, last, (SlotRole)(role <= (int)SlotRole.Migrating ? role : 0), session);
+        return isRange && range.IsValid;
+    }
+
+    private string Name(int word) => $"argv[{word - numberedFrom}]";
+
+    private static bool IsCount(string text, out int count) =>
+        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out count);
+}

@@ -1,0 +1,206 @@
+using System.Text;
+using Raft.Storage;
+
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>
+/// Decides whether a request runs in this group, when its turn has come: then all replicas decide alike, and nothing is
+/// written into a slot that has left. There is one only while there are several groups.
+/// </summary>
+internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlotRules
+{
+    private const string TryAgain = "TRYAGAIN";
+    private const int None = -1;
+
+    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    private readonly List<KeyPosition> _found = [];
+    private readonly List<byte[]> _declared = [];
+    private int _slot;
+    private int _present;
+    private int _absent;
+    private bool _isCrossing;
+    private bool _isAsking;
+    private bool _writes;
+    private bool _changesLocked;
+
+    /// <summary>Why the last request was refused, as an error reply; empty: it was not.</summary>
+    public byte[] LastRefusal { get; private set; } = [];
+
+    private ShardTable Table => state.Table!;
+
+    /// <summary>Another request is about to run.</summary>
+    public void Forget()
+    {
+        LastRefusal = [];
+        state.Common.Awaited = 0;
+    }
+
+    /// <summary>Whether a command runs here; if not, the reply says why.</summary>
+    public bool Admits(Command command, CommandArgs args)
+    {
+        // Nearly every request is about one key of a slot that is here.
+        if (command.OnlyKeyAt > 0 && !state.IsReturning && Table.PlaceOf(KeySlot.Of(args[command.OnlyKeyAt])) == SlotPlace.Here)
+        {
+            context.Keyspace.Slots?.Step();
+            return true;
+        }
+
+        Begin(context.IsAsking);
+        Add(command, args);
+        return IsAdmitted();
+    }
+
+    /// <summary>The same of the commands of a transaction, all or none of which run.</summary>
+    /// <param name="frames">Their requests, one after the other.</param>
+    public bool AdmitsAll(ReadOnlySpan<byte> frames)
+    {
+        Begin(context.IsAsking);
+        while (!frames.IsEmpty && _parser.Parse(frames, out int length) == ParseStatus.Complete)
+        {
+            CommandArgs args = _parser.Args(frames[..length]);
+            if (context.Table.Named(args) is { } command && command.Accepts(args.Count)
+                && (command.Handler is not null || command.Has(CommandTraits.EndsTransaction)))
+            {
+                Add(command, args);
+            }
+
+            frames = frames[length..];
+        }
+
+        return IsAdmitted();
+    }
+
+    /// <summary>Why a command that waits for a key cannot get it here any more; null: it can.</summary>
+    public string? RefusalOf(BlockedClient client)
+    {
+        if (client.Database > 0)
+            return Encoding.ASCII.GetString(Errors.NoSelectInCluster);
+
+        _parser.Parse(client.Frame, out _);
+        CommandArgs args = _parser.Args(client.Frame);
+        Begin(isAsking: true); // where it was let in once, what it waits for can still come
+        Add(context.Table.Named(args)!, args);
+        return Refusal();
+    }
+
+    /// <summary>
+    /// Why the running script may not call a command: keys that it did not declare may be in other groups. Null: it
+    /// may.
+    /// </summary>
+    public string? RefusalInScript(Command command, CommandArgs args)
+    {
+        _found.Clear();
+        if (!KeyFinder.TryFind(command, args, _found, context.Version))
+            return null;
+
+        foreach (KeyPosition position in _found)
+        {
+            ReadOnlySpan<byte> key = args[position.Position];
+            bool isHere = Table.PlaceOf(KeySlot.Of(key)) switch
+            {
+                SlotPlace.Here => true,
+                SlotPlace.Arriving => _isAsking,
+                SlotPlace.Leaving => IsDeclared(key)
+                    || (IsPresent(key) && !(command.MayWrite && state.Moving.IsLocked(key))),
+                _ => false,
+            };
+            if (!isHere)
+                return "ERR Script attempted to access a non local key in a cluster node";
+        }
+
+        return null;
+    }
+
+    private void Begin(bool isAsking)
+    {
+        (_slot, _present, _absent) = (None, 0, 0);
+        (_isCrossing, _isAsking, _writes, _changesLocked) = (false, isAsking, false, false);
+        _declared.Clear();
+    }
+
+    private void Add(Command command, CommandArgs args)
+    {
+        _isAsking |= command.Has(CommandFlags.Asking);
+        _writes |= command.IsWrite;
+        _found.Clear();
+        if (!KeyFinder.TryFind(command, args, _found, context.Version))
+            return; // the command itself says what is wrong
+
+        foreach (KeyPosition position in _found)
+        {
+            ReadOnlySpan<byte> key = args[position.Position];
+            int slot = KeySlot.Of(key);
+            _isCrossing |= _slot != None && _slot != slot;
+            _slot = slot;
+            if (Table.PlaceOf(slot) != SlotPlace.Leaving)
+                continue;
+
+            bool isPresent = (position.Flags & KeyFlags.NotKey) != 0 || IsPresent(key);
+            _present += isPresent ? 1 : 0;
+            _absent += isPresent ? 0 : 1;
+            _changesLocked |= (command.IsWrite || command.MayWrite) && state.Moving.IsLocked(key);
+            if (command.Has(CommandFlags.NoMandatoryKeys))
+                _declared.Add(key.ToArray()); // a script: it may delete a key, and make it anew
+        }
+    }
+
+    private bool IsAdmitted()
+    {
+        context.Keyspace.Slots?.Step();
+        if (Refusal() is not { } refusal)
+            return true;
+
+        context.Reply.Error(refusal);
+        LastRefusal = Encoding.ASCII.GetBytes($"-{refusal}\r\n");
+        return false;
+    }
+
+    private string? Refusal()
+    {
+        if (_isCrossing)
+            return "CROSSSLOT Keys in request don't hash to the same slot";
+
+        if (_slot == None)
+        {
+            // FLUSHALL would miss keys that are on their way
+            return _writes && state.Moving.Locked > 0 ? TryAgain : null;
+        }
+
+        if (state.IsReturning)
+            return ShardState.Returning;
+
+        return Table.PlaceOf(_slot) switch
+        {
+            SlotPlace.Here => null,
+            SlotPlace.Arriving when _isAsking => null,
+            SlotPlace.Leaving => RefusalOfLeaving(),
+            _ => Table.Serving(_slot) is { Address: { } address }
+                ? $"MOVED {_slot} {Plain(address)}" : "CLUSTERDOWN Hash slot is not served",
+        };
+    }
+
+    private string? RefusalOfLeaving()
+    {
+        if (_changesLocked || (_present > 0 && _absent > 0))
+            return TryAgain;
+
+        return _absent == 0 ? null
+            : Table.Owner(_slot, SlotRole.Importing) is { Address: { } address } ? $"ASK {_slot} {Plain(address)}"
+            : "ERR no importing shard group to ask";
+    }
+
+    private static string Plain(string address) => HostPort.Plain(address);
+
+    private bool IsPresent(ReadOnlySpan<byte> key) => !context.Keyspace.Peek(key).IsNone || state.Moving.Includes(key);
+
+    private bool IsDeclared(ReadOnlySpan<byte> key)
+    {
+        foreach (byte[] declared in _declared)
+        {
+            if (key.SequenceEqual(declared))
+                return true;
+        }
+
+        return false;
+    }
+}

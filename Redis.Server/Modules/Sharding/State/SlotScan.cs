@@ -1,0 +1,83 @@
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>
+/// One page of the keys of some slots. A key that is there all the time is found by whoever goes on until the cursor is
+/// 0. With the index of slots a cursor is a slot + 1 and, in its lower half, how many of the slot's keys are left;
+/// without it, a smaller one of SCAN.
+/// </summary>
+internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<(int First, int Last)> ranges, int size)
+{
+    private const int SlotShift = 32;
+
+    // Keys that a call may add to the index when that is new: some ten milliseconds. The page is empty then.
+    private const int IndexingStep = 100_000;
+
+    private readonly List<byte[]> _found = [];
+
+    public IReadOnlyList<byte[]> Found => _found;
+
+    /// <summary>Fills <see cref="Found"/> and answers the next cursor.</summary>
+    public long Next(long cursor)
+    {
+        if (cursor == 0)
+        {
+            // Deleted here, but perhaps not where they were sent: they are moved once more.
+            _found.AddRange(state.Moving.Names.Where(key => Includes(KeySlot.Of(key)) && keyspace.Peek(key).IsNone));
+        }
+
+        if (keyspace.Slots is not { } index || cursor is > 0 and < 1L << SlotShift)
+            return NextOfAll((ulong)cursor);
+
+        index.Step(IndexingStep);
+        return index.IsComplete ? NextOfSlots(index, cursor) : CursorOf(0, int.MaxValue);
+    }
+
+    private static long CursorOf(int slot, int left) => ((long)(slot + 1) << SlotShift) | (uint)left;
+
+    private long NextOfSlots(SlotIndex index, long cursor)
+    {
+        int first = Math.Max(0, (int)(cursor >> SlotShift) - 1);
+        int examined = 0;
+        for (int slot = first; slot < KeySlot.Count; slot++)
+        {
+            if (index.CountOf(slot) == 0 || !Includes(slot))
+                continue;
+
+            int left = slot == first && cursor != 0 ? Math.Min((int)cursor, index.CountOf(slot)) : index.CountOf(slot);
+            foreach (int entry in index.From(slot, left))
+            {
+                if (examined++ == size)
+                    return CursorOf(slot, left);
+
+                left--;
+                Add(entry);
+            }
+        }
+
+        return 0;
+    }
+
+    private long NextOfAll(ulong cursor)
+    {
+        List<int> entries = [];
+        do
+        {
+            cursor = keyspace.Scan(cursor, entries);
+        }
+        while (cursor != 0 && entries.Count < size);
+        entries.ForEach(entry =>
+        {
+            if (Includes(KeySlot.Of(keyspace.KeyAt(entry))))
+                Add(entry);
+        });
+        return (long)cursor;
+    }
+
+    private void Add(int entry)
+    {
+        if (!keyspace.IsDueAt(entry))
+            _found.Add(keyspace.KeyAt(entry).ToArray());
+    }
+
+    private bool Includes(int slot) => ranges.Exists(range => slot >= range.First && slot <= range.Last);
+}

@@ -1,0 +1,199 @@
+using System.Net.Sockets;
+using System.Runtime.InteropServices;
+using System.Text;
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+
+namespace Redis.Server;
+
+/// <summary>The life of the process around one node: log, pid file, signals, and the exit code.</summary>
+internal sealed class NodeProcess(
+    ServerOptions options, Func<ServerOptions, ILoggerFactory, LogSink, INode> create, EarlyStop earlyStop)
+{
+    /// <summary>
+    /// Set in the environment of a node that is to stop when its standard input ends (local-cluster's children).
+    /// </summary>
+    public const string StopWithParent = "REDIS_RAFT_STOP_WITH_PARENT";
+
+    private readonly TaskCompletionSource<string> _stopRequested =
+        new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    private string? _pidFile;
+
+    /// <summary>Runs the node until it is told to stop or ends by itself. Answers the exit code.</summary>
+    public async Task<int> RunAsync()
+    {
+        using Stream? starter = Daemon.Detach();
+        LogSink sink;
+        try
+        {
+            sink = new LogSink(options, starter);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            string reason = $"Can't open the log file: {e.Message}\n";
+            await Console.Error.WriteAsync(reason).ConfigureAwait(false);
+            starter?.Write(Encoding.UTF8.GetBytes(reason));
+            return ExitCode.BadOptions;
+        }
+        using (sink)
+        using (ILoggerFactory loggers = RedisLogProvider.CreateFactory(options, sink))
+            return await RunAsync(sink, loggers).ConfigureAwait(false);
+    }
+
+    private async Task<int> RunAsync(LogSink sink, ILoggerFactory loggers)
+    {
+        ILogger logger = loggers.CreateLogger<NodeProcess>();
+        AnnounceStart(logger);
+        using PosixSignalRegistration terminate = StopOn(PosixSignal.SIGTERM, sink, logger);
+        using PosixSignalRegistration interrupt = StopOn(PosixSignal.SIGINT, sink, logger);
+        using PosixSignalRegistration hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP,
+            context => context.Cancel = true);
+        earlyStop.Dispose();
+        if (Environment.GetEnvironmentVariable(StopWithParent) is { Length: > 0 })
+            WatchStandardInput();
+        try
+        {
+            await using INode node = create(options, loggers, sink);
+            WrittenText.Report(options.NotUtf8, logger);
+            await node.StartAsync().ConfigureAwait(false);
+            WritePidFile(logger); // by now no other process uses the directory
+            sink.LeaveStarter();
+            using IdleCompaction compaction = new(new RuntimeHeap(), () => options.Raft.ElectionTimeout / 4);
+            compaction.Start();
+            Task end = Task.WhenAny(node.Ended, _stopRequested.Task);
+            if (await Task.WhenAny(node.Loaded, end).ConfigureAwait(false) == node.Loaded)
+                ServiceNotification.Ready();
+            await end.ConfigureAwait(false);
+            ServiceNotification.Stopping();
+            if (node.Ended.IsCompleted)
+            {
+                await node.Ended.ConfigureAwait(false);
+            }
+            else
+            {
+                logger.LogWarning("Received {Reason}, shutting down...",
+                    await _stopRequested.Task.ConfigureAwait(false));
+            }
+
+            await node.StopAsync().ConfigureAwait(false);
+            logger.LogWarning("Redis on Raft is now ready to exit, bye bye...");
+            return ExitCode.Success;
+        }
+        catch (Exception e) when (CodeOf(e) is { } code)
+        {
+            logger.LogError("{Reason}", e.Message);
+            return code;
+        }
+        catch (Exception e)
+        {
+            logger.LogCritical(e, "The server stops because of a bug. Please report the following");
+            return ExitCode.Unexpected;
+        }
+        finally
+        {
+            DeletePidFile(logger);
+        }
+    }
+
+    private static int? CodeOf(Exception e) => e switch
+    {
+        DataDirectoryLockedException => ExitCode.DirectoryLocked,
+        LogDamagedException or SnapshotDamagedException or SnapshotRefusedException or ForeignFileException =>
+            ExitCode.DataDamaged,
+        StorageException or IOException or UnauthorizedAccessException => ExitCode.DirectoryUnusable,
+        SocketException => ExitCode.CannotListen,
+        ConfigurationException => ExitCode.BadOptions,
+        NodeFaultException { IsOutOfMemory: true } => ExitCode.OutOfMemory,
+        _ => null,
+    };
+
+    private PosixSignalRegistration StopOn(PosixSignal signal, LogSink sink, ILogger logger) =>
+        PosixSignalRegistration.Create(signal, context =>
+        {
+            context.Cancel = true; // the process ends by itself once the node has stopped
+            if (_stopRequested.TrySetResult(signal.ToString()))
+                return;
+            logger.LogWarning("Received {Signal} again, exiting now", signal);
+            DeletePidFile(logger);
+            sink.Dispose();
+            Environment.Exit(ExitCode.Success); // nothing that was acknowledged waits for a disk
+        });
+
+    private void WatchStandardInput() => new Thread(() =>
+    {
+        using Stream input = Console.OpenStandardInput();
+        while (input.ReadByte() >= 0)
+        {
+        }
+        _stopRequested.TrySetResult("the end of the parent process");
+    })
+    { IsBackground = true, Name = "parent watch" }.Start();
+
+    /// <summary>Like redis-server, the node goes on without the file if it cannot be written.</summary>
+    private void WritePidFile(ILogger logger)
+    {
+        string file = options.PidFile.Length == 0 && Daemon.IsThis ? Daemon.DefaultPidFile : options.PidFile;
+        if (file.Length == 0)
+            return;
+        try
+        {
+            file = options.PathOf(file);
+            File.WriteAllText(file, $"{Environment.ProcessId}\n");
+            _pidFile = file;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            logger.LogWarning("The pidfile could not be written: {Reason}", e.Message);
+        }
+    }
+
+    private void DeletePidFile(ILogger logger)
+    {
+        if (Interlocked.Exchange(ref _pidFile, null) is not { } file)
+            return;
+        try
+        {
+            File.Delete(file);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            logger.LogWarning("The pidfile could not be removed: {Reason}", e.Message);
+        }
+    }
+
+    private void AnnounceMemory(ILogger logger)
+    {
+        long most = options.HeapLimit / 4 * 3;
+        logger.LogInformation("The memory of this process is limited: {Limit} MB of heap, {MaxMemory} MB of data (maxmemory)",
+            options.HeapLimit >> 20, options.Data.MaxMemory >> 20);
+        if (options.Data.MaxMemory == 0 || options.Data.MaxMemory > most)
+        {
+            logger.LogWarning("The process ends when its data outgrows its memory: set maxmemory to {Most} MB or less",
+                most >> 20);
+        }
+    }
+
+    private void AnnounceStart(ILogger logger)
+    {
+        logger.LogInformation(
+            "Redis on Raft {Version} is starting, pid={Pid}, port={Port}, data directory {Directory}",
+            ServerVersion.Text, Environment.ProcessId, options.Port, options.Directory);
+        foreach (string module in options.LoadedModules)
+        {
+            if (LoadedModule.IsRedisRaft(module))
+                logger.LogInformation("loadmodule {Module} has no effect: consensus is built in", module);
+            else
+                logger.LogWarning("loadmodule {Module} has no effect: this server has no modules", module);
+        }
+
+        foreach (string name in options.UnknownModuleArguments)
+            logger.LogWarning("The argument {Name} of loadmodule is no option and has no effect", name);
+        if (options.HeapLimit > 0)
+            AnnounceMemory(logger);
+        if (!options.Raft.LogFsync)
+            logger.LogWarning("raft.log-fsync is no: a power failure may lose writes that were acknowledged");
+        if (options.Raft.QuorumReads == QuorumReads.No)
+            logger.LogWarning("raft.quorum-reads is no: reads may be stale");
+    }
+}

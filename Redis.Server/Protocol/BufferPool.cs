@@ -1,0 +1,24 @@
+using System.Buffers;
+
+namespace Redis.Server.Protocol;
+
+/// <summary>
+/// Buffers for temporary use. Large ones are allocated and left to the garbage collector: the shared pool would round
+/// them up to a power of two and keep them for minutes.
+/// </summary>
+internal static class BufferPool
+{
+    // Must equal the limit of the send queues of Raft.Storage, which take over reply buffers and return them.
+    private const int LargestPooled = 4 * 1024 * 1024;
+
+    /// <summary>Returns an uninitialized buffer of at least the given length.</summary>
+    public static byte[] Rent(int length) =>
+        length <= LargestPooled ? ArrayPool<byte>.Shared.Rent(length) : GC.AllocateUninitializedArray<byte>(length);
+
+    /// <summary>Returns a buffer to the pool. The caller must not use it afterwards.</summary>
+    public static void Return(byte[] buffer)
+    {
+        if (buffer.Length <= LargestPooled)
+            ArrayPool<byte>.Shared.Return(buffer);
+    }
+}

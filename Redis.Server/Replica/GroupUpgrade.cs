@@ -1,0 +1,52 @@
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server;
+
+/// <summary>
+/// On the leader: raises the group's version by a log entry, once all members have said that they understand the new
+/// one.
+/// </summary>
+internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, PeerMesh mesh)
+{
+    private int _proposed;
+
+    /// <summary>
+    /// What all members understand, on the leader from its proposal on: what follows it in the log comes after it
+    /// everywhere.
+    /// </summary>
+    public int Version => Math.Max(context.Version, Volatile.Read(ref _proposed));
+
+    /// <summary>
+    /// The version as of the last applied entry. An entry of a kind that older members cannot skip needs this one: it may
+    /// be proposed again to another leader, whose log lacks the rise.
+    /// </summary>
+    public int AppliedVersion => context.Version;
+
+    /// <summary>Whether a member has said that it does not understand the newest version. Any thread.</summary>
+    public bool IsHeldBack =>
+        Version < GroupVersion.Newest
+            && mesh.Links.Any(static link => link.Version is >= GroupVersion.Oldest and < GroupVersion.Newest);
+
+    /// <summary>Proposes the rise where one is due. Any thread.</summary>
+    public void Offer()
+    {
+        if (context.Version >= GroupVersion.Newest || consensus.State.Role != Raft.Core.RaftRole.Leader)
+            return;
+
+        // A member that was never reached counts as version 0.
+        int common = mesh.Links.Aggregate(GroupVersion.Newest, (least, link) => Math.Min(least, link.Version));
+        int before = Volatile.Read(ref _proposed);
+        if (common > Version && Interlocked.CompareExchange(ref _proposed, common, before) == before
+            && !consensus.ProposePayload([EntryPayload.Version, (byte)common], Settle))
+        {
+            Volatile.Write(ref _proposed, 0);
+        }
+    }
+
+    private void Settle(ProposalFate fate)
+    {
+        if (fate != ProposalFate.Committed)
+            Volatile.Write(ref _proposed, 0);
+    }
+}

@@ -1,0 +1,421 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Modules.RedisReplication;
+using Redis.Server.Modules.Sharding;
+
+namespace Redis.Server;
+
+/// <summary>
+/// One node's share of the replicated state machine, from its data directory to its links: puts its parts together, and
+/// lets time pass for them.
+/// </summary>
+internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, IDisposable
+{
+    private static readonly TimeSpan LongestInlineWork = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan GraceForReplies = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
+
+    private readonly ServerOptions _options;
+    private readonly CommandContext _context;
+    private readonly TransportDialer _dial;
+    private readonly ILogger _logger;
+    private readonly CoreOptions _coreOptions;
+    private readonly Completion _ended = new();
+    private readonly ClusterClock _time;
+    private INodeClock? _clock;
+    private readonly HealthLog _health;
+    private readonly DeadMembers _dead;
+    private readonly BootstrapAddresses _bootstrapAddresses;
+    private readonly OrphanedWaits _orphans;
+    private readonly DiskRoom _room;
+    private readonly GroupUpgrade _upgrade;
+    private readonly Following _following;
+    private readonly Redirections _redirections;
+    private readonly SnapshotInstalling _installing;
+    private int _retired;
+
+    public RaftHost(
+        ServerOptions options, CommandContext context, UserDirectory users, TransportDialer dial,
+        ILoggerFactory loggers)
+    {
+        _options = options;
+        _context = context;
+        _dial = dial;
+        _logger = loggers.CreateRaftLogger<RaftHost>();
+        _coreOptions = new CoreOptions(options);
+        options.Table.OnApply(
+            option => option.Name is "raft.quorum-reads" or "raft.election-timeout", _coreOptions.CheckLease);
+        Self = new NodeIdentity(options, () => States!.Files, () => GroupVersion);
+        Meter = new CommandMeter(options);
+        TimeProvider time = Platform.Time;
+        Clocks = new PeerClocks(() => RaftClock.Now + options.Raft.Failures.ClockOffset, time.Milliseconds);
+        _time = new ClusterClock(() => Clocks.Agreed, time.Milliseconds);
+        CommandRunner engine = new(context, Meter, exception => _logger.LogCritical(
+            exception, "Entry {Entry} failed because of a bug. Please report the following", context.Entry));
+        Application = new Application(engine, Meter, users, ReadTime, this);
+        RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
+        Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
+        ILogger proxyLogger = loggers.CreateRaftLogger<FollowerProxy>();
+        Proxy = new FollowerProxy(new ProxyDialer(dial, proxyLogger), Self.ForPeers, options, context.Shards,
+            Application, tracing, proxyLogger);
+        _redirections = new Redirections(Proxy.Groups, context.Shards, context.Table, options.Raft, Application,
+            () => Consensus!.LeaderAddress);
+        _room = new DiskRoom(() => Snapshots!.MostLog, () => context.Databases.UsedMemory / 4 * 5, time, _logger);
+        Consensus = new Consensus(
+            Application,
+            Mesh,
+            Proxy,
+            this,
+            Admission,
+            new SlotRedirection(context.Shards, context.Table),
+            new WatchCheck(Application, context.Table),
+            _room,
+            new WriteAdmission(_room, context.Table, this),
+            () => _time.Now,
+            options.Raft,
+            new DriverParts(Mesh, new MemberSigns(Clocks, _room, turns: null), new PayloadPacker(isPooled: true),
+                NamedPayload.Names, time, tracing, loggers.CreateRaftLogger<Consensus>()));
+        SharedOptions = new SharedOptions(options, context, Consensus);
+        _following = context.Following;
+        _upgrade = new GroupUpgrade(context, Consensus, Mesh);
+        NodeClient = new NodeClient(options, dial);
+        Transfer = new LeadershipTransfer(Consensus, Mesh, Self, options.Raft);
+        ShardProposals = new ShardProposals(Consensus, Self, context.Shards);
+        ILogger groupLogger = loggers.CreateRaftLogger<GroupMessengers>();
+        Messengers = new GroupMessengers(Application, Consensus, Self, ShardProposals, context.Shards, options.Raft,
+            group => new GroupMessenger(
+                group, Application, Self, NodeClient, ShardProposals, context.Shards, options.Raft, groupLogger));
+        MemberAddresses = new MemberAddresses(Consensus, Mesh, Self, NodeClient, options, _logger);
+        _bootstrapAddresses = new BootstrapAddresses(options.Raft);
+        _dead = new DeadMembers(Consensus, Mesh, Self, options, _logger);
+        _orphans = new OrphanedWaits(Application, Consensus, Self, context, options.Raft, time);
+        Application.LateReplies.Orphans = _orphans;
+        Retirement = new Retirement(Consensus, Self, options, NodeClient, _logger);
+        Snapshots = new SnapshotTaking(Application, Consensus, Self, _room, context, options, _logger);
+        SnapshotLoading loading = new(context, Application, options, _logger);
+        _installing = new SnapshotInstalling(
+            Consensus, Application, Admission, Self, Proxy, loading, context.Proposals, Fail, options);
+        LogEvents = new LogEvents(Consensus, Application, Meter, Fail, options, _logger);
+        ClusterFounding founding = new(
+            Consensus, Application, Self, _upgrade, SharedOptions, ShardProposals, context.Shards, Snapshots, options);
+        States = new NodeStates(Consensus, Application, Admission, Self, loading, founding,
+            new TwinCheck(Consensus, Mesh, Self, NodeClient, options), MemberAddresses, LogEvents, _room, _coreOptions,
+            Fail, options, _logger);
+        SnapshotOrders = new SnapshotOrders(Snapshots, Admission, States);
+        _health = new HealthLog(options, Consensus, Clocks, _logger);
+        Application.ApplyDelay = options.Raft.Failures.LogDelayApply;
+        options.Table.Changed += _ => ApplyOptions();
+    }
+
+    /// <summary>Raised at each tick of the Raft clock, on its thread.</summary>
+    public event Action? Ticked;
+
+    public NodeIdentity Self { get; }
+
+    public CommandMeter Meter { get; }
+
+    public Application Application { get; }
+
+    public Consensus Consensus { get; }
+
+    public SharedOptions SharedOptions { get; }
+
+    /// <summary>What all members understand. Any thread.</summary>
+    public int GroupVersion => _upgrade.Version;
+
+    /// <inheritdoc cref="GroupUpgrade.AppliedVersion"/>
+    public int AppliedGroupVersion => _upgrade.AppliedVersion;
+
+    /// <summary>What maxmemory limits: keys, values and their tables, scripts and functions. Any thread.</summary>
+    public long UsedMemory => _context.Databases.UsedMemory + _context.Scripts.Bytes;
+
+    /// <summary>Whether that exceeds maxmemory. Any thread.</summary>
+    public bool IsOutOfMemory => _options.Data.MaxMemory is > 0 and long limit && UsedMemory > limit;
+
+    /// <inheritdoc cref="IConsensusHost.AnswersClients"/>
+    public bool AnswersClients =>
+        _options.Raft.FollowerProxy && GroupVersion >= Engine.GroupVersion.Names && !IsOpenDoor;
+
+    /// <summary>
+    /// Whether others ask clients for a password and this node does not. Then it passes requests on as they are, and the
+    /// leader asks. Any thread.
+    /// </summary>
+    public bool IsOpenDoor { get; set; }
+
+    /// <summary>
+    /// Whether a member is known to be of an earlier release, and so keeps the group from what is new. Any thread.
+    /// </summary>
+    public bool IsHeldBack => _upgrade.IsHeldBack;
+
+    public PeerMesh Mesh { get; }
+
+    public NodeClient NodeClient { get; }
+    public MemberAddresses MemberAddresses { get; }
+    public Retirement Retirement { get; }
+
+    public LeadershipTransfer Transfer { get; }
+
+    public ShardProposals ShardProposals { get; }
+
+    public FollowerProxy Proxy { get; }
+
+    /// <summary>Tells other groups what concerns them.</summary>
+    public GroupMessengers Messengers { get; }
+
+    public Admission Admission { get; } = new();
+
+    /// <summary>Whether this node's calendar is right.</summary>
+    public PeerClocks Clocks { get; }
+
+    /// <summary>What a leader would stamp an entry with. Any thread.</summary>
+    public long Time => _time.Now;
+
+    /// <summary>On a leader, the cluster time of an entry that would be appended now. Any thread.</summary>
+    public long NextEntryTime => Math.Max(_time.Now, Application.ClusterTime);
+
+    public SnapshotTaking Snapshots { get; }
+
+    public SnapshotOrders SnapshotOrders { get; }
+
+    public NodeStates States { get; }
+
+    /// <summary>How often and how long the log was synced; null outside of a cluster.</summary>
+    public SyncStatistics? Syncs => States.Files?.Log?.Statistics;
+
+    public LogEvents LogEvents { get; }
+
+    /// <summary>Bytes of snapshots received from leaders since start.</summary>
+    public long SnapshotBytesReceived => States.Files?.Snapshots.ReceivedBytes ?? 0;
+
+    /// <summary>The latest snapshot's last entry and length; none before the first.</summary>
+    public SnapshotId LatestSnapshot => States.Files?.Snapshots.Id ?? default;
+
+    /// <summary>Ends when the node was removed from its cluster; faulted when it cannot go on.</summary>
+    public Task Ended => _ended.Task;
+
+    /// <summary>
+    /// What Redis calls a replica: a member that does not lead, also while it loads its data, or is about to become one.
+    /// </summary>
+    public bool IsFollower => Admission.State != NodeState.Uninitialized && Consensus.State.Role != RaftRole.Leader;
+
+    /// <summary>The group as this node sees it now.</summary>
+    public GroupView Group => GroupView.Of(Consensus, Self);
+
+    /// <summary>
+    /// Opens the data directory (<see cref="NodeStates.Open"/>), and lets time pass from here on.
+    /// </summary>
+    /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
+    public void Open()
+    {
+        States.Open();
+        _clock = RaftClock.Start(UntilNextTick, Tick);
+    }
+
+    /// <summary>Tells the other nodes the present address of this one.</summary>
+    public void IntroduceAnew() => Consensus.Step(server => Mesh.IntroduceAnew(server.Configuration, Self.NodeId));
+
+    /// <summary>Completes when more requests may be taken from clients. Any thread.</summary>
+    public Task RoomAsync()
+    {
+        Task room = Consensus.Intake.RoomAsync();
+        return room.IsCompleted ? Proxy.RoomAsync() : room;
+    }
+
+    /// <summary>
+    /// Goes on as the only member, by force, with all that its disk holds in a snapshot. Null: done; or why not.
+    /// </summary>
+    public async Task<string?> RecoverAloneAsync()
+    {
+        Consensus.Step(server => server.RecoverAlone());
+        long last = Consensus.Read((server, _) => server.Cursors.Last, 0L);
+        while (Application.AppliedIndex < last && !Ended.IsCompleted)
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
+
+        Application.RunOnTurn(_following.DropCopy); // the other half of it is where the rest of the cluster was
+        return Ended.IsCompleted ? "the state could not be restored"
+            : await SnapshotOrders.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Whether a node was a member, and the group has decided to go on without it: what is applied stays so.
+    /// </summary>
+    public bool WasRemoved(int nodeId) => Consensus.ConfigurationAt(Application.AppliedIndex).HasRemoved(nodeId);
+
+    /// <summary>The cluster goes on without this node: the process ends, and its files are put aside.</summary>
+    public void Retire()
+    {
+        if (Interlocked.Exchange(ref _retired, 1) == 0)
+        {
+            _logger.LogWarning("This node was removed from cluster {ClusterId}", Self.ClusterId);
+
+            // The client that asked for the removal gets its reply first, unless the apply loop is stuck.
+            Application.AfterReplies(() => _ended.TrySetResult());
+            Platform.Delay(GraceForReplies).ConfigureAwait(false).GetAwaiter().OnCompleted(() => _ended.TrySetResult());
+        }
+    }
+
+    public void Dispose()
+    {
+        int nodeId = Self.NodeId;
+        States.Dispose();
+        _installing.End();
+        _clock?.Dispose();
+        Messengers.Dispose();
+        Consensus.Dispose();
+        Mesh.Dispose();
+        Proxy.Dispose();
+        Application.Dispose();
+        States.Files?.Close();
+        if (_retired != 0)
+            Retirement.PutAside(nodeId);
+
+        States.Files?.Dispose();
+    }
+
+    /// <summary>The node cannot go on: says why and lets the process end.</summary>
+    public void Fail(Exception exception)
+    {
+        if (exception.GetBaseException() is OutOfMemoryException)
+            exception = NodeFaultException.Of(exception);
+
+        try
+        {
+            if (exception is not StorageException)
+                _logger.LogCritical(exception, "The node cannot continue");
+        }
+        finally
+        {
+            _ended.TrySetException(exception); // also when there is no memory for a line in the log
+        }
+    }
+
+    TimeSpan IPeerHost.ReconnectInterval => _options.Raft.ReconnectInterval;
+
+    string? IPeerHost.OwnAddress
+    {
+        get
+        {
+            try
+            {
+                return _options.AdvertisedAddress;
+            }
+            catch (IOException)
+            {
+                return null; // the system does not tell; the links will say so
+            }
+        }
+    }
+
+    Task<PeerConnection> IPeerHost.ConnectAsync(
+        int nodeId, string address, PeerLane lane, CancellationToken cancellation) =>
+        PeerHandshake.ConnectAsync(_dial, address, Self.ForPeers, nodeId, PeerPurpose.Raft, cancellation);
+
+    bool IPeerHost.HasLanes(int version) => true;
+
+    IReadOnlyList<string> IPeerHost.NamedAddresses => _bootstrapAddresses.Latest();
+
+    byte[] IConsensusHost.MemoryRefusal => MemoryRefusal.Of(_context.Databases);
+
+    bool IConsensusHost.KnowsNames => GroupVersion >= Engine.GroupVersion.Names;
+
+    void IConsensusHost.Install(SnapshotId id) => _installing.Begin(States.Files!.Snapshots, id);
+
+    void IConsensusHost.CampaignMoved() => _clock?.Wake();
+
+    bool IApplicationHost.Leads => Consensus.State.Role == RaftRole.Leader;
+
+    long IApplicationHost.BusyThreshold => (long)_options.Data.BusyReplyThreshold.TotalMilliseconds;
+
+    bool IApplicationHost.Propose(byte[] payload, Action<ProposalFate> done) => Consensus.ProposePayload(payload, done);
+
+    bool IApplicationHost.ProposeAnywhere(byte[] payload, Action<ProposalFate> done) =>
+        Consensus.ProposeAnywhere(payload, done);
+
+    void IApplicationHost.Resume(RequestStream stream, byte[] payload) => Consensus.Resume(stream, payload);
+
+    void IApplicationHost.ProposeAgain(RequestStream stream, byte[] payload) => Consensus.ProposeAgain(stream, payload);
+
+    bool IApplicationHost.TryPromote(RequestStream stream, byte[] payload) => Consensus.TryPromote(stream, payload);
+
+    void IApplicationHost.Progressed() => Consensus.Progressed();
+
+    bool IApplicationHost.TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> asked) =>
+        _redirections.TryFollow(stream, refusal, asked);
+
+    bool IApplicationHost.TryHoldReply(RequestStream stream, RespWriter reply) => Messengers.TryHold(stream, reply);
+
+    void IApplicationHost.LiftBound(bool isLifted) => Consensus.Step(server =>
+        server.Options = isLifted ? server.Options with { MaxUnappliedBytes = long.MaxValue } : _coreOptions.Current);
+
+    void IApplicationHost.ConfigurationApplied(ClusterConfiguration configuration)
+    {
+        Retirement.Applied(Consensus.ConfigurationAt(Application.AppliedIndex), configuration,
+            Consensus.State.Role == RaftRole.Leader);
+        if (configuration.HasRemoved(Self.NodeId))
+            Retire();
+    }
+
+    /// <summary>
+    /// The periodic interval, or less when something falls due before. Campaigns above all are held at their moment:
+    /// rounded up to a common interval, two servers that drew different times would meet again and again.
+    /// </summary>
+    private TimeSpan UntilNextTick()
+    {
+        TimeSpan interval = _room.IsFilling && _options.Raft.PeriodicInterval > PollInterval
+            ? PollInterval : _options.Raft.PeriodicInterval;
+        double due = Math.Min(Application.NextDueTime - _time.Now + 1, Consensus.UntilCampaign.TotalMilliseconds);
+        return due < interval.TotalMilliseconds ? TimeSpan.FromMilliseconds(Math.Max(due, 1)) : interval;
+    }
+
+    /// <summary>The time that reads see: the leader's, also at a follower whose own clock is wrong.</summary>
+    public long ReadTime() =>
+        Consensus.State.Role == RaftRole.Leader ? _time.Now : Consensus.LeaderTime ?? _time.Now;
+
+    private void Tick()
+    {
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline(); // this thread sends the heartbeats
+        SocketLoop.ReplaceStalledThreads(LongestInlineWork);
+        if (Consensus.State.Role == RaftRole.Leader)
+            _time.Reached(Application.ClusterTime);
+        else
+            _time.Follow();
+
+        _health.Look(Consensus.Read((server, _) => server.Status(), null), Syncs);
+        if (States.Files?.Log is { } log)
+        {
+            log.LookForRoom();
+            Consensus.Step(server => _room.Look(server, Snapshots.LastSucceeded));
+            if (Snapshots.IsDue(log.FileSize, _room.LogLimit, LatestSnapshot))
+                _ = SnapshotOrders.TakeAsync(keepsTail: true);
+        }
+
+        Consensus.Periodic();
+        Consensus.TickIfDue();
+        Proxy.Tick();
+        Application.GiveBackMemory();
+        MemberAddresses.Look();
+        _dead.Look();
+        _orphans.Look();
+        Ticked?.Invoke();
+        if (Application.LastApplied.Term == Consensus.State.Term)
+        {
+            SharedOptions.Offer(); // an earlier offer might not know the end of the log
+            _upgrade.Offer();
+        }
+    }
+
+    private void ApplyOptions()
+    {
+        SharedOptions.Offer();
+        Application.ApplyDelay = _options.Raft.Failures.LogDelayApply;
+        Consensus.Step(server =>
+        {
+            server.Options = _coreOptions.Current;
+            RaftLog log = States.Files!.Log!;
+            log.MaxCacheBytes = _options.Raft.LogMaxCacheSize;
+            log.Fsync = _options.Raft.LogFsync;
+        });
+    }
+}

@@ -1,0 +1,64 @@
+using Raft.Core;
+
+namespace Redis.Server;
+
+/// <summary>
+/// The options that decide data are the same for the whole group: those of the leader, from the log entry on in which
+/// it announces them. A new leader with another configuration announces its own.
+/// </summary>
+internal sealed class SharedOptions(ServerOptions options, CommandContext context, Consensus consensus)
+{
+    private DataOptions? _proposed;
+    private volatile DataOptions _debugged = new();
+
+    /// <summary>What DEBUG sets, where redis.conf has no option. Holds as long as this node leads.</summary>
+    public void Debug(Func<DataOptions, DataOptions> change)
+    {
+        _debugged = change(_debugged);
+        Offer();
+    }
+
+    /// <summary>On the leader: proposes this node's options where the group has others. Any thread.</summary>
+    public void Offer()
+    {
+        if (consensus.State.Role != RaftRole.Leader)
+            return;
+
+        DataOptions wanted = Wanted();
+        if (wanted == (Volatile.Read(ref _proposed) ?? context.Options))
+            return;
+
+        Volatile.Write(ref _proposed, wanted);
+        byte[] payload = [EntryPayload.Options, .. DataOptionsCodec.Encode(wanted)];
+        if (!consensus.ProposePayload(payload, _ => Forget(wanted)))
+            Forget(wanted);
+    }
+
+    private void Forget(DataOptions proposed) => Interlocked.CompareExchange(ref _proposed, null, proposed);
+
+    private DataOptions Wanted()
+    {
+        DataSection data = options.Data;
+        return _debugged with
+        {
+            ProtoMaxBulkLen = options.ProtoMaxBulkLength,
+            ListMaxListpackSize = data.ListMaxListpackSize,
+            HashMaxListpackEntries = Clamp(data.HashMaxListpackEntries),
+            HashMaxListpackValue = Clamp(data.HashMaxListpackValue),
+            SetMaxIntsetEntries = Clamp(data.SetMaxIntsetEntries),
+            SetMaxListpackEntries = Clamp(data.SetMaxListpackEntries),
+            SetMaxListpackValue = Clamp(data.SetMaxListpackValue),
+            ZsetMaxListpackEntries = Clamp(data.ZsetMaxListpackEntries),
+            ZsetMaxListpackValue = Clamp(data.ZsetMaxListpackValue),
+            HllSparseMaxBytes = Clamp(data.HllSparseMaxBytes),
+            StreamNodeMaxBytes = data.StreamNodeMaxBytes,
+            StreamNodeMaxEntries = data.StreamNodeMaxEntries,
+            StreamIdmp = context.Version >= GroupVersion.Redis88Details
+                ? (data.StreamIdmpDuration, data.StreamIdmpMaxSize) : _debugged.StreamIdmp,
+            Databases = data.Databases,
+            OnceRetention = data.OnceRetention,
+        };
+    }
+
+    private static int Clamp(long value) => (int)Math.Min(value, int.MaxValue);
+}

@@ -1,0 +1,466 @@
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Modules.Sharding;
+
+namespace Redis.Server;
+
+/// <summary>
+/// Between clients, Raft (<see cref="RaftDriver{TWaiter}"/>) and the application: what clients ask becomes proposals and
+/// reads, what Raft commits becomes work.
+/// </summary>
+internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Proposer>, IDisposable
+{
+    private readonly RaftDriver<Proposer> _driver;
+    private readonly RaftSteps _steps;
+    private readonly PayloadPacker _packer;
+    private readonly IConsensusHost _host;
+    private readonly Application _application;
+    private readonly Admission _admission;
+    private readonly PeerMesh _mesh;
+    private readonly Func<long> _clock;
+    private readonly RaftSection _options;
+    private readonly RaftTracing _tracing;
+    private readonly FollowerProxy _proxy;
+    private readonly ClientRequests _requests;
+    private readonly ReadRequests _reads;
+    private readonly DiskRoom _room;
+    private readonly WriteAdmission _writeAdmission;
+    private int _ticking;
+    private volatile bool _hasNeverCaughtUp;
+
+    public Consensus(
+        Application application, PeerMesh mesh, FollowerProxy proxy, IConsensusHost host, Admission admission,
+        SlotRedirection redirection, WatchCheck watchCheck, DiskRoom room, WriteAdmission writeAdmission,
+        Func<long> clock, RaftSection options, DriverParts parts)
+    {
+        _room = room;
+        _writeAdmission = writeAdmission;
+        _host = host;
+        _proxy = proxy;
+        _tracing = parts.Tracing;
+        _packer = parts.Packer;
+        _application = application;
+        _admission = admission;
+        _mesh = mesh;
+        _clock = clock;
+        _options = options;
+        _driver = new RaftDriver<Proposer>(this, new ForwardingRules(watchCheck, writeAdmission), parts);
+        _steps = _driver.Steps;
+        _reads = new ReadRequests(_driver, application, admission, host, options);
+        _requests = new ClientRequests(_driver, _reads, new RequestPacker(_packer), application, proxy, admission,
+            redirection, watchCheck, writeAdmission, Intake, host, _tracing);
+    }
+
+    /// <summary>Whether this node is a member of a cluster (or about to become one).</summary>
+    public bool IsStarted => _steps.Server is not null;
+
+    /// <summary>Role, term and leader, as of the last change. Any thread.</summary>
+    public RaftChange State => _driver.State;
+
+    /// <summary>Called under the lock when role, term or leader changed.</summary>
+    public event Action<RaftChange>? StateChanged;
+
+    /// <summary>How long until this server campaigns, unless it hears a leader.</summary>
+    public TimeSpan UntilCampaign => Read(static (server, _) => server.UntilCampaign, TimeSpan.MaxValue);
+
+    /// <summary>Whether this node leads, and has applied all that earlier leaders have committed.</summary>
+    public bool IsCurrent => Read((server, _) => server.Role == RaftRole.Leader && _reads.IsUpToItself(server), false);
+
+    /// <summary>Whether more requests may be taken from clients.</summary>
+    public IntakeBound Intake { get; } = new();
+
+    public DriverCounters Counters => _driver.Counters;
+
+    /// <summary>Proposed entries with somebody who waits for them.</summary>
+    public int PendingEntryCount => _driver.PendingCount;
+
+    /// <summary>This run of this node (<see cref="NamedPayload"/>).</summary>
+    public long Run => _driver.Forwarding.Run;
+
+    /// <inheritdoc cref="ProposalForwarding{TWaiter}.ReachesLeader"/>
+    public bool ReachesLeader => _driver.Forwarding.ReachesLeader;
+
+    /// <inheritdoc cref="RaftDriver{TWaiter}.Timeouts"/>
+    public long Timeouts => _driver.Timeouts;
+
+    /// <inheritdoc cref="Raft.Storage.LeaderTime.Now"/>
+    public long? LeaderTime => _driver.LeaderTime.Now;
+
+    /// <summary>Where the leader is; null: none is known.</summary>
+    public string? LeaderAddress => Read(static (server, _) => server.Configuration.Find(server.Leader)?.Address, null);
+
+    /// <summary>Puts a server in place; from here on steps happen.</summary>
+    public void Start(MemberFiles files, Func<IRaftCallbacks, RaftServer> create)
+    {
+        _reads.Begin(files.Log!);
+        _proxy.FallBehind();
+        _driver.Start(files, create);
+        CatchUpAfterStart();
+    }
+
+    /// <summary>Takes the server out of service; what waits is answered as unknown.</summary>
+    public void Stop()
+    {
+        lock (_steps.Lock)
+        {
+            _driver.Stop();
+            Intake.Look(0);
+        }
+
+        _application.Signal();
+    }
+
+    /// <summary>
+    /// Takes a client's requests: writes into the log, reads into the next confirmation, the rest in their turn.
+    /// </summary>
+    public void Submit(RequestStream stream, Span<StagedRequest> staged)
+    {
+        bool hasRead = false;
+        bool hasWrite = false;
+        foreach (ref StagedRequest request in staged)
+        {
+            hasRead |= request.Kind == RequestKind.Read;
+            hasWrite |= request.Kind == RequestKind.Write;
+            if (request.Kind is RequestKind.Read or RequestKind.Write)
+                AddHeader(ref request, stream.UserHeader);
+
+            RequestPacker.CopyIfLarge(ref request);
+        }
+
+        bool isPutOff = SocketLoop.PutOff(_driver);
+        lock (_steps.Lock)
+        {
+            try
+            {
+                bool takesData = _requests.Submit(stream, staged, hasRead, hasWrite, isPutOff);
+                if (takesData && isPutOff)
+                    _driver.OweReplication();
+
+                if (takesData)
+                    _steps.End(_steps.Server!);
+                else
+                    _packer.Settle();
+            }
+            catch (Exception exception)
+            {
+                _steps.Fail(exception);
+            }
+        }
+
+        if (!isPutOff)
+            _driver.DeliverNow();
+    }
+
+    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+    {
+        // The link is not read until this returns. A socket loop mostly defers the application to the end of its turn.
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
+        _steps.Receive(from, frame, scratch);
+    }
+
+    /// <summary>A node has connected and said who it is.</summary>
+    public void Connected(int from, string address)
+    {
+        // Also before there is a server: the leader may be quicker than the end of this node's own JOIN, and introduces
+        // itself only once. Forgotten, it would never get an answer.
+        lock (_steps.Lock)
+        {
+            _tracing.Write(RaftTrace.Connection, $"node {from} at {address} has connected");
+            _mesh.Welcome(from, address);
+        }
+
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
+        _driver.Deliver();
+    }
+
+    public void Disconnected(int from)
+    {
+        lock (_steps.Lock)
+        {
+            _tracing.Write(RaftTrace.Connection, $"the connection of node {from} has ended");
+            _mesh.Farewell(from);
+        }
+
+        _driver.Disconnected(from, server =>
+        {
+            if (_application.Waiters > 0 && !_mesh.IsGuest(from))
+                EndWaitsOf(server, from);
+        });
+        _host.CampaignMoved();
+    }
+
+    /// <inheritdoc cref="RaftSteps.LogSynced"/>
+    public void LogSynced()
+    {
+        if (State.Role == RaftRole.Leader)
+        {
+            _steps.LogSynced();
+            return;
+        }
+
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline(); // the leader waits for the next sync
+        _steps.LogSynced();
+    }
+
+    /// <inheritdoc cref="RaftDriver{TWaiter}.Periodic"/>
+    public void Periodic() => _driver.Periodic();
+
+    /// <inheritdoc cref="RaftSteps.Step"/>
+    public void Step(Action<RaftServer> input) => _steps.Step(input);
+
+    /// <inheritdoc cref="RaftSteps.Read"/>
+    public T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise) => _steps.Read(read, otherwise);
+
+    /// <summary>Runs a step that makes an entry, and reports what becomes of it on the application's turn.</summary>
+    public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
+        _driver.Propose(propose, new Proposer(null, 0, done));
+
+    /// <inheritdoc cref="RaftDriver{TWaiter}.SnapshotInstalled"/>
+    public void SnapshotInstalled(RaftServer server, SnapshotId snapshot, long applied) =>
+        _driver.SnapshotInstalled(
+            server, snapshot, applied, () => _application.Add(Work.Run(() => _application.IsLoading = false)));
+
+    /// <inheritdoc cref="RaftDriver{TWaiter}.HowManyHold"/>
+    public (bool IsLocal, int Others) HowManyHold(long index) => _driver.HowManyHold(index);
+
+    /// <summary>
+    /// Proposes an entry for this node through whoever leads; false where that is not possible, or nobody does.
+    /// </summary>
+    public bool ProposeAnywhere(byte[] payload, Action<ProposalFate> done) => ProposePayload(payload, done)
+        || (_host.KnowsNames && _driver.Forward(payload, new Proposer(null, 0, done), needsLeader: true));
+
+    /// <summary>
+    /// As <see cref="ProposeAnywhere"/>, but without a leader the entry waits for one, ahead of later writes.
+    /// </summary>
+    public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => _host.KnowsNames
+        ? _driver.Forward(payload, new Proposer(null, 0, done), needsLeader: false) : ProposePayload(payload, done);
+
+    /// <summary>
+    /// Proposes another entry for the request whose turn it is: its command goes on waiting. On the application's turn.
+    /// </summary>
+    /// <remarks>
+    /// This node was taken for dead, so it may have been paused, with the end of the client's connection still unread.
+    /// A round trip to the leader comes first, during which the network thread finds that out.
+    /// </remarks>
+    public void Resume(RequestStream stream, byte[] payload)
+    {
+        Proposer waiter = new(stream, stream.Taken + 1, null, stream.LastUnderWay.Command);
+        _driver.CatchUp(new Proposer(null, 0, OnCaughtUp, IsPatient: true), needsLeader: false);
+
+        void OnCaughtUp(ProposalFate fate)
+        {
+            if (fate == ProposalFate.Committed && !stream.IsGone)
+            {
+                _driver.Forward(payload, waiter, needsLeader: false);
+                return;
+            }
+
+            ((IDriverHost<Proposer>)this).Refuse(
+                waiter, stream.IsGone ? ProposalRefusal.Withdrawn : ProposalRefusal.Unspecified);
+            _application.Signal();
+        }
+    }
+
+    /// <inheritdoc cref="IApplicationHost.TryPromote"/>
+    public bool TryPromote(RequestStream stream, byte[] payload)
+    {
+        if (!_host.KnowsNames)
+            return false;
+
+        if (!_host.AnswersClients && RefusalUnlessLeader() is { } refusal)
+            _application.Add(Work.Resolve(stream, stream.Taken + 1, refusal));
+        else
+            ProposeAgain(stream, payload);
+
+        return true;
+    }
+
+    /// <inheritdoc cref="IApplicationHost.ProposeAgain"/>
+    public void ProposeAgain(RequestStream stream, byte[] payload)
+    {
+        stream.TryPeek(out InFlightRequest head);
+        _driver.Forward(payload, new Proposer(stream, stream.Taken + 1, null, head.Command), needsLeader: false);
+    }
+
+    /// <summary>
+    /// Runs an action on the application's turn once all is applied here that was committed by now, or with false when
+    /// nobody could say what that is. False at once: there is no leader to ask.
+    /// </summary>
+    public bool CatchUp(Action<bool> done) =>
+        _driver.CatchUp(new Proposer(null, 0, fate => done(fate == ProposalFate.Committed)), needsLeader: true);
+
+    public void Dispose() => Stop();
+
+    /// <summary>Null when this node leads; otherwise the ready reply that says where to go.</summary>
+    public byte[]? RefusalUnlessLeader() => Read((server, _) => _admission.Refusal(server), _admission.Refusal(null));
+
+    /// <summary>The members as of an applied entry.</summary>
+    public ClusterConfiguration ConfigurationAt(long index) =>
+        Read((server, _) => server.ConfigurationAt(index), ClusterConfiguration.Empty);
+
+    /// <summary>
+    /// On the leader: makes time pass for the state machine when a waiting command or a key has fallen due by the
+    /// leader's clock and no client's entry carries the news. One tick at a time.
+    /// </summary>
+    public void TickIfDue()
+    {
+        if (State.Role == RaftRole.Leader && _application.NextDueTime < _clock()
+            && Interlocked.Exchange(ref _ticking, 1) == 0
+            && !ProposePayload(EntryPayload.TickBytes, _ => Volatile.Write(ref _ticking, 0)))
+        {
+            Volatile.Write(ref _ticking, 0);
+        }
+    }
+
+    /// <summary>
+    /// Proposes an entry of this server's own; false when this node does not lead or takes nothing now.
+    /// </summary>
+    public bool ProposePayload(byte[] payload, Action<ProposalFate> done) =>
+        Propose((RaftServer server, out EntryId id) =>
+        {
+            id = default;
+            return _room.HasRoomFor(payload.Length) ? server.Propose(payload, out id) : ProposeResult.Overloaded;
+        }, done) == ProposeResult.Accepted;
+
+    /// <summary>The application has applied more.</summary>
+    public void Progressed()
+    {
+        _driver.Progressed();
+        TickIfDue(); // many keys that are due at once are removed over several ticks
+    }
+
+    long IDriverHost<Proposer>.Time => _clock();
+
+    long IDriverHost<Proposer>.Applied => _application.AppliedIndex;
+
+    TimeSpan IDriverHost<Proposer>.Patience => _options.ProxyResponseTimeout;
+
+    bool IDriverHost<Proposer>.OutlivesLeader(in Proposer waiter) =>
+        waiter.IsPatient || (waiter.Stream is not null && _host.AnswersClients);
+
+    /// <summary>A blocking command whose client has left would take an element that was pushed after that.</summary>
+    bool IDriverHost<Proposer>.IsWithdrawn(in Proposer waiter) =>
+        waiter.Stream is { IsGone: true, LastUnderWay.MayWait: true } stream && waiter.Number == stream.Added;
+
+    void IDriverHost<Proposer>.Apply(in LogEntry entry, EntryName name, in Proposer waiter) =>
+        _application.Add(Work.Apply(
+            entry, waiter, name, waiter.Done is { } done ? Call(done, ProposalFate.Committed) : null));
+
+    void IDriverHost<Proposer>.Confirm(in Proposer reader, long readId) => _application.Add(
+        reader.Stream is { } stream
+            ? Work.ReleaseReads(stream, readId) : Work.Run(Call(reader.Done!, ProposalFate.Committed)));
+
+    void IDriverHost<Proposer>.Refuse(in Proposer waiter, ProposalRefusal reason)
+    {
+        if (waiter.Stream is { } stream)
+        {
+            if (reason == ProposalRefusal.Withdrawn)
+                stream.HasLeftWaiting = true;
+
+            _application.Add(Work.Resolve(stream, waiter.Number, reason switch
+            {
+                ProposalRefusal.Aborted => WatchCheck.Aborted(stream),
+                ProposalRefusal.TooLarge => Admission.Refusal(ProposeResult.TooLarge),
+                ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory =>
+                    _writeAdmission.ReplyTo(waiter.Command, reason),
+                ProposalRefusal.Withdrawn => LateReplies.NullReply(stream),
+                _ => Admission.NoLeader,
+            }));
+        }
+        else
+        {
+            _application.Add(Work.Run(Call(waiter.Done!, ProposalFate.Overwritten)));
+        }
+    }
+
+    void IDriverHost<Proposer>.Lose(in Proposer waiter, ProposalFate fate) => _application.Add(
+        waiter.Stream is not null ? Work.Lose(waiter) : Work.Run(Call(waiter.Done!, fate)));
+
+    void IDriverHost<Proposer>.GoesOn(in Proposer waiter) => waiter.Stream?.ForgetEntry(waiter.Number);
+
+    void IDriverHost<Proposer>.Install(RaftSnapshot snapshot)
+    {
+        _application.ScriptAnswers.Abandon(); // the answer that a script waits for may be covered by the snapshot
+        _application.Add(Work.Run(() => _host.Install(snapshot.Id)));
+    }
+
+    void IDriverHost<Proposer>.Changed(in RaftChange change)
+    {
+        if (change.Leader != 0 && _hasNeverCaughtUp)
+        {
+            _hasNeverCaughtUp = false;
+            _proxy.FallBehind();
+            _application.Add(Work.Run(CatchUpAfterStart));
+        }
+
+        _proxy.LeaderIs(change.Leader);
+        StateChanged?.Invoke(change);
+    }
+
+    /// <summary>Clients of nodes that are gone wait for nothing any more.</summary>
+    void IDriverHost<Proposer>.Won(RaftServer server)
+    {
+        // Behind what is applied there is this leader's first entry, at least; more may hold a command that waits.
+        if (_application.Waiters == 0 && _application.AppliedIndex >= server.Cursors.Last - 1)
+            return;
+
+        foreach (Raft.Core.Member member in server.Configuration.Members)
+        {
+            if (member.Id != server.NodeId && !_mesh.IsConnected(member.Id))
+                EndWaitsOf(server, member.Id);
+        }
+    }
+
+    void IDriverHost<Proposer>.Taken(RaftServer server) =>
+        Intake.Look(server.WaitingBytes + _driver.Forwarding.Bytes);
+
+    bool IDriverHost<Proposer>.TryTake(
+        RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch) => false;
+
+    void IDriverHost<Proposer>.Deliver()
+    {
+        _proxy.Flush();
+        _application.Signal();
+    }
+
+    void IDriverHost<Proposer>.Fail(Exception exception) => _host.Fail(exception);
+
+    /// <summary>
+    /// Clients wait until this node has applied what is committed, because until then it takes its group for one of an
+    /// earlier release. If no leader is found in time, they wait again when there is one.
+    /// </summary>
+    private void CatchUpAfterStart() => _driver.CatchUp(
+        new Proposer(null, 0, fate =>
+        {
+            _hasNeverCaughtUp = fate != ProposalFate.Committed;
+            _proxy.CaughtUp();
+        }, IsPatient: true),
+        needsLeader: false);
+
+    // A method of its own, because a lambda in Apply would allocate its closure for every entry.
+    private static Action Call(Action<ProposalFate> done, ProposalFate fate) => () => done(fate);
+
+    /// <summary>Adds what all nodes need to decide about a request in log order: its user, its watched keys.</summary>
+    private void AddHeader(ref StagedRequest request, byte[]? user)
+    {
+        bool carriesWatches = request is { Kind: RequestKind.Write, Watches.Count: > 0 }
+            && _host.AppliedGroupVersion >= GroupVersion.ReplicatedWatches;
+
+        // The index is read before ClientRequests looks for changes, so that none up to it can be missed.
+        request = request with
+        {
+            Header = carriesWatches
+                ? [.. WatchedPayload.Header(request.Watches!, _application.AppliedIndex), .. user ?? []] : user,
+            CarriesWatches = carriesWatches,
+        };
+    }
+
+    private void EndWaitsOf(RaftServer server, int node)
+    {
+        if (server.Role == RaftRole.Leader && _host.KnowsNames
+            && server.Propose(RunOverPayload.Build(node, except: 0), out _) == ProposeResult.Accepted)
+        {
+            server.Replicate();
+        }
+    }
+}

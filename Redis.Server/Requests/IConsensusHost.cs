@@ -1,0 +1,31 @@
+using Raft.Core;
+
+namespace Redis.Server;
+
+/// <summary>What consensus needs of its node.</summary>
+internal interface IConsensusHost
+{
+    /// <inheritdoc cref="GroupUpgrade.AppliedVersion"/>
+    int AppliedGroupVersion { get; }
+
+    /// <summary>Makes a received snapshot the state. On the application's turn.</summary>
+    void Install(SnapshotId id);
+
+    /// <summary>Whether all members know entries that name who asked (<see cref="NamedPayload"/>). Any thread.</summary>
+    bool KnowsNames { get; }
+
+    /// <summary>Whether this node answers its clients, whoever leads (raft.follower-proxy). Any thread.</summary>
+    bool AnswersClients { get; }
+
+    /// <summary>Whether the data exceed maxmemory here. Any thread.</summary>
+    bool IsOutOfMemory { get; }
+
+    /// <summary>The OOM reply.</summary>
+    byte[] MemoryRefusal { get; }
+
+    /// <summary>The next election of this server may be earlier than planned.</summary>
+    void CampaignMoved();
+
+    /// <summary>Raft cannot go on: the process must end.</summary>
+    void Fail(Exception exception);
+}

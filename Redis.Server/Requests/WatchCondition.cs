@@ -1,0 +1,62 @@
+using Raft.Storage;
+
+namespace Redis.Server;
+
+/// <summary>
+/// What a client watches, as another node tells the leader with the EXEC: only if nothing has changed since, it takes
+/// place.
+/// </summary>
+/// <param name="Applied">The last entry applied there when the keys were as they had been.</param>
+/// <param name="Moves">Whether commands waited then that change other keys than those that entries name.</param>
+/// <param name="Watches">The keys.</param>
+internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches) : IFrameField
+{
+    /// <summary>One that no leader finds met: no log goes back so far.</summary>
+    public static WatchCondition Unmet { get; } = new(Applied: -1, Moves: false, new WatchSet());
+
+    /// <summary>Bytes of it in a frame: Applied, Moves, when the first key expires, each database with its keys.</summary>
+    public int Length
+    {
+        get
+        {
+            int length = 8 + 1 + 8 + 4;
+            foreach (WatchedKeys keys in Watches.Databases)
+            {
+                length += 4 + 1 + 4;
+                for (int i = 0; i < keys.Keys.Count; i++)
+                    length += 4 + keys.Keys.KeyAt(i).Length;
+            }
+
+            return length;
+        }
+    }
+
+    public ByteWriter Write(ByteWriter writer)
+    {
+        writer = writer.Put(Applied).Put((byte)(Moves ? 1 : 0)).Put(Watches.EarliestExpiry).Put(Watches.Databases.Count);
+        foreach (WatchedKeys keys in Watches.Databases)
+        {
+            writer = writer.Put(keys.Database).Put((byte)(keys.SawAny ? 1 : 0)).Put(keys.Keys.Count);
+            for (int i = 0; i < keys.Keys.Count; i++)
+                writer = writer.Put(keys.Keys.KeyAt(i).Length).Put(keys.Keys.KeyAt(i));
+        }
+
+        return writer;
+    }
+
+    /// <exception cref="FormatException">The frame is damaged.</exception>
+    public static WatchCondition Read(ref ByteReader reader)
+    {
+        (long applied, bool moves, long expiry) = (reader.Long(), reader.Byte() != 0, reader.Long());
+        WatchSet watches = new();
+        int databases = reader.Count(4 + 1 + 4);
+        for (int i = 0; i < databases; i++)
+        {
+            (int database, bool sawAny, int keys) = (reader.Int(), reader.Byte() != 0, reader.Count(4));
+            for (int key = 0; key < keys; key++)
+                watches.Add(database, reader.Bytes(reader.Int()).Span, sawAny, expiry);
+        }
+
+        return new WatchCondition(applied, moves, watches);
+    }
+}

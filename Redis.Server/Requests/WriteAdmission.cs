@@ -1,0 +1,46 @@
+using Raft.Storage;
+using Redis.Server.Engine.Scripting;
+
+namespace Redis.Server;
+
+/// <summary>
+/// The leader's check of disk space and memory, right before a write enters the log. It is the same for the leader's
+/// own clients and for forwarded, queued and re-proposed writes; Raft checks the size. Under the consensus lock.
+/// </summary>
+internal sealed class WriteAdmission(DiskRoom room, CommandTable table, IConsensusHost host)
+{
+    /// <summary>Redis answers so when it cannot save.</summary>
+    private static readonly byte[] DiskIsFull =
+        "-MISCONF The cluster's disks are nearly full: commands that may add data are refused until there is room. Reading and deleting go on\r\n"u8.ToArray();
+
+    private readonly PayloadCommands _commands = new(table);
+
+    /// <summary>The error reply to a write that <see cref="Check"/> has refused.</summary>
+    /// <param name="command">What is refused; null: a transaction.</param>
+    /// <param name="reason">The result of the check.</param>
+    public byte[] ReplyTo(Command? command, ProposalRefusal reason)
+    {
+        byte[] error = reason == ProposalRefusal.DiskIsFull ? DiskIsFull : host.MemoryRefusal;
+        return command is null ? [.. "-EXECABORT Transaction discarded because of: "u8, .. error.AsSpan(1)] : error;
+    }
+
+    /// <summary>The error reply; null if the write may enter the log.</summary>
+    public byte[]? RefusalOf(in StagedRequest write) =>
+        Check(write.Bytes.Span) is not ProposalRefusal.None and var reason ? ReplyTo(write.Command, reason) : null;
+
+    /// <summary>Why a payload may not enter the log, or <see cref="ProposalRefusal.None"/>.</summary>
+    public ProposalRefusal Check(ReadOnlySpan<byte> payload) => !FitsOnDisk(payload) ? ProposalRefusal.DiskIsFull
+        : host.IsOutOfMemory && NeedsMemory(payload) ? ProposalRefusal.OutOfMemory
+        : ProposalRefusal.None;
+
+    private bool FitsOnDisk(ReadOnlySpan<byte> payload) =>
+        room.HasRoomForData(payload.Length) || (room.HasRoomForChanges(payload.Length) && !MayAddData(payload));
+
+    /// <summary>Scripts and requests with a token carry the state of memory in their entry.</summary>
+    private bool NeedsMemory(ReadOnlySpan<byte> payload) =>
+        _commands.Any(payload, static command => command.Has(CommandFlags.DenyOom) && command is not ScriptCommand)
+            && !_commands.HasToken(payload);
+
+    private bool MayAddData(ReadOnlySpan<byte> payload) =>
+        _commands.Any(payload, static command => command.Has(CommandFlags.DenyOom) || command is ScriptCommand);
+}

@@ -1,0 +1,25 @@
+using Raft.Storage;
+
+namespace Redis.Server;
+
+/// <summary>Saves and restores the deduplication state: the latest applied proposal of each node.</summary>
+internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapshotPart
+{
+    private const string Field = "raft-proposals";
+
+    public void Save(RdbExtras extras)
+    {
+        if (proposals.IsAny)
+            extras.Add(Field, proposals.Encode());
+    }
+
+    public void Restore(RdbExtras extras) => proposals.Restore(extras.Find(Field));
+}
+
+internal static class AppliedProposalsExtensions
+{
+    extension(CommandContext context)
+    {
+        public AppliedProposals Proposals => context.Parts.Get(static _ => new AppliedProposals());
+    }
+}

@@ -1,0 +1,244 @@
+using System.Buffers.Binary;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Modules.RedisReplication;
+
+namespace Redis.Server;
+
+/// <summary>
+/// Makes the state that of a snapshot file: at start, and when the leader has sent one. The file is read into databases
+/// of its own, on a thread of its own; the application keeps answering INFO and its kin and only swaps them.
+/// </summary>
+internal sealed class SnapshotLoading(CommandContext context, Application application, ServerOptions options,
+    ILogger logger) : IDisposable
+{
+    private const int ChecksumLength = 8;
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
+
+    private readonly CancellationTokenSource _stop = new();
+    private readonly MovingIn _movingIn = new(options, logger);
+
+    /// <summary>Snapshots received from a leader and installed since start.</summary>
+    public long Received { get; private set; }
+
+    /// <summary>The loading in progress, or the last one.</summary>
+    public LoadingProgress Progress { get; private set; } = LoadingProgress.None;
+
+    /// <summary>Whether there is anything to begin a cluster with.</summary>
+    public bool HasData(SnapshotStore store) => store.Exists || _movingIn.AppendOnly is not null;
+
+    /// <summary>
+    /// Loads the store's file, or what a Redis has written since; the state before is let go of first. Not on the
+    /// application's turn.
+    /// </summary>
+    /// <param name="store">Where the file is.</param>
+    /// <param name="clusterId">Whose snapshot it has to be.</param>
+    /// <param name="movesIn">Whether it may also be a Redis's, or another cluster's, to begin this cluster
+    /// with.</param>
+    /// <returns>What Raft must know of it, or null when it is not of this cluster: data without a place in the
+    /// log.</returns>
+    /// <exception cref="StorageException">The file is damaged, another cluster's, or holds what this server does not
+    /// have.</exception>
+    /// <exception cref="OperationCanceledException">The node stops.</exception>
+    public RaftSnapshot? Load(SnapshotStore store, string clusterId, bool movesIn = false)
+    {
+        if (movesIn && _movingIn.Choose(store) is { } appendOnly)
+        {
+            try
+            {
+                Load(appendOnly);
+                return null;
+            }
+            catch
+            {
+                application.RunOnTurn(() => Adopt(new Databases { Now = RaftClock.Now }, []));
+                throw;
+            }
+        }
+
+        SnapshotFields? fields = null;
+        try
+        {
+            using Stream file = store.OpenRead();
+            ulong checksum = ReadChecksum(file);
+            fields = ReadFields(store, clusterId, movesIn);
+            Load(file, store.Path, fields);
+            if (fields is null)
+                return null;
+
+            SnapshotId id = new(fields.Last, store.Size, checksum);
+            store.Adopt(id);
+            return new RaftSnapshot(id, fields.Time, fields.Configuration);
+        }
+        catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
+        {
+            bool isWhole = IsWhole(store, exception);
+            throw movesIn && fields is null
+                ? isWhole ? SnapshotRefusedException.OfUnsupported(store.Path, exception)
+                    : SnapshotRefusedException.OfDamagedCopy(store.Path, exception)
+                : isWhole ? SnapshotRefusedException.OfNewerVersion(store.Path, exception)
+                    : new SnapshotDamagedException(store.Path, exception);
+        }
+    }
+
+    /// <summary>Checks, keeps and loads the snapshot that a leader has sent. Not on the application's turn.</summary>
+    /// <returns>The snapshot whose state this is now; null when its bytes are damaged: the state is as before
+    /// then.</returns>
+    public RaftSnapshot? Install(SnapshotStore store, SnapshotId id, string clusterId)
+    {
+        if (!IsIntact(store, id))
+        {
+            logger.LogWarning("The snapshot up to entry {Last} arrived damaged, and will be sent again", id.Last);
+            store.DropReceived();
+            return null;
+        }
+
+        store.Install(id);
+        Received++;
+        return Load(store, clusterId);
+    }
+
+    /// <summary>Ends a loading in progress.</summary>
+    public void Dispose() => _stop.Cancel();
+
+    /// <summary>Loads an RDB file. Answers how many bytes it has: an append-only file goes on behind them.</summary>
+    private long Load(Stream file, string path, SnapshotFields? fields)
+    {
+        RdbReader reader = new(file, context.Options)
+        {
+            KeyRead = new LoadingPace(() => options.Raft.Failures.KeyLoadDelay).KeyLoaded,
+            Loader = static () => Platform.Simulation is null ? new KeyLoader() : new DirectKeyLoader(),
+            DatabaseLimit = fields is null ? options.Data.Databases : int.MaxValue,
+        };
+        Databases loaded = new() { Now = fields?.Time ?? RaftClock.Now };
+        Progress = new LoadingProgress(reader, file.Length);
+        application.RunOnTurn(context.Databases.Flush);
+        using (Platform.Time.CreateTimer(_ => Report(path), null, ReportInterval, ReportInterval))
+            reader.Load(loaded, _stop.Token);
+
+        application.RunOnTurn(() => Adopt(loaded, reader.Extras));
+        logger.LogInformation("Loaded {Keys} keys from {File} in {Milliseconds} ms", reader.KeysRead, path,
+            RaftClock.Now - Progress.StartedAt);
+        return reader.Offset;
+    }
+
+    /// <summary>Loads what a Redis with "appendonly yes" has left.</summary>
+    private void Load(AppendOnlyFiles files)
+    {
+        application.RunOnTurn(context.Databases.Flush);
+        AppendOnlyCommands commands = new(context, application.RunOnTurn, () => RaftClock.Now);
+        foreach (string part in files.Parts)
+        {
+            using FileStream file = File.OpenRead(part);
+            if (file.ReadByte() is 'R' or 'V')
+            {
+                file.Position = 0;
+                file.Position = LoadBase(file);
+            }
+            else
+            {
+                file.Position = 0;
+            }
+
+            long rest = commands.Run(file, _stop.Token);
+            if (rest > 0 && part != files.Parts[^1])
+                throw new StorageException($"'{part}' ends in the middle of a command. Copy it once more; redis-check-aof tells whether it is in order.");
+
+            if (rest > 0)
+                logger.LogWarning("{File} ends in the middle of a command: its last {Bytes} bytes are left out", part, rest);
+        }
+
+        logger.LogInformation("Loaded {Keys} keys from {File}", context.Databases.Count, files.Name);
+    }
+
+    private long LoadBase(FileStream file)
+    {
+        try
+        {
+            return Load(file, file.Name, fields: null);
+        }
+        catch (RdbUnsupportedException exception)
+        {
+            throw SnapshotRefusedException.OfUnsupported(file.Name, exception);
+        }
+        catch (Exception exception) when (exception is RdbFormatException or EndOfStreamException)
+        {
+            throw SnapshotRefusedException.OfDamagedCopy(file.Name, exception);
+        }
+    }
+
+    private static SnapshotFields? ReadFields(SnapshotStore store, string clusterId, bool movesIn)
+    {
+        using Stream file = store.OpenRead();
+        RdbReader reader = new(file, new Engine.DataOptions());
+        reader.ReadFields();
+        SnapshotFields? fields = SnapshotFields.Read(reader.Extras);
+        if (fields?.ClusterId == clusterId)
+            return fields;
+
+        return movesIn ? null : throw new ForeignFileException(
+            store.Path, fields is null ? "a redis-server"
+                : $"cluster '{fields.ClusterId}'", $"a node of cluster '{clusterId}'");
+    }
+
+    private static ulong ReadChecksum(Stream file)
+    {
+        Span<byte> footer = stackalloc byte[ChecksumLength];
+        if (file.Length < ChecksumLength)
+            throw new EndOfStreamException("It is too short to be an RDB file");
+
+        file.Position = file.Length - ChecksumLength;
+        file.ReadExactly(footer);
+        file.Position = 0;
+        return BinaryPrimitives.ReadUInt64LittleEndian(footer);
+    }
+
+    private static bool IsIntact(SnapshotStore store, SnapshotId id)
+    {
+        using Stream file = store.OpenReceived(id);
+        return file.Length == id.Size && ComputeChecksum(file) == id.Checksum;
+    }
+
+    /// <summary>
+    /// Whether a file that cannot be loaded is nevertheless as it was written: its checksum decides. What a reader
+    /// found there does so only for a file without one (rdbchecksum no).
+    /// </summary>
+    private static bool IsWhole(SnapshotStore store, Exception found)
+    {
+        using Stream file = store.OpenRead();
+        if (file.Length < ChecksumLength)
+            return false;
+
+        ulong stored = ReadChecksum(file);
+        return stored == 0 ? found is RdbUnsupportedException : ComputeChecksum(file) == stored;
+    }
+
+    private static ulong ComputeChecksum(Stream file)
+    {
+        byte[] buffer = new byte[256 * 1024];
+        long left = file.Length - ChecksumLength;
+        ulong checksum = 0;
+        while (left > 0)
+        {
+            int count = file.Read(buffer, 0, (int)Math.Min(left, buffer.Length));
+            checksum = Crc64.Update(checksum, buffer.AsSpan(0, count));
+            left -= count;
+        }
+
+        return checksum;
+    }
+
+    private void Adopt(Databases loaded, RdbExtras extras)
+    {
+        context.Databases.InvalidateWatches();
+        context.Databases.TakeOver(loaded);
+        foreach (ISnapshotPart part in context.SnapshotParts)
+            part.Restore(extras);
+
+        context.Waiting.Replies?.StateReplaced();
+    }
+
+    private void Report(string path) => logger.LogInformation(
+        "Loading {File}: {Keys} keys, {Percent:0.0} %", path, Progress.LoadedKeys, Progress.Percent);
+}

@@ -1,0 +1,163 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Raft.Storage;
+
+namespace Redis.Server.Tools;
+
+/// <summary>
+/// status: asks a node for the members of its group, then each member for itself, and shows them on one screen. Lag is
+/// counted in log entries behind the leader.
+/// </summary>
+internal sealed class ClusterStatus(string host, int port, NodeAccess access)
+{
+    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
+    private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
+
+    /// <summary>Returns the exit code, 0 if there is a leader; with --watch it runs until it is stopped.</summary>
+    public static int Run(IReadOnlyList<string> arguments, TextWriter output)
+    {
+        StatusArguments wanted = StatusArguments.Parse(arguments);
+        ClusterStatus status = new(wanted.Host, wanted.Port, wanted.Access);
+        if (wanted.ChecksStop)
+            return status.CanStop(output) ? ExitCode.Success : ExitCode.CommandFailed;
+        while (true)
+        {
+            if (wanted.Watches && !wanted.IsJson)
+                output.Write("\e[H\e[2J"); // clears the screen
+            bool isLed = status.Show(output, wanted.IsJson);
+            if (!wanted.Watches)
+                return isLed ? ExitCode.Success : ExitCode.CommandFailed;
+            Thread.Sleep(WatchInterval);
+        }
+    }
+
+    /// <summary>--can-stop: whether the node that was named can be stopped now.</summary>
+    private bool CanStop(TextWriter output)
+    {
+        if (AskFirst(output, json: false) is not { } asked)
+            return false;
+        MemberStatus[] others = [.. AskOthers(asked).Where(member => member.IsVoting)];
+        (bool canStop, string reason) = StopCheck.Decide(
+            asked.IsVoting, others.Length, others.Count(member => member.Info is not null), others.Count(IsReady));
+        output.WriteLine($"{host}:{port} {(canStop ? "can be stopped" : "must not be stopped")}: {reason}");
+        return canStop;
+    }
+
+    private bool IsReady(MemberStatus member)
+    {
+        if (member.Info is null)
+            return false;
+        try
+        {
+            (string memberHost, int memberPort) = HostPort.Parse(member.Address);
+            using RespClient connection = access.Connect(memberHost, memberPort, AnswerLimit);
+            return connection.Call("RAFT.HEALTH").Text.EndsWith(" ready", StringComparison.Ordinal);
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>INFO raft of the node that was named; null, after writing the reason, if there is none.</summary>
+    private RaftInfo? AskFirst(TextWriter output, bool json)
+    {
+        RaftInfo? asked = RaftInfo.Ask(host, port, AnswerLimit, access, out string refusal);
+        if (asked is null)
+        {
+            output.WriteLine(json
+                ? new JsonObject { ["error"] = refusal.Length > 0 ? refusal : "no answer" }.ToJsonString(Indented)
+                : refusal.Length > 0
+                    ? $"{host}:{port} answers: {refusal}. For a password set REDISCLI_AUTH, or add --user and --password"
+                : $"{host}:{port} does not answer. If it needs TLS, add --tls and --cacert");
+        }
+        return asked;
+    }
+
+    private IEnumerable<MemberStatus> AskOthers(RaftInfo asked) =>
+        asked.Members.Select(member => Ask(member, asked.Field("raft_dbid")));
+
+    /// <summary>Whether there is a leader.</summary>
+    private bool Show(TextWriter output, bool json)
+    {
+        if (AskFirst(output, json) is not { } asked)
+            return false;
+        List<MemberStatus> members =
+            [new(asked.NodeId, $"{host}:{port}", asked.IsVoting, asked, ""), .. AskOthers(asked)];
+        members.Sort((a, b) => a.Id.CompareTo(b.Id));
+        long lastIndex = members.Max(m => m.Info?.Number("raft_current_index") ?? 0);
+        long leader = LeaderOf(asked, members);
+        if (json)
+            ShowJson(output, members, leader, lastIndex);
+        else
+            ShowTable(output, asked, members, leader, lastIndex);
+        if (!json)
+            ShowGroups(output);
+        output.Flush();
+        return leader > 0;
+    }
+
+    private MemberStatus Ask(RaftMember member, string clusterId)
+    {
+        string refusal = "";
+        RaftInfo? answer = HostPort.TryParse(member.Address, out string memberHost, out int memberPort)
+            ? RaftInfo.Ask(memberHost, memberPort, AnswerLimit, access, out refusal)
+            : null;
+        return MemberStatus.Of(member, clusterId, answer, refusal);
+    }
+
+    /// <summary>
+    /// The member that says that it leads in the latest term: an earlier leader that is cut off may not know yet. If
+    /// the leader cannot be reached from here, as behind a forwarded port, a follower's word counts. 0: none.
+    /// </summary>
+    private static long LeaderOf(RaftInfo asked, List<MemberStatus> members)
+    {
+        long term = members.Max(m => m.Info?.Term ?? 0);
+        return members.Find(m => m.Info is { IsLeader: true } info && info.Term == term)?.Id
+            ?? (asked.Term == term ? members.Find(m => m.Info is null && m.Id == asked.LeaderId)?.Id : null)
+            ?? 0;
+    }
+
+    private static void ShowJson(TextWriter output, List<MemberStatus> members, long leader, long lastIndex)
+    {
+        // Not by Add<T>, which a program that is compiled ahead has not.
+        JsonArray rows = new([.. members.Select(member => (JsonNode)member.ToJson(member.Id == leader, lastIndex))]);
+        output.WriteLine(rows.ToJsonString(Indented));
+    }
+
+    /// <summary>A line for each group, if several share the slots.</summary>
+    private void ShowGroups(TextWriter output)
+    {
+        IReadOnlyList<GroupStatus> groups = GroupStatus.Ask(host, port, access, AnswerLimit);
+        if (groups.Count == 0)
+            return;
+        output.WriteLine();
+        output.WriteLine(GroupStatus.Headings);
+        foreach (GroupStatus group in groups)
+            output.WriteLine(group.ToLine());
+    }
+
+    private static void ShowTable(
+        TextWriter output, RaftInfo asked, List<MemberStatus> members, long leader, long lastIndex)
+    {
+        string leading = leader > 0 ? $"node {leader}" : "none";
+        string name = asked.Field("raft_cluster_name") is { Length: > 0 } given ? $" ({given})" : "";
+        output.WriteLine(asked.IsUninitialized
+            ? "not a member of a cluster yet"
+            : $"cluster {asked.Field("raft_dbid")}{name}  term {asked.Term}  leader {leading}");
+        if (asked.Field("raft_restore_warning") is { Length: > 0 } restore)
+            output.WriteLine($"WARNING: {restore}");
+        output.WriteLine(MemberStatus.Headings);
+        foreach (MemberStatus member in members)
+            output.WriteLine(member.ToLine(member.Id == leader, lastIndex));
+        foreach (MemberStatus member in members)
+        {
+            foreach (string field in (string[])["raft_cluster_warning", "raft_access_warning"])
+            {
+                if (member.Info?.Field(field) is { Length: > 0 } warning)
+                    output.WriteLine($"WARNING of node {member.Id}: {warning}");
+            }
+        }
+    }
+}

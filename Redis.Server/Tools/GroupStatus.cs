@@ -1,0 +1,86 @@
+using System.Globalization;
+using Raft.Storage;
+using Redis.Server.Modules.Sharding;
+
+namespace Redis.Server.Tools;
+
+/// <summary>One line of status where several groups share the slots.</summary>
+/// <param name="Id">The group's cluster id.</param>
+/// <param name="Leader">host:port; empty: none of its nodes leads, or can be reached.</param>
+/// <param name="Nodes">How many it has.</param>
+/// <param name="Slots">How many it serves.</param>
+/// <param name="Leaving">How many of these are on their way to another group.</param>
+/// <param name="Keys">How many it holds.</param>
+internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slots, int Leaving, long Keys)
+{
+    public static string Headings { get; } = $"{"group",-32} {"leader",-22} {"nodes",5} {"slots",6} {"leaving",8} {"keys",12}";
+
+    public string ToLine() => Leader.Length == 0
+        ? $"{Id,-32} {"none answers",-22} {Nodes,5} {Slots,6}"
+        : $"{Id,-32} {Leader,-22} {Nodes,5} {Slots,6} {Leaving,8} {Keys,12}";
+
+    /// <summary>All groups that a node knows; none where there is only its own.</summary>
+    public static IReadOnlyList<GroupStatus> Ask(string host, int port, NodeAccess access, TimeSpan limit)
+    {
+        IReadOnlyList<IGrouping<string, string[]>> groups = NodesAt(host, port, access, limit);
+        return groups.Count > 1 ? [.. groups.Select(group => Ask([.. group], access, limit))] : [];
+    }
+
+    private static GroupStatus Ask(List<string[]> nodes, NodeAccess access, TimeSpan limit)
+    {
+        string id = nodes[0][0][..ShardGroup.IdLength];
+        foreach (string address in nodes.Select(AddressOf))
+        {
+            (string host, int port) = HostPort.Parse(address);
+            if (RaftInfo.Ask(host, port, limit, access) is not { IsLeader: true } info || info.Field("raft_dbid") != id
+                || NodesAt(host, port, access, limit).FirstOrDefault(group => group.Key == id) is not { } own)
+            {
+                continue;
+            }
+
+            string[] slots = SlotsOf(own);
+            return new GroupStatus(id, address, own.Count(), CountOf(slots),
+                slots.Count(slot => slot.Contains("->-", StringComparison.Ordinal)), KeysAt(host, port, access, limit));
+        }
+
+        return new GroupStatus(id, "", nodes.Count, CountOf(SlotsOf(nodes)), 0, 0);
+    }
+
+    /// <summary>The words of each line of CLUSTER NODES, by group.</summary>
+    private static IReadOnlyList<IGrouping<string, string[]>> NodesAt(string host, int port, NodeAccess access,
+        TimeSpan limit) =>
+    [
+        .. Call(host, port, access, limit, "CLUSTER", "NODES").Split('\n', StringSplitOptions.RemoveEmptyEntries)
+            .Select(line => line.Split(' ', StringSplitOptions.RemoveEmptyEntries))
+            .GroupBy(words => words[0][..ShardGroup.IdLength]),
+    ];
+
+    private static long KeysAt(string host, int port, NodeAccess access, TimeSpan limit) =>
+        long.TryParse(Call(host, port, access, limit, "DBSIZE"), NumberStyles.None, CultureInfo.InvariantCulture,
+            out long keys) ? keys : 0;
+
+    /// <summary>A reply's text; empty when there is none.</summary>
+    private static string Call(string host, int port, NodeAccess access, TimeSpan limit,
+        params IReadOnlyList<string> words)
+    {
+        try
+        {
+            using RespClient connection = access.Connect(host, port, limit);
+            return connection.Call(words) is { IsError: false } reply ? reply.Text : "";
+        }
+        catch (IOException)
+        {
+            return "";
+        }
+    }
+
+    private static string AddressOf(string[] node) => node[1].Split('@')[0];
+
+    private static string[] SlotsOf(IEnumerable<string[]> nodes) => [.. nodes.SelectMany(node => node.Skip(8))];
+
+    private static int CountOf(IEnumerable<string> slots) => slots.Where(slot => slot[0] != '[').Sum(slot =>
+    {
+        int[] ends = [.. slot.Split('-').Select(end => int.Parse(end, CultureInfo.InvariantCulture))];
+        return ends[^1] - ends[0] + 1;
+    });
+}

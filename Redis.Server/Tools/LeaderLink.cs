@@ -1,0 +1,92 @@
+using System.Diagnostics;
+using Raft.Storage;
+
+namespace Redis.Server.Tools;
+
+/// <summary>A connection to the leader of one group. If the leader changes, it finds the new one.</summary>
+/// <param name="access">How to log in.</param>
+/// <param name="addresses">Of some of its nodes.</param>
+internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addresses) : IDisposable
+{
+    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+
+    private RespClient? _connection;
+    private int _next;
+
+    /// <summary>How long it looks for a leader.</summary>
+    public TimeSpan Patience { get; set; } = TimeSpan.FromSeconds(60);
+
+    /// <summary>Where the nodes are that may lead.</summary>
+    public IReadOnlyList<string> Addresses { get; set; } = addresses;
+
+    /// <summary>The node that was asked last.</summary>
+    public string Address { get; private set; } = addresses[0];
+
+    /// <inheritdoc cref="Call(ReadOnlyMemory{byte})"/>
+    public RespReply Call(params IReadOnlyList<string> words) => Call(RespClient.Request(words));
+
+    /// <summary>
+    /// The leader's reply, which may be an error about the request itself. The request may arrive twice.
+    /// </summary>
+    /// <exception cref="IOException">No leader has answered in time; the message says what did.</exception>
+    public RespReply Call(ReadOnlyMemory<byte> request)
+    {
+        long start = Stopwatch.GetTimestamp();
+        HashSet<string> denied = [];
+        while (true)
+        {
+            string trouble;
+            try
+            {
+                _connection ??= Connect();
+                RespReply reply = _connection.Call(request);
+                if (!reply.IsOfNonLeader && !reply.IsInDoubt)
+                    return reply;
+
+                trouble = $"{Address} answers: {reply.Text}";
+                if (reply.MovedTo is { } leader && leader != Address)
+                {
+                    Leave(leader);
+                    if (Stopwatch.GetElapsedTime(start) < Patience / 2)
+                        continue;
+                }
+                else
+                {
+                    Leave(Addresses[_next++ % Addresses.Count]); // it may be cut off from others that have a leader
+                }
+            }
+            catch (IOException exception)
+            {
+                if (exception is NodeRefusalException { IsDenial: true } && denied.Add(Address)
+                    && denied.IsSupersetOf(Addresses))
+                {
+                    throw;
+                }
+
+                trouble = $"{Address}: {exception.Message}";
+                Leave(Addresses[_next++ % Addresses.Count]);
+            }
+
+            if (Stopwatch.GetElapsedTime(start) > Patience)
+                throw new IOException(trouble);
+
+            Thread.Sleep(Pause);
+        }
+    }
+
+    public void Dispose() => _connection?.Dispose();
+
+    private RespClient Connect()
+    {
+        (string host, int port) = HostPort.Parse(Address);
+        return access.Connect(host, port, AnswerLimit);
+    }
+
+    private void Leave(string next)
+    {
+        _connection?.Dispose();
+        _connection = null;
+        Address = next;
+    }
+}

@@ -1,0 +1,148 @@
+using System.Globalization;
+using System.Runtime.InteropServices;
+using Redis.Server.Modules.Sharding;
+
+namespace Redis.Server.Tools;
+
+/// <summary>
+/// local-cluster: a whole cluster, or several that share the slots, on this machine for trying things out. Starts the
+/// nodes as processes, forms the cluster (or finds it as it was left), then follows it until Ctrl-C.
+/// </summary>
+internal sealed class LocalCluster : IDisposable
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
+
+    private readonly LocalClusterPlan _plan;
+    private readonly TextWriter _output;
+    private readonly CancellationTokenSource _stop = new();
+    private readonly IReadOnlyList<(NodeGroup Group, RoleChanges Changes)> _groups;
+
+    private LocalCluster(LocalClusterPlan plan, TextWriter output)
+    {
+        (_plan, _output) = (plan, output);
+        _groups =
+        [
+            .. plan.EachGroup.Select(one =>
+                (new NodeGroup(one, output, _stop.Token),
+                    new RoleChanges(Enumerable.Range(1, one.Nodes).Select(n => (n, one.PortOf(n)))))),
+        ];
+    }
+
+    /// <summary>Runs until Ctrl-C or SIGTERM. Answers the exit code.</summary>
+    public static int Run(IReadOnlyList<string> arguments, TextWriter output)
+    {
+        LocalClusterPlan plan = LocalClusterPlan.Parse(arguments);
+        foreach (LocalClusterPlan group in plan.EachGroup)
+            group.Prepare();
+        using LocalCluster cluster = new(plan, output);
+        using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, cluster.OnSignal);
+        using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, cluster.OnSignal);
+        try
+        {
+            string groups = plan.Groups > 1 ? $"{plan.Groups} groups of " : "";
+            output.WriteLine($"Starting {groups}{plan.Nodes} node{(plan.Nodes > 1 ? "s" : "")} in {plan.Directory}");
+            foreach ((NodeGroup group, _) in cluster._groups)
+            {
+                group.Start();
+                group.Form();
+            }
+            if (plan.Groups > 1)
+            {
+                GroupLink.Introduce(plan.Access,
+                    [.. plan.EachGroup.Select(one => $"{LocalClusterPlan.Host}:{one.FirstPort}")]);
+            }
+
+            cluster.Describe();
+            cluster.Follow();
+            return ExitCode.Success;
+        }
+        catch (OperationCanceledException)
+        {
+            return ExitCode.Success; // Ctrl-C while it was starting
+        }
+        catch (IOException e)
+        {
+            output.WriteLine($"local-cluster failed: {e.Message}");
+            return ExitCode.CommandFailed;
+        }
+        finally
+        {
+            output.WriteLine("Stopping all nodes");
+            foreach ((NodeGroup group, _) in cluster._groups) group.Stop();
+        }
+    }
+
+    public void Dispose()
+    {
+        foreach ((NodeGroup group, _) in _groups) group.Dispose();
+        _stop.Dispose();
+    }
+
+    private void OnSignal(PosixSignalContext context)
+    {
+        context.Cancel = true;
+        _stop.Cancel();
+    }
+
+    private void Describe()
+    {
+        _output.WriteLine();
+        _output.WriteLine($"{"node",-5} {"port",-6} {"role",-9} {"pid",-8} data directory");
+        foreach ((NodeGroup group, RoleChanges changes) in _groups)
+        {
+            foreach (LocalNode node in group.Nodes)
+            {
+                RaftInfo? info = node.Ask();
+                changes.Observe(node.Number, info); // the table has told it already
+                _output.WriteLine($"{node.Number,-5} {node.Port,-6} {info?.Role ?? "?",-9} {node.ProcessId,-8} {node.Directory}");
+            }
+        }
+        NodeGroup first = _groups[0].Group;
+        int port = first.Nodes[0].Port;
+        LocalNode leader = first.Leader ?? first.Nodes[0];
+        string benchmark = _groups.Count > 1 ? " --cluster" : "";
+        _output.WriteLine($"""
+
+            Try:
+              redis-cli{_plan.ToolOptions} -c -p {port} SET greeting hello
+              redis-cli{_plan.ToolOptions} -c -p {port} GET greeting
+              redis-cli{_plan.ToolOptions} -p {port} INFO raft
+              redis-benchmark{_plan.ToolOptions}{benchmark} -p {leader.Port} -t set,get -n 100000 -q
+              kill -9 {leader.ProcessId}          # the leader: the others elect a new one
+
+            Ctrl-C stops all nodes; run the same command again and they come back with their data.
+            """);
+        _output.Flush();
+    }
+
+    /// <summary>Reports changes until it is stopped.</summary>
+    private void Follow()
+    {
+        HashSet<LocalNode> gone = [];
+        while (!_stop.Token.WaitHandle.WaitOne(PollInterval))
+        {
+            foreach ((LocalNode node, LocalClusterPlan plan, RoleChanges changes) in Watched())
+            {
+                if (node.HasExited && gone.Add(node))
+                {
+                    Tell($"node {node.Number} (pid {node.ProcessId}) ended with exit code {node.ExitCode}; start it again with");
+                    _output.WriteLine($"         {LocalNode.CommandLine(plan, node.Number)}");
+                }
+                // A node that somebody started again by hand answers on the same port.
+                RaftInfo? info = RaftInfo.Ask(LocalClusterPlan.Host, node.Port, TimeSpan.FromSeconds(1), _plan.Access);
+                if (changes.Observe(node.Number, info) is { } change)
+                    Tell(change);
+            }
+        }
+    }
+
+    private IEnumerable<(LocalNode Node, LocalClusterPlan Plan, RoleChanges Changes)> Watched() =>
+        _groups.Zip(_plan.EachGroup, (one, plan) => one.Group.Nodes.Select(node => (node, plan, one.Changes)))
+            .SelectMany(group => group);
+
+    private void Tell(string what)
+    {
+        _output.WriteLine($"{DateTime.Now.ToString("HH:mm:ss", CultureInfo.InvariantCulture)} {what}");
+        _output.Flush();
+    }
+}

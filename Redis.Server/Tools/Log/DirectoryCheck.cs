@@ -1,0 +1,161 @@
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server.Tools;
+
+/// <summary>
+/// "log verify": checks metadata, log and snapshot of a data directory, and that they belong together, as the start of
+/// a node would. It also knows the directories of <see cref="RaftNode{TResult}"/>.
+/// </summary>
+internal sealed class DirectoryCheck(string directory, TextWriter output)
+{
+    private const string EmbeddedSnapshot = "raft.snapshot";
+    private const string DefaultSnapshot = "dump.rdb";
+
+    private static readonly PosixDisk Disk = new();
+
+    private Metadata? _identity;
+    private EntryId _logBase;
+    private bool _isSound = true;
+
+    /// <summary>Whether a node can start from the directory. Each part is checked, also after another has failed.</summary>
+    /// <param name="directory">The data directory.</param>
+    /// <param name="snapshotName">The node's dbfilename; null: it is found.</param>
+    /// <param name="output">For a person.</param>
+    public static bool Run(string directory, string? snapshotName, TextWriter output) =>
+        new DirectoryCheck(directory, output).Run(snapshotName);
+
+    private static bool IsRdbFile(string path)
+    {
+        using IDiskFile file = Disk.Open(path, DiskOpen.Read);
+        Span<byte> magic = stackalloc byte[5];
+        return magic[..file.Read(magic, 0)].SequenceEqual("REDIS"u8);
+    }
+
+    private bool Run(string? snapshotName)
+    {
+        string[] logs = [];
+        Check(() => logs = LogTool.LogsIn(directory) is [_, ..] found ? found
+            : throw new StorageException($"There is no log in '{directory}'."));
+        if (!_isSound)
+            return false;
+
+        Check(CheckMetadata);
+        foreach (string log in logs)
+            Check(() => CheckLog(log));
+
+        Check(() => CheckSnapshot(Path.Combine(directory, snapshotName ?? FindSnapshot())));
+        output.WriteLine(_isSound ? "The directory is sound." : "A node cannot start from this directory.");
+        return _isSound;
+    }
+
+    private void Check(Action check)
+    {
+        try
+        {
+            check();
+        }
+        catch (Exception exception) when (exception is StorageException or IOException or UnauthorizedAccessException)
+        {
+            output.WriteLine(exception.Message);
+            _isSound = false;
+        }
+    }
+
+    private void CheckMetadata()
+    {
+        string path = Path.Combine(directory, MetadataFile.FileName);
+        (Metadata? found, bool isWhole) = Disk.Exists(path) ? MetadataFile.Inspect(Disk, path) : default;
+        _identity = found is { ClusterId.Length: > 0 } ? found
+            : throw new StorageException($"'{path}', which says whose log this is and how the node voted, is missing or empty.");
+        output.WriteLine($"{MetadataFile.FileName}: node {found.NodeId} of cluster {found.ClusterId}, term {found.Term}.");
+        if (!isWhole)
+            output.WriteLine("warning: one of its two copies is damaged or older. The node repairs that when it starts.");
+    }
+
+    private void CheckLog(string log)
+    {
+        foreach (string name in LogTool.SegmentsIn(directory).Where(name => SegmentFile.TryParseName(log, name, out _)))
+        {
+            using IDiskFile file = Disk.Open(Path.Combine(directory, name), DiskOpen.Read);
+            SegmentHeader header = SegmentFile.ReadHeader(file);
+            if (_identity is { } own && (header.ClusterId, header.NodeId) != (own.ClusterId, own.NodeId))
+            {
+                throw new ForeignFileException(file.Path, $"node {header.NodeId} of cluster '{header.ClusterId}'",
+                    $"node {own.NodeId} of cluster '{own.ClusterId}'");
+            }
+        }
+
+        _logBase = LogTool.Verify(directory, log, output);
+    }
+
+    /// <summary>The directory does not record dbfilename. Copies of a snapshot have its name and a suffix.</summary>
+    private string FindSnapshot()
+    {
+        IReadOnlyList<string> names = Disk.List(directory);
+        if (names.FirstOrDefault(name => name is DefaultSnapshot or EmbeddedSnapshot) is { } usual)
+            return usual;
+
+        string[] found = [.. names.Where(name => name.EndsWith(".rdb", StringComparison.Ordinal)
+            || (!name.Contains(".rdb", StringComparison.Ordinal) && !name.EndsWith(".tmp", StringComparison.Ordinal)
+                && new FileInfo(Path.Combine(directory, name)).Length > 0 && IsRdbFile(Path.Combine(directory, name))))];
+        return found.Length > 1
+            ? throw new StorageException($"Say with --dbfilename which file is the snapshot: {string.Join(", ", found.Order(StringComparer.Ordinal))}.")
+            : found.FirstOrDefault(DefaultSnapshot);
+    }
+
+    private void CheckSnapshot(string path)
+    {
+        EntryId? last = null;
+        if (Disk.Exists(path))
+        {
+            using DiskFileStream file = new(Disk.Open(path, DiskOpen.Read));
+            last = Path.GetFileName(path) == EmbeddedSnapshot && !IsRdbFile(path)
+                ? NodeSnapshot.Read(file, path, _identity?.ClusterId, out _, out _).Id.Last : ReadRdbFile(file, path);
+        }
+
+        if (_logBase.Index > (last?.Index ?? 0))
+        {
+            throw new SnapshotDamagedException(path,
+                $"{(last is null ? "is missing" : $"ends with entry {last}")}, but the log begins only after entry {_logBase}");
+        }
+
+        output.WriteLine(last is null ? "There is no snapshot."
+            : $"{Path.GetFileName(path)}: the snapshot up to entry {last} is sound.");
+    }
+
+    /// <summary>Parses every value, without keeping any.</summary>
+    private EntryId ReadRdbFile(Stream file, string path)
+    {
+        SnapshotFields? fields;
+        try
+        {
+            RdbReader reader = new(file, new DataOptions()) { Loader = static () => new NoKeys(), KeepsKeys = false };
+            reader.Load(new Databases());
+            fields = SnapshotFields.Read(reader.Extras);
+        }
+        catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
+        {
+            throw new SnapshotDamagedException(path, exception);
+        }
+
+        return fields is not null && (_identity is null || fields.ClusterId == _identity.ClusterId) ? fields.Last
+            : throw new ForeignFileException(path, fields is null ? "a redis-server" : $"cluster '{fields.ClusterId}'",
+                $"a node of cluster '{_identity?.ClusterId}'");
+    }
+
+    private sealed class NoKeys : IKeyLoader
+    {
+        public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
+        {
+        }
+
+        public void Finish()
+        {
+        }
+
+        public void Dispose()
+        {
+        }
+    }
+}

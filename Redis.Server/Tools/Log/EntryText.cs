@@ -1,0 +1,144 @@
+using System.Globalization;
+using System.Text;
+
+namespace Redis.Server.Tools;
+
+/// <summary>Describes log entries in one line each, and selects those that an operator is looking for.</summary>
+/// <param name="command">The name of a command that an entry must have; empty: any.</param>
+/// <param name="text">What a word of that command must contain, in any ASCII case; empty: anything.</param>
+internal sealed class EntryText(string command, byte[] text)
+{
+    private const int MostCommands = 8;
+    private const int MostWords = 6;
+    private const int LongestWord = 48;
+
+    private readonly byte[] _wanted = [.. text.Select(Lower)];
+    private RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    private byte[] _lowered = [];
+
+    public bool IsSearch => command.Length > 0 || text.Length > 0;
+
+    /// <summary>How many entries were described.</summary>
+    public int Matches { get; private set; }
+
+    /// <summary>The line, or null if the entry is not looked for. Of a transaction, only matches are shown.</summary>
+    public string? Describe(ReadOnlySpan<byte> payload)
+    {
+        string? line;
+        try
+        {
+            line = DescribeRequest(new Envelope(NamedPayload.Names.Proper(payload)));
+        }
+        catch (Exception exception) when (exception is InvalidDataException or FormatException or ArgumentException
+            or IndexOutOfRangeException)
+        {
+            line = IsSearch ? null : "(unknown)"; // of a later release, or of another program's RaftNode
+        }
+
+        Matches += line is null ? 0 : 1;
+        return line;
+    }
+
+    private static byte Lower(byte value) => char.IsAsciiLetterUpper((char)value) ? (byte)(value | 0x20) : value;
+
+    private static string KindOf(byte kind) => kind switch
+    {
+        EntryPayload.Tick => "(clock tick)",
+        EntryPayload.Unblock or EntryPayload.RunOver => "(blocked clients)",
+        EntryPayload.Options => "(options)",
+        EntryPayload.ScriptAnswer => "(answer to a script)",
+        EntryPayload.Version => "(group version)",
+        EntryPayload.Source => "(replication from a Redis)",
+        EntryPayload.Feed => "(replication to replicas)",
+        EntryPayload.Shards => "(shard groups)",
+        _ => "(unknown)",
+    };
+
+    /// <summary>A word as redis-cli quotes it, so that no byte of a client's reaches the terminal as it is.</summary>
+    private static string Quote(ReadOnlySpan<byte> word)
+    {
+        ReadOnlySpan<byte> shown = word[..Math.Min(word.Length, LongestWord)];
+        StringBuilder quoted = new();
+        foreach (byte value in shown)
+        {
+            if (value is < 0x20 or > 0x7e)
+                quoted.Append(CultureInfo.InvariantCulture, $"\\x{value:x2}");
+            else
+                quoted.Append(value is (byte)'"' or (byte)'\\' ? "\\" : "").Append((char)value);
+        }
+
+        bool isPlain = !shown.IsEmpty && quoted.Length == shown.Length && !shown.ContainsAny(" ;'"u8);
+        return (isPlain ? $"{quoted}" : $"\"{quoted}\"") + (shown.Length < word.Length ? "..." : "");
+    }
+
+    private static string LineOf(CommandArgs args)
+    {
+        // Rules of users have the hashes of their passwords.
+        int count = Math.Min(args.Count, args.Is(0, "raft.setuser"u8) ? 2 : MostWords);
+        StringBuilder line = new(Quote(args[0]).ToUpperInvariant());
+        for (int i = 1; i < count; i++)
+            line.Append(' ').Append(Quote(args[i]));
+
+        return line.Append(count < args.Count ? " ..." : "").ToString();
+    }
+
+    private string? DescribeRequest(Envelope envelope)
+    {
+        ReadOnlySpan<byte> request = envelope.Request;
+        string database = envelope.Database > 0 ? $"[db {envelope.Database}] " : "";
+        return request[0] switch
+        {
+            EntryPayload.Command => DescribeFrames(database, request),
+            EntryPayload.Transaction =>
+                DescribeFrames(database + "MULTI; ", request[TransactionPayload.Read(request).FramesAt..]),
+            EntryPayload.Source when SourcePayload.StepOf(request) == SourceStep.Commands =>
+                DescribeFrames("(from a Redis) ", request[SourcePayload.HeaderSize..]),
+            _ => IsSearch ? null : KindOf(request[0]),
+        };
+    }
+
+    private string? DescribeFrames(string prefix, ReadOnlySpan<byte> frames)
+    {
+        List<string> lines = [];
+        int found = 0;
+        while (!frames.IsEmpty)
+        {
+            if (_parser.Parse(frames, out int length) != ParseStatus.Complete)
+            {
+                _parser = new RequestParser { MaxBulkLength = int.MaxValue }; // it would wait for the rest
+                throw new InvalidDataException("The entry does not hold a complete command.");
+            }
+
+            CommandArgs args = _parser.Args(frames[..length]);
+            if (args.Count > OnceCommand.HeadWords && args.Is(0, "raft.once"u8))
+                args = args.From(OnceCommand.HeadWords);
+
+            if (args.Count > 0 && IsMatch(args) && ++found <= MostCommands)
+                lines.Add(LineOf(args));
+
+            frames = frames[length..];
+        }
+
+        return found == 0 && IsSearch ? null
+            : prefix + string.Join("; ", lines) + (found > MostCommands ? $"; and {found - MostCommands} more" : "");
+    }
+
+    private bool IsMatch(CommandArgs args)
+    {
+        if (command.Length > 0 && !Ascii.EqualsIgnoreCase(args[0], command))
+            return false;
+
+        bool contains = _wanted.Length == 0;
+        for (int i = 0; i < args.Count && !contains; i++)
+        {
+            ReadOnlySpan<byte> word = args[i];
+            _lowered = _lowered.Length < word.Length ? new byte[word.Length] : _lowered;
+            for (int at = 0; at < word.Length; at++)
+                _lowered[at] = Lower(word[at]);
+
+            contains = _lowered.AsSpan(0, word.Length).IndexOf(_wanted) >= 0;
+        }
+
+        return contains;
+    }
+}

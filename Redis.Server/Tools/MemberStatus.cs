@@ -1,0 +1,64 @@
+using System.Globalization;
+using System.Text.Json.Nodes;
+
+namespace Redis.Server.Tools;
+
+/// <summary>One row of status: a member as its group names it, and what answered at its address.</summary>
+/// <param name="Id">Node id.</param>
+/// <param name="Address">host:port.</param>
+/// <param name="IsVoting">As the node says that was asked first.</param>
+/// <param name="Info">The member's own words; null when it did not answer.</param>
+/// <param name="Trouble">Why there are none; empty when there are.</param>
+internal sealed record MemberStatus(long Id, string Address, bool IsVoting, RaftInfo? Info, string Trouble)
+{
+    /// <summary>The headings of the table.</summary>
+    public static string Headings { get; } = $"{"node",-5} {"address",-22} {"role",-10} {"vote",-5} "
+        + $"{"applied",10} {"behind",8} {"log",10} {"snapshot",10} {"fsync avg",10} {"disk free",10}";
+
+    /// <summary>Checks who answers: the node at an address need not be the member that is expected there.</summary>
+    /// <param name="member">Who is expected.</param>
+    /// <param name="clusterId">Of which cluster.</param>
+    /// <param name="answer">What was said there, if anything.</param>
+    /// <param name="refusal">The error that came instead.</param>
+    public static MemberStatus Of(RaftMember member, string clusterId, RaftInfo? answer, string refusal)
+    {
+        long id = long.Parse(member.Id, CultureInfo.InvariantCulture);
+        string trouble = answer is null ? (refusal.Length > 0 ? refusal : "no answer")
+            : answer.Field("raft_dbid") is var cluster && cluster.Length == 0 ? "a node without a cluster answers there"
+            : cluster != clusterId ? $"a node of another cluster, {cluster}, answers there"
+            : answer.NodeId != id ? $"node {answer.NodeId} answers there"
+            : "";
+        return new MemberStatus(id, member.Address, member.IsVoting, trouble.Length == 0 ? answer : null, trouble);
+    }
+
+    public long? Behind(long lastIndex) =>
+        Info is null ? null : Math.Max(0, lastIndex - Info.Number("raft_last_applied_index"));
+
+    public string ToLine(bool leads, long lastIndex)
+    {
+        if (Info is null)
+            return $"{Id,-5} {Address,-22} {Trouble}";
+
+        string role = Info.IsLeader && !leads ? "deposed" // another node leads in a later term
+            : Info.IsLearner ? "learner" : Info.Role;
+        return $"{Id,-5} {Address,-22} {role,-10} {(Info.IsVoting ? "yes" : "no"),-5} "
+            + $"{Info.Number("raft_last_applied_index"),10} {Behind(lastIndex),8} "
+            + $"{InfoText.Human(Info.Number("raft_file_size")),10} {Info.Number("raft_snapshot_last_idx"),10} "
+            + $"{Info.Number("raft_fsync_avg_microseconds") + " µs",10} "
+            + $"{(Info.Number("raft_disk_free_bytes") is >= 0 and long free ? InfoText.Human(free) : "unknown"),10}";
+    }
+
+    public JsonObject ToJson(bool leads, long lastIndex) => new()
+    {
+        ["id"] = Id,
+        ["address"] = Address,
+        ["voting"] = Info is null ? IsVoting : Info.IsVoting,
+        ["leader"] = leads,
+        ["answers"] = Info is not null,
+        ["trouble"] = Trouble.Length == 0 ? null : Trouble,
+        ["behind"] = Behind(lastIndex),
+        ["info"] = Info is null
+            ? null
+            : new JsonObject(Info.Fields.Select(field => KeyValuePair.Create(field.Key, (JsonNode?)field.Value))),
+    };
+}

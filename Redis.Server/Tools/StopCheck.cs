@@ -1,0 +1,22 @@
+namespace Redis.Server.Tools;
+
+/// <summary>
+/// status --can-stop: a node must not be stopped while waiting for another voter would avoid an outage.
+/// </summary>
+internal static class StopCheck
+{
+    /// <param name="isVoter">Whether the node that is to stop votes.</param>
+    /// <param name="others">How many other voters there are.</param>
+    /// <param name="running">How many of those answer.</param>
+    /// <param name="ready">How many of those have caught up with a leader.</param>
+    public static (bool CanStop, string Reason) Decide(bool isVoter, int others, int running, int ready)
+    {
+        int majority = ((others + 1) / 2) + 1;
+        string count = $"{ready} of the {others} other voters are ready, and a majority is {majority}";
+        return !isVoter ? (true, "it does not vote")
+            : ready >= majority ? (true, count)
+            : others < majority ? (true, "a cluster of one or two voters is unavailable whenever one of them stops")
+            : running + 1 < majority ? (true, "the cluster has no majority with it either")
+            : (false, count);
+    }
+}
