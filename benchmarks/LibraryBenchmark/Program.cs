@@ -1,0 +1,19 @@
+using Benchmarks.LibraryBenchmark;
+using Benchmarks.Measuring;
+
+// Compares RaftNode with other .NET Raft libraries; "node ..." is one of the processes that it starts. Linux only.
+if (args is ["node", .. string[] node])
+    return await NodeProcess.RunAsync(node);
+
+try
+{
+    Plan plan = Plan.Parse(args);
+    return Scratch.Use("library-benchmark", directory =>
+        (plan.Verifies ? SyncCheck.RunAsync(plan, directory) : Comparison.RunAsync(plan, directory))
+        .GetAwaiter().GetResult());
+}
+catch (Exception exception) when (exception is ArgumentException or TimeoutException)
+{
+    Console.Error.WriteLine(exception.Message);
+    return 1;
+}
