@@ -104,6 +104,9 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         }
     }
 
+    /// <summary>The wall clock that entries are stamped with, in milliseconds since the Unix epoch.</summary>
+    public long Time => _clocks.Agreed;
+
     /// <summary>Whether this node wants to be removed.</summary>
     public bool IsLeaving { get; set; }
 
@@ -137,26 +140,30 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
     public T Look<T>(Func<RaftServer, T> look, T otherwise) =>
         _driver.Steps.Read((server, _) => look(server), otherwise);
 
-    /// <summary>Proposes through whoever leads, now or soon. The request hears its fate if this is accepted.</summary>
+    /// <summary>
+    /// Proposes through the current or the next leader. An accepted request is answered later. Called within a step,
+    /// which must end with <see cref="RaftServer.Replicate"/>.
+    /// </summary>
+    /// <param name="server">The server of that step.</param>
     /// <param name="payload">Must not change any more.</param>
-    /// <param name="request">Who waits.</param>
-    public ProposeResult Propose(byte[] payload, Request request)
-    {
-        ProposeResult result = ProposeResult.NotLeader;
-        if (TokenEntry.PayloadLength(payload) > _options.Raft.MaxEntryBytes)
-            return ProposeResult.TooLarge;
-
-        if (_protocol.AllowsEscapes || !TokenEntry.IsEscaped(payload))
-            Step(server => result = Take(server, payload, request));
-
-        return result;
-    }
+    /// <param name="request">Gets the answer.</param>
+    public ProposeResult Propose(RaftServer server, byte[] payload, Request request) =>
+        TokenEntry.PayloadLength(payload) > _options.Raft.MaxEntryBytes ? ProposeResult.TooLarge
+        : _protocol.AllowsEscapes || !TokenEntry.IsEscaped(payload) ? Take(server, payload, request)
+        : ProposeResult.NotLeader;
 
     /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
     public void UpdateProtocol() => Step(server => _protocol.Update(server, IsGathering));
 
-    /// <summary>Asks for a confirmed read, on any node. False: this one has stopped, or is no member yet.</summary>
-    public bool Read(Request request) => _driver.CatchUp(request, needsLeader: false);
+    /// <summary>Dequeues all reads, and requests one confirmation for them. Called within a step.</summary>
+    public void Read(RaftServer server, Queue<Request> reads)
+    {
+        _driver.Steps.LetTimePass(server); // a lease must be checked against the current time
+        while (reads.TryDequeue(out Request? read))
+            _driver.Reads.Request(server, read);
+
+        server.Replicate();
+    }
 
     /// <summary>The state machine has finished more.</summary>
     public void Progressed() => _driver.Progressed();
@@ -410,7 +417,6 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
             {
                 request.TryBegin();
                 _driver.Await(id, request);
-                server.Replicate();
             }
 
             if (result is ProposeResult.Accepted or ProposeResult.NoRoom)

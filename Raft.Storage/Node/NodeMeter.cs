@@ -46,6 +46,9 @@ internal sealed class NodeMeter : IDisposable
         _meter.CreateObservableGauge("raft.log.size", logSize, "By", "Bytes of the log behind the latest snapshot.");
     }
 
+    /// <summary>Whether anything collects the metrics or traces of calls. If not, calls skip measuring.</summary>
+    public bool IsObserved => _calls.Enabled || Traces.HasListeners();
+
     public Call Begin(string kind)
     {
         Activity? activity = Traces.HasListeners() && !_options.IsRehearsal

@@ -17,27 +17,6 @@ internal sealed class Patience : IDisposable
         _limit = CancellationTokenSource.CreateLinkedTokenSource(caller, _timeOut.Token);
     }
 
-    /// <summary>The caller's own token.</summary>
-    public CancellationToken Caller => _caller;
-
-    /// <summary>Waits for an answer; null when the time is up.</summary>
-    public async Task<T?> WaitAsync<T>(Task<T> answer)
-        where T : struct
-    {
-        try
-        {
-            return await answer.WaitAsync(_limit.Token).ConfigureAwait(false);
-        }
-        catch (OperationCanceledException) when (_limit.IsCancellationRequested)
-        {
-            if (answer.IsCompleted)
-                return await answer.ConfigureAwait(false); // it came at the last moment
-
-            _caller.ThrowIfCancellationRequested();
-            return null;
-        }
-    }
-
     /// <summary>Runs something; false when the time is up.</summary>
     public async Task<bool> WaitAsync(Func<CancellationToken, Task> work)
     {

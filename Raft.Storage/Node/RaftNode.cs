@@ -73,7 +73,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly IStateMachine<TResult> _stateMachine;
     private readonly ILogger _logger;
     private readonly NodeMember _member;
-    private readonly ProposalLine _line;
+    private readonly RequestQueue _requests;
     private readonly INodeClock _clock;
     private NodeNetwork _network = null!;
     private readonly NodeMeter _meter;
@@ -96,7 +96,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _logger = options.LoggerFactory.CreateLogger("Raft.Storage.RaftNode");
         _member = new NodeMember(
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _logger);
-        _line = new ProposalLine(_member);
+        _requests = new RequestQueue(_member, options, TryReadLocally, DescribeFailure);
         _founding = new Founding(options, _network.Dialer, _logger);
         _stopping = _stop.Token;
         _clock = options.TimeProvider is BootClock ? new RaftClock(_member.UntilTick, _member.Tick)
@@ -170,26 +170,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <param name="cancellationToken">Ends the waiting.</param>
     /// <exception cref="RaftUnavailableException">No majority confirmed it within
     /// <see cref="RaftNodeOptions.Timeout"/>, or this node has stopped.</exception>
-    public async Task<T> ReadAsync<T>(Func<T> read, CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(read);
-        EnsureRuns();
-        using Patience patience = new(_options, cancellationToken);
-        using NodeMeter.Call call = _meter.Begin("read");
-        do
-        {
-            ReadRequest<T> request = new(read);
-            if (_member.Read(request)
-                && await WaitAsync(request, patience).ConfigureAwait(false) is { Verdict: Verdict.Done } answer)
-            {
-                call.Succeeded();
-                return answer.Value;
-            }
-        }
-        while (await MayRetryAsync(patience).ConfigureAwait(false));
-
-        throw Unavailable("the read was not answered");
-    }
+    public Task<T> ReadAsync<T>(Func<T> read, CancellationToken cancellationToken = default) =>
+        _meter.IsObserved ? MeasureReadAsync(read, cancellationToken) : QueueReadAsync(read, false, cancellationToken);
 
     /// <summary>
     /// Reads the state machine of this node as it is, without asking the others: what they have acknowledged since may
@@ -199,26 +181,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <param name="cancellationToken">Ends the waiting.</param>
     /// <exception cref="RaftUnavailableException">This node has stopped, or belongs to no cluster within
     /// <see cref="RaftNodeOptions.Timeout"/>.</exception>
-    public async Task<T> ReadLocalAsync<T>(Func<T> read, CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(read);
-        EnsureRuns();
-        using Patience patience = new(_options, cancellationToken);
-        do
-        {
-            if (_thread is { } thread)
-            {
-                ReadRequest<T> request = new(read);
-                thread.Read(request);
-                thread.Signal();
-                if (await WaitAsync(request, patience).ConfigureAwait(false) is { Verdict: Verdict.Done } answer)
-                    return answer.Value;
-            }
-        }
-        while (await MayRetryAsync(patience).ConfigureAwait(false));
-
-        throw Unavailable("the state could not be read");
-    }
+    public Task<T> ReadLocalAsync<T>(Func<T> read, CancellationToken cancellationToken = default) =>
+        QueueReadAsync(read, isLocal: true, cancellationToken);
 
     /// <summary>
     /// Tells every entry that this node applies from now on, in order. If it is called by a function that
@@ -428,9 +392,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
             return;
 
+        _requests.Submit(); // calls that began earlier get the same outcome whether or not they were batched
         lock (_opening)
             _member.Dispose();
 
+        _requests.Dispose();
         await _ending.ConfigureAwait(false);
         _clock.Dispose();
         await _joining.ConfigureAwait(false);
@@ -463,60 +429,94 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         await _stop.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    private async Task<TResult> ProposeEntryAsync(
-        ReadOnlyMemory<byte> payload, Guid? token, CancellationToken cancellationToken)
+    private Task<TResult> ProposeEntryAsync(ReadOnlyMemory<byte> payload, Guid? token, CancellationToken cancellation) =>
+        _meter.IsObserved
+            ? MeasureProposalAsync(payload, token, cancellation) : QueueProposalAsync(payload, token, cancellation);
+
+    private async Task<TResult> MeasureProposalAsync(
+        ReadOnlyMemory<byte> payload, Guid? token, CancellationToken cancellation)
     {
-        byte[] entry = Encode(payload.Span, token);
-        EnsureRuns();
-        using Patience patience = new(_options, cancellationToken);
         using NodeMeter.Call call = _meter.Begin("proposal");
-        bool mayBeApplied = false;
-        ProposeResult reason;
-        do
-        {
-            Request<TResult> request = new();
-            reason = await _line.TakeAsync(entry, request, patience).ConfigureAwait(false);
-            if (reason != ProposeResult.Accepted)
-                continue;
-
-            Answer<TResult>? answer = await WaitAsync(request, patience).ConfigureAwait(false);
-            if (answer is null && request.TryWithdraw())
-                break;
-
-            if (answer is { Verdict: Verdict.Done } done)
-            {
-                call.Succeeded();
-                return done.Value;
-            }
-
-            if (answer is { Verdict: Verdict.Refused } refused)
-            {
-                reason = refused.Reason;
-                continue;
-            }
-
-            // Only a token makes another attempt safe. No later refusal can undo this one.
-            mayBeApplied = true;
-            if (token is null)
-                break;
-        }
-        while (reason is not (ProposeResult.NoRoom or ProposeResult.TooLarge)
-            && await MayRetryAsync(patience).ConfigureAwait(false));
-
-        throw mayBeApplied ? OutcomeUnknown("The entry") : reason switch
-        {
-            ProposeResult.NoRoom => new RaftUnavailableException(
-                "The disks of the cluster are nearly full: nothing was done. Make room; reading goes on.", null),
-            ProposeResult.TooLarge => new ArgumentException(
-                $"An entry of {payload.Length} bytes is larger than MaxEntryBytes, {_options.Raft.MaxEntryBytes}.",
-                nameof(payload)),
-            ProposeResult.Overloaded => Unavailable("too much waits to be committed"),
-            _ => Unavailable("no leader took it"),
-        };
+        TResult result = await QueueProposalAsync(payload, token, cancellation).ConfigureAwait(false);
+        call.Succeeded();
+        return result;
     }
 
+    private async Task<T> MeasureReadAsync<T>(Func<T> read, CancellationToken cancellation)
+    {
+        using NodeMeter.Call call = _meter.Begin("read");
+        T result = await QueueReadAsync(read, isLocal: false, cancellation).ConfigureAwait(false);
+        call.Succeeded();
+        return result;
+    }
+
+    private Task<TResult> QueueProposalAsync(ReadOnlyMemory<byte> payload, Guid? token, CancellationToken cancellation)
+    {
+        byte[] entry;
+        try
+        {
+            entry = Encode(payload.Span, token);
+            EnsureRuns();
+        }
+        catch (Exception exception)
+        {
+            return Task.FromException<TResult>(exception); // as an async method would
+        }
+
+        return cancellation.IsCancellationRequested
+            ? Task.FromCanceled<TResult>(cancellation)
+            : _requests.ProposeAsync<TResult>(entry, token is not null, cancellation);
+    }
+
+    private Task<T> QueueReadAsync<T>(Func<T> read, bool isLocal, CancellationToken cancellation)
+    {
+        try
+        {
+            ArgumentNullException.ThrowIfNull(read);
+            EnsureRuns();
+        }
+        catch (Exception exception)
+        {
+            return Task.FromException<T>(exception);
+        }
+
+        return cancellation.IsCancellationRequested
+            ? Task.FromCanceled<T>(cancellation)
+            : _requests.ReadAsync(new ReadRequest<T>(read) { IsLocal = isLocal }, cancellation);
+    }
+
+    private bool TryReadLocally(Request read)
+    {
+        if (_thread is not { } thread)
+            return false;
+
+        thread.Read(read);
+        thread.Signal();
+        return true;
+    }
+
+    private Exception DescribeFailure(Request request) => request switch
+    {
+        { IsLocal: true } => Unavailable("the state could not be read"),
+        { IsRead: true } => Unavailable("the read was not answered"),
+        { MayBeApplied: true } => OutcomeUnknown("The entry"),
+        { Reason: ProposeResult.NoRoom } => new RaftUnavailableException(
+            "The cluster's disks are nearly full: nothing was done. Free some space; reads continue.", null),
+        { Reason: ProposeResult.TooLarge } => TooLarge(request.Entry),
+        { Reason: ProposeResult.Overloaded } => Unavailable("too much waits to be committed"),
+        _ => Unavailable("no leader took it"),
+    };
+
+    private ArgumentException TooLarge(ReadOnlySpan<byte> payload) => new(
+        $"An entry of {payload.Length} bytes is larger than MaxEntryBytes, {_options.Raft.MaxEntryBytes}.",
+        nameof(payload));
+
+    /// <summary>Copies a payload, and adds the token header if it needs one.</summary>
     private byte[] Encode(ReadOnlySpan<byte> payload, Guid? token)
     {
+        if (payload.Length > _options.Raft.MaxEntryBytes)
+            throw TooLarge(payload);
+
         if (token is not { } given)
         {
             byte[] entry = TokenEntry.Escape(payload);
@@ -610,25 +610,6 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _watchers.Close("the node has stopped");
         _files?.Dispose();
         _meter.Dispose();
-    }
-
-    /// <summary>Waits; who gives up takes back what has not begun.</summary>
-    private static async Task<Answer<T>?> WaitAsync<T>(Request<T> request, Patience patience)
-    {
-        try
-        {
-            Answer<T>? answer = await patience.WaitAsync(request.Answered).ConfigureAwait(false);
-
-            // The timeout does not apply to a read function that has begun: "nothing was done" would be false.
-            return answer is null && request.IsRead && !request.TryWithdraw()
-                ? await request.Answered.WaitAsync(patience.Caller).ConfigureAwait(false)
-                : answer;
-        }
-        catch (OperationCanceledException)
-        {
-            request.TryWithdraw();
-            throw;
-        }
     }
 
     /// <summary>Pauses before another attempt; false when the time is up or the node has stopped.</summary>

@@ -1,74 +1,182 @@
+using System.Runtime.CompilerServices;
 using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>How a request ended.</summary>
+/// <summary>The outcome of one attempt of a <see cref="Request"/>.</summary>
 internal enum Verdict
 {
+    Pending,
+
+    /// <summary>The state machine or the read function has returned a result.</summary>
     Done,
 
-    /// <summary>It did nothing, and will not.</summary>
+    /// <summary>The state machine or the read function has thrown an exception for the caller.</summary>
+    Failed,
+
+    /// <summary>The attempt had no effect, and never will.</summary>
     Refused,
 
+    /// <summary>The attempt may have taken effect, or still may.</summary>
     Unknown,
 }
 
-/// <param name="Verdict">How the request ended.</param>
-/// <param name="Value">Its result, when it is done.</param>
-/// <param name="Reason">Why it was refused.</param>
-internal readonly record struct Answer<T>(Verdict Verdict, T Value, ProposeResult Reason);
-
-/// <summary>A proposal or a read that somebody waits for. Answered once; later answers are ignored.</summary>
-internal abstract class Request
+/// <summary>
+/// A proposal or a read that a caller waits for. The first answer to an attempt counts, and later ones are ignored.
+/// Answering is cheap and safe under any lock: the caller's continuation runs later, on the thread pool.
+/// </summary>
+/// <remarks>
+/// Successful proposals are pooled, so whoever answers a request must drop its reference. All members may be called on
+/// any thread, except those that belong to the <see cref="RequestQueue"/>.
+/// </remarks>
+internal abstract class Request : IThreadPoolWorkItem
 {
     private const int Waiting = 0;
     private const int Begun = 1;
     private const int Withdrawn = 2;
 
     private int _phase;
+    private Verdict _verdict;
 
-    /// <summary>Whether it only reads.</summary>
+    protected Request() => DeadlineNode = new LinkedListNode<Request>(this);
+
+    public Verdict Verdict => _verdict;
+
+    /// <summary>Why the latest attempt was refused.</summary>
+    public ProposeResult Reason { get; private set; } = ProposeResult.NotLeader;
+
     public virtual bool IsRead => false;
 
-    /// <summary>It is about to take effect. False: its caller has gone, and it must not. Any thread.</summary>
+    /// <summary>Whether a read skips the confirmation by a majority.</summary>
+    public bool IsLocal { get; init; }
+
+    /// <summary>The queue that completes the caller's task. Null in the simulator, which polls the verdict.</summary>
+    public RequestQueue? Queue { get; set; }
+
+    /// <summary>The request's place in the queue's deadline list. It is unlinked once it has expired.</summary>
+    public LinkedListNode<Request> DeadlineNode { get; }
+
+    /// <summary>On the node's monotonic clock.</summary>
+    public TimeSpan Deadline { get; set; }
+
+    public CancellationToken Cancellation { get; set; }
+
+    public CancellationTokenRegistration Registration { get; set; }
+
+    /// <summary>The encoded entry of a proposal.</summary>
+    public byte[] Entry { get; set; } = [];
+
+    /// <summary>Whether the entry has an idempotency token, which makes a retry after an unknown outcome safe.</summary>
+    public bool HasToken { get; set; }
+
+    /// <summary>Whether any attempt of a proposal had an unknown outcome. A later refusal does not undo that.</summary>
+    public bool MayBeApplied { get; set; }
+
+    /// <summary>Marks the request as about to take effect. False if it was withdrawn, and must not.</summary>
     public bool TryBegin() => Interlocked.CompareExchange(ref _phase, Begun, Waiting) != Withdrawn;
 
-    /// <summary>Its caller waits no longer. True: it has not begun, and never will. Any thread.</summary>
+    /// <summary>Prevents the request from taking effect. False if it has already begun.</summary>
     public bool TryWithdraw() => Interlocked.CompareExchange(ref _phase, Withdrawn, Waiting) != Begun;
 
-    /// <summary>It did nothing, and will not.</summary>
-    public abstract void Refuse(ProposeResult reason);
+    /// <summary>Answers that the attempt had no effect, and never will.</summary>
+    public void Refuse(ProposeResult reason)
+    {
+        if (TryAnswer(Verdict.Refused))
+        {
+            Reason = reason;
+            Schedule();
+        }
+    }
 
-    /// <summary>What became of it cannot be found out any more.</summary>
-    public abstract void Lose();
+    /// <summary>Answers that the attempt's outcome cannot be determined.</summary>
+    public virtual void Lose() => Abandon();
 
-    /// <summary>Reads from the state machine, on its turn.</summary>
+    /// <summary>Like <see cref="Lose"/>, but also ends the wait for a read function that is running.</summary>
+    public void Abandon()
+    {
+        if (TryAnswer(Verdict.Unknown))
+            Schedule();
+    }
+
+    /// <summary>Prepares an answered request for another attempt, or for another call.</summary>
+    public void Reset() => (_phase, _verdict) = (Waiting, Verdict.Pending);
+
+    /// <summary>Runs the read function. Called between entries, with exclusive access to the state machine.</summary>
     public virtual void Read() => throw new NotSupportedException();
+
+    /// <summary>Processes the answer, on the thread pool.</summary>
+    public abstract void Execute();
+
+    protected bool TryAnswer(Verdict verdict) =>
+        Interlocked.CompareExchange(ref _verdict, verdict, Verdict.Pending) == Verdict.Pending;
+
+    protected void Schedule()
+    {
+        if (Queue is not null)
+            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+    }
 }
 
-/// <inheritdoc/>
+/// <summary>A request with a result.</summary>
 internal class Request<T> : Request
 {
-    private readonly TaskCompletionSource<Answer<T>> _answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    // Used as a task source: unlike TaskCompletionSource, it allocates nothing but the task.
+    private AsyncTaskMethodBuilder<T> _source;
+    private Exception? _exception;
 
-    public Task<Answer<T>> Answered => _answer.Task;
+    /// <summary>The result, if the verdict is <see cref="Verdict.Done"/>.</summary>
+    public T Value { get; private set; } = default!;
 
-    public void Complete(T value) => _answer.TrySetResult(new Answer<T>(Verdict.Done, value, default));
+    /// <summary>The caller's task. It must be read before the request can be answered.</summary>
+    public Task<T> Task => _source.Task;
 
-    public void Fail(Exception exception) => _answer.TrySetException(exception);
+    public void Complete(T value)
+    {
+        if (TryAnswer(Verdict.Done))
+        {
+            Value = value;
+            Schedule();
+        }
+    }
 
-    public override void Refuse(ProposeResult reason) =>
-        _answer.TrySetResult(new Answer<T>(Verdict.Refused, default!, reason));
+    public void Fail(Exception exception)
+    {
+        if (TryAnswer(Verdict.Failed))
+        {
+            _exception = exception;
+            Schedule();
+        }
+    }
 
-    public override void Lose() => _answer.TrySetResult(new Answer<T>(Verdict.Unknown, default!, default));
+    public override void Execute()
+    {
+        RequestQueue queue = Queue!;
+        AsyncTaskMethodBuilder<T> source = _source;
+        if (Verdict == Verdict.Done)
+        {
+            T value = Value;
+            (_source, Value) = (default, default!);
+            queue.Remove(this); // from here on, another call may be using this object
+            source.SetResult(value);
+        }
+        else if (Verdict == Verdict.Failed)
+        {
+            queue.Remove(this);
+            source.SetException(_exception!);
+        }
+        else if (queue.RetryOrRemove(this) is { } failure)
+        {
+            source.SetException(failure);
+        }
+    }
 }
 
-/// <summary>A read: a function that sees the state as of the moment of its turn.</summary>
+/// <summary>A read: a function that runs against the state machine between two entries.</summary>
 internal sealed class ReadRequest<T>(Func<T> read) : Request<T>
 {
     public override bool IsRead => true;
 
-    /// <summary>A function that has begun delivers its own result; any other is prevented from running.</summary>
+    /// <summary>A function that has begun delivers its own result, because "nothing was done" would be false.</summary>
     public override void Lose()
     {
         if (TryWithdraw())

@@ -27,7 +27,11 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
         world.Trace?.WriteLine($"{world.Now,6} n{node.Id} is asked for {value}, {length} bytes");
         Request<long> request = new();
         ProposeResult result = ProposeResult.NotLeader;
-        node.Do(member => result = member.Propose(ListMachine.Entry(value, length), request));
+        node.Do(member => member.Step(server =>
+        {
+            result = member.Propose(server, ListMachine.Entry(value, length), request);
+            server.Replicate();
+        }));
         if (result == ProposeResult.Accepted)
             _calls.Add(new Call(request, value, world.Now, world.Ledger.Acknowledged));
         else
@@ -39,9 +43,9 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     {
         ListMachine machine = node.Machine;
         ReadRequest<long> request = new(() => machine.Values.Count);
-        bool isTaken = false;
-        node.Do(member => isTaken = member.Read(request));
-        if (isTaken)
+        Queue<Request> batch = new([request]);
+        node.Do(member => member.Step(server => member.Read(server, batch)));
+        if (batch.Count == 0)
             _calls.Add(new Call(request, 0, world.Now, world.Ledger.Acknowledged));
     }
 
@@ -50,7 +54,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     {
         foreach (Call call in _calls.ToArray())
         {
-            if (!call.Request.Answered.IsCompleted)
+            if (call.Request.Verdict == Verdict.Pending)
             {
                 if (world.Now - call.Began > world.Settings.Timeout)
                     GiveUp(call);
@@ -59,8 +63,8 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
             }
 
             _calls.Remove(call);
-            Answer<long> answer = call.Request.Answered.Result;
-            world.Trace?.WriteLine($"{world.Now,6} n{node.Id} answers {call.Value}: {answer}");
+            Request<long> answer = call.Request;
+            world.Trace?.WriteLine($"{world.Now,6} n{node.Id} answers {call.Value}: {answer.Verdict} {answer.Value}");
             if (call.Value == 0)
                 JudgeRead(call, answer);
             else
@@ -76,7 +80,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
         _lastPosition = 0;
     }
 
-    private void JudgeRead(Call call, in Answer<long> answer)
+    private void JudgeRead(Call call, Request<long> answer)
     {
         if (answer.Verdict == Verdict.Done)
         {
@@ -85,7 +89,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
         }
     }
 
-    private void JudgeWrite(Call call, in Answer<long> answer)
+    private void JudgeWrite(Call call, Request<long> answer)
     {
         switch (answer.Verdict)
         {
@@ -101,6 +105,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
                 world.Ledger.Refuse(call.Value);
                 break;
             default:
+                Rule.Holds(answer.Verdict == Verdict.Unknown, $"the state machine threw at {call.Value}");
                 Rule.Holds(!world.Settings.KnowNames || !node.IsUp || node.HasLoadedSnapshot
                     || world.Now - call.Began >= world.Settings.Timeout,
                     $"n{node.Id} lives, and cannot say what became of {call.Value}");

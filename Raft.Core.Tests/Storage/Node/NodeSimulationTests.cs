@@ -40,12 +40,12 @@ public sealed class NodeSimulationTests
         world.Run(2000);
         SimulatedProcess leader = world.Nodes.First(node => node.Leads);
         ReadRequest<long> request = new(static () => 0);
-        world.Nodes.First(node => node != leader).Do(member => member.Read(request));
+        world.Nodes.First(node => node != leader)
+            .Do(member => member.Step(server => member.Read(server, new Queue<Request>([request]))));
         leader.Crash(CrashKind.Killed);
         world.Run(3000);
 
-        Assert.That(request.Answered.IsCompleted);
-        Assert.That(request.Answered.Result.Verdict, Is.EqualTo(Verdict.Done));
+        Assert.That(request.Verdict, Is.EqualTo(Verdict.Done));
     }
 
     /// <summary>Connections that end again and again, as behind a device that drops them, cost leaders but not service.</summary>

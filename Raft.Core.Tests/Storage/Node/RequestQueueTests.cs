@@ -1,0 +1,97 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>Batching, pooling and the shared deadline timer change no call's order, result or outcome.</summary>
+public sealed class RequestQueueTests
+{
+    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
+
+    private readonly ManualTime _time = new();
+
+    [Test]
+    public async Task Each_caller_gets_its_own_result_although_others_cancel()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(3);
+        await Task.WhenAll(Enumerable.Range(0, 12).Select(caller => Task.Run(async () =>
+        {
+            RaftNode<long> node = cluster[caller % 3];
+            for (int round = 1; round <= 50; round++)
+            {
+                using CancellationTokenSource source = new();
+                Task<long> racing = node.ProposeAsync(TestCounters.Add(100, 1), source.Token);
+                Task cancelling = Task.Run(source.Cancel);
+                Assert.That(await node.ProposeAsync(TestCounters.Add(caller, caller)), Is.EqualTo(round * caller));
+                await cancelling;
+                await ((Task)racing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                Assert.That(racing.IsFaulted, Is.False);
+            }
+        }))).WaitAsync(Limit);
+    }
+
+    [Test]
+    public async Task Proposals_keep_their_order_across_batches_and_under_backpressure()
+    {
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            1, _ => new TestCounters(), options => options with
+            {
+                Raft = options.Raft with { MaxEntryBytes = 100, MaxUncommittedBytes = 5000 },
+            });
+        long[] sums = await Task.WhenAll(
+            cluster[0].ProposeEach(Enumerable.Repeat<ReadOnlyMemory<byte>>(TestCounters.Add(0, 1), 1000)));
+        Assert.That(sums, Is.EqualTo(Enumerable.Range(1, 1000)));
+    }
+
+    [Test]
+    public async Task Each_call_expires_at_its_own_deadline()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(3);
+        int leader = await cluster.LeaderAsync();
+        await cluster[leader].ProposeAsync(TestCounters.Add(0, 1)); // sets the timer for a call that is long answered
+        cluster.Isolate(leader);
+        _time.Advance(TimeSpan.FromSeconds(3));
+        Task first = cluster[leader].ReadAsync(() => 0);
+        _time.Advance(TimeSpan.FromSeconds(3));
+        Task second = cluster[leader].ReadAsync(() => 0);
+
+        _time.Advance(TimeSpan.FromSeconds(7));
+        Assert.That(() => first.WaitAsync(Limit), Throws.InstanceOf<RaftUnavailableException>());
+        Assert.That(second.IsCompleted, Is.False);
+        _time.Advance(TimeSpan.FromSeconds(3));
+        Assert.That(() => second.WaitAsync(Limit), Throws.InstanceOf<RaftUnavailableException>());
+    }
+
+    [Test]
+    public async Task A_continuation_that_blocks_holds_up_no_other_call()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(1);
+        RaftNode<long> node = cluster[0];
+        Task<long> nested = node.ProposeAsync(TestCounters.Add(0, 1)).ContinueWith(
+            _ => node.ProposeAsync(TestCounters.Add(0, 1)).WaitAsync(Limit).Result, CancellationToken.None,
+            TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+        Assert.That(await nested, Is.EqualTo(2));
+    }
+
+    [Test]
+    public async Task A_cancelled_call_reports_its_callers_token()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(3);
+        cluster.Isolate(0);
+        using CancellationTokenSource source = new();
+        Task[] calls =
+        [
+            cluster[0].ProposeAsync(TestCounters.Add(0, 1), source.Token), cluster[0].ReadAsync(() => 0, source.Token),
+        ];
+        await source.CancelAsync();
+        foreach (Task call in calls.Append(cluster[0].ReadLocalAsync(() => 0, source.Token)))
+        {
+            Assert.That(() => call.WaitAsync(Limit), Throws.InstanceOf<OperationCanceledException>()
+                .With.Property(nameof(OperationCanceledException.CancellationToken)).EqualTo(source.Token));
+            Assert.That(call.IsCanceled);
+        }
+    }
+
+    private Task<RaftTestCluster<long>> StartAsync(int nodes) =>
+        RaftTestCluster.StartAsync(nodes, _ => new TestCounters(), options => options with { TimeProvider = _time });
+}

@@ -1,0 +1,348 @@
+using System.Diagnostics;
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// Carries the proposals and reads of a <see cref="RaftNode{TResult}"/> from the call to the answer: batching, order,
+/// retries, deadlines and cancellation. A successful proposal allocates only its task. Thread-safe.
+/// </summary>
+/// <remarks>
+/// <para>
+/// Batching: a lone caller submits its request itself. Under concurrency, submission is a work item at the tail of the
+/// thread pool's queue, after the continuations of the calls that were just answered. So their next calls share one
+/// consensus step, and one append or one round of heartbeats.
+/// </para>
+/// <para>
+/// Order: a proposal that the node cannot accept yet (it has no cluster, or too much is uncommitted) stays at the head
+/// of the queue, so that later proposals cannot overtake it. Reads do not wait for it.
+/// </para>
+/// <para>
+/// Deadlines: all requests have the same timeout, so they expire in the order of arrival, and one timer serves them all.
+/// Submission and expiry both hold the lock. Otherwise a proposal could be appended after its caller was told that
+/// nothing was done. Lock order: consensus first, then this queue.
+/// </para>
+/// </remarks>
+internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
+{
+    /// <summary>A full batch is submitted at once, so that followers and disks can start on it.</summary>
+    private const int BatchSize = 256;
+
+    private const int MaxPooled = 4096;
+
+    // Real time, so that a test cluster answers while its own time stands still.
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
+
+    private readonly NodeMember _member;
+    private readonly TimeProvider _time;
+    private readonly TimeSpan _timeout;
+    private readonly Func<Request, bool> _tryReadLocally;
+    private readonly Func<Request, Exception> _describeFailure;
+    private readonly Action<RaftServer> _submit;
+    private readonly ITimer _deadlineTimer;
+    private readonly ITimer _retryTimer;
+    private readonly Lock _lock = new();
+    private readonly LinkedList<Request> _byDeadline = [];
+    private readonly Queue<Request> _proposals = new();
+    private readonly Queue<Request> _reads = new();
+    private readonly Queue<Request> _retries = new();
+    private readonly Stack<Request> _pool = new();
+
+    // Why the head of _proposals was not accepted; null if nothing is blocked.
+    private ProposeResult? _blockedBy;
+    private int _batchLength;
+    private bool _wasConcurrent;
+    private bool _isSubmitScheduled;
+    private bool _isDeadlineTimerSet;
+    private bool _isRetryTimerSet;
+    private bool _isStopped;
+
+    /// <param name="member">Takes the requests.</param>
+    /// <param name="options">The node's timeout and clock.</param>
+    /// <param name="tryReadLocally">Hands a local read to the state machine; false if there is none yet.</param>
+    /// <param name="describeFailure">Creates the exception for a request that is abandoned.</param>
+    public RequestQueue(
+        NodeMember member, RaftNodeOptions options, Func<Request, bool> tryReadLocally,
+        Func<Request, Exception> describeFailure)
+    {
+        _member = member;
+        _time = options.TimeProvider;
+        _timeout = options.Timeout;
+        _tryReadLocally = tryReadLocally;
+        _describeFailure = describeFailure;
+        _submit = SubmitBatch;
+        TimeSpan never = Timeout.InfiniteTimeSpan;
+        _deadlineTimer = _time.CreateTimer(_ => OnDeadline(), null, never, never);
+        _retryTimer = TimeProvider.System.CreateTimer(_ => OnRetry(), null, never, never);
+    }
+
+    private bool IsStopped => _isStopped || _member.Ended.IsCompleted;
+
+    /// <summary>Queues a proposal. <typeparamref name="TResult"/> must be the same in all calls.</summary>
+    public Task<TResult> ProposeAsync<TResult>(byte[] entry, bool hasToken, CancellationToken cancellation)
+    {
+        Task<TResult> task;
+        bool submitsNow;
+        lock (_lock)
+        {
+            Request<TResult> request = _pool.TryPop(out Request? idle) ? (Request<TResult>)idle : new();
+            request.Reset();
+            (request.Entry, request.HasToken, request.MayBeApplied) = (entry, hasToken, false);
+            task = request.Task;
+            submitsNow = Add(request, cancellation);
+        }
+
+        if (submitsNow)
+            Submit();
+
+        return task;
+    }
+
+    /// <summary>Queues a read.</summary>
+    public Task<T> ReadAsync<T>(ReadRequest<T> request, CancellationToken cancellation)
+    {
+        Task<T> task = request.Task;
+        bool submitsNow;
+        lock (_lock)
+            submitsNow = Add(request, cancellation);
+
+        if (request.IsLocal)
+            ReadLocally(request);
+        else if (submitsNow)
+            Submit();
+
+        return task;
+    }
+
+    /// <summary>Hands all queued requests to consensus, in one step.</summary>
+    public void Submit()
+    {
+        _member.Step(_submit);
+        lock (_lock)
+        {
+            // Requests are left if they are blocked, if the node has no Raft server, or if they have just arrived.
+            if (_proposals.Count + _reads.Count > 0)
+                ScheduleRetry();
+        }
+    }
+
+    /// <summary>Ends a request that has its final answer.</summary>
+    public void Remove(Request request)
+    {
+        lock (_lock)
+        {
+            bool isUnreferenced = Unlink(request);
+            if (isUnreferenced && request is { Verdict: Verdict.Done, IsRead: false } && _pool.Count < MaxPooled)
+            {
+                (request.Entry, request.Cancellation, request.Registration) = ([], default, default);
+                _pool.Push(request);
+            }
+        }
+    }
+
+    /// <summary>Handles an attempt that was refused, or whose outcome is unknown.</summary>
+    /// <returns>The exception for the caller; null if there will be another attempt.</returns>
+    public Exception? RetryOrRemove(Request request)
+    {
+        lock (_lock)
+        {
+            bool isUnknown = request is { Verdict: Verdict.Unknown, IsRead: false };
+            request.MayBeApplied |= isUnknown;
+            bool mayRetry = isUnknown ? request.HasToken
+                : request.Reason is not (ProposeResult.NoRoom or ProposeResult.TooLarge);
+            bool isExpired = request.DeadlineNode.List is null;
+            if (mayRetry && !isExpired && !IsStopped && !request.Cancellation.IsCancellationRequested)
+            {
+                request.Reset();
+                _retries.Enqueue(request);
+                ScheduleRetry();
+                return null;
+            }
+
+            Unlink(request);
+        }
+
+        return request.Cancellation.IsCancellationRequested
+            ? new OperationCanceledException(request.Cancellation) : _describeFailure(request);
+    }
+
+    /// <summary>Refuses all requests that were not submitted. The node itself answers the others when it stops.</summary>
+    public void Dispose()
+    {
+        lock (_lock)
+        {
+            _isStopped = true;
+            RefuseUnsubmitted();
+            _deadlineTimer.Dispose();
+            _retryTimer.Dispose();
+        }
+    }
+
+    void IThreadPoolWorkItem.Execute()
+    {
+        lock (_lock)
+            _isSubmitScheduled = false;
+
+        Submit();
+    }
+
+    /// <returns>Whether the caller must call <see cref="Submit"/> after releasing the lock.</returns>
+    private bool Add(Request request, CancellationToken cancellation)
+    {
+        (request.Queue, request.Cancellation) = (this, cancellation);
+        if (_isStopped)
+        {
+            request.Refuse(ProposeResult.NotLeader);
+            return false;
+        }
+
+        request.Deadline = _time.Elapsed() + _timeout;
+        _byDeadline.AddLast(request.DeadlineNode);
+        if (!_isDeadlineTimerSet)
+            _isDeadlineTimerSet = _deadlineTimer.Change(_timeout, Timeout.InfiniteTimeSpan);
+
+        request.Registration = cancellation.UnsafeRegister(
+            static state => ((Request)state!).Queue!.OnCancelled((Request)state), request);
+        if (request.IsLocal)
+            return false;
+
+        (request.IsRead ? _reads : _proposals).Enqueue(request);
+        if (!request.IsRead && _blockedBy is not null)
+            return false; // the retry timer is set
+
+        bool isAlone = _byDeadline.Count == 1 && !_wasConcurrent;
+        if (++_batchLength >= BatchSize || isAlone)
+            return true;
+
+        if (!_isSubmitScheduled)
+            _isSubmitScheduled = ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+
+        return false;
+    }
+
+    /// <summary>Must run outside the lock, because the caller's function may run on this thread.</summary>
+    private void ReadLocally(Request request)
+    {
+        if (request.Verdict == Verdict.Pending && !_tryReadLocally(request))
+            request.Refuse(ProposeResult.NotLeader);
+    }
+
+    /// <summary>Runs under the consensus lock.</summary>
+    private void SubmitBatch(RaftServer server)
+    {
+        lock (_lock)
+        {
+            if (_batchLength > 0)
+                (_wasConcurrent, _batchLength) = (_batchLength > 1, 0);
+
+            if (_reads.Count > 0)
+                _member.Read(server, _reads);
+
+            for (_blockedBy = null; _proposals.TryPeek(out Request? request); _proposals.Dequeue())
+            {
+                if (request.Verdict != Verdict.Pending)
+                    continue; // expired or cancelled
+
+                ProposeResult result = _member.Propose(server, request.Entry, request);
+                if (result is ProposeResult.NotLeader or ProposeResult.Overloaded)
+                {
+                    _blockedBy = result;
+                    break;
+                }
+
+                if (result != ProposeResult.Accepted)
+                    request.Refuse(result);
+            }
+        }
+
+        server.Replicate();
+    }
+
+    private void ScheduleRetry()
+    {
+        if (!_isRetryTimerSet && !_isStopped)
+            _isRetryTimerSet = _retryTimer.Change(RetryPause, Timeout.InfiniteTimeSpan);
+    }
+
+    private void OnRetry()
+    {
+        List<Request> localReads = [];
+        lock (_lock)
+        {
+            _isRetryTimerSet = false;
+            if (IsStopped)
+                RefuseUnsubmitted();
+
+            while (_retries.TryDequeue(out Request? request))
+            {
+                if (request.IsLocal)
+                    localReads.Add(request);
+                else
+                    (request.IsRead ? _reads : _proposals).Enqueue(request);
+            }
+
+            DropAnswered(_proposals);
+            DropAnswered(_reads);
+            _blockedBy = _proposals.Count > 0 ? _blockedBy : null;
+        }
+
+        localReads.ForEach(ReadLocally);
+        Submit();
+    }
+
+    private void OnDeadline()
+    {
+        lock (_lock)
+        {
+            TimeSpan now = _time.Elapsed();
+            while (_byDeadline.First?.Value is { } request && request.Deadline <= now)
+            {
+                _byDeadline.RemoveFirst();
+                if (request.TryWithdraw())
+                    request.Refuse(_blockedBy ?? ProposeResult.NotLeader);
+                else
+                    request.Lose();
+            }
+
+            // Timers count whole milliseconds; rounding down would make this one spin.
+            _isDeadlineTimerSet = !_isStopped && _byDeadline.First?.Value is { } next && _deadlineTimer.Change(
+                TimeSpan.FromMilliseconds(Math.Ceiling((next.Deadline - now).TotalMilliseconds)),
+                Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    private void OnCancelled(Request request)
+    {
+        lock (_lock)
+        {
+            request.TryWithdraw();
+            request.Abandon();
+        }
+    }
+
+    /// <returns>False if a cancellation callback may still touch the request.</returns>
+    private bool Unlink(Request request)
+    {
+        Debug.Assert(request.Verdict != Verdict.Pending, "a request keeps its deadline until it is answered");
+        if (request.DeadlineNode.List is not null)
+            _byDeadline.Remove(request.DeadlineNode);
+
+        return !request.Cancellation.CanBeCanceled || request.Registration.Unregister();
+    }
+
+    private void RefuseUnsubmitted()
+    {
+        foreach (Queue<Request> queue in (ReadOnlySpan<Queue<Request>>)[_proposals, _reads, _retries])
+        {
+            while (queue.TryDequeue(out Request? request))
+                request.Refuse(ProposeResult.NotLeader);
+        }
+    }
+
+    /// <summary>Keeps expired requests from piling up while there is no Raft server to take them.</summary>
+    private static void DropAnswered(Queue<Request> queue)
+    {
+        while (queue.TryPeek(out Request? request) && request.Verdict != Verdict.Pending)
+            queue.Dequeue();
+    }
+}
