@@ -68,7 +68,7 @@ internal sealed class Node : INode
         }
 
         _access = new AccessComparison(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, users,
-            isOpen => _host.IsOpenDoor = isOpen, options, loggers.CreateRaftLogger<AccessComparison>());
+            options, loggers.CreateRaftLogger<AccessComparison>());
         _certificates = new CertificateWatch(() => tls.Terms, loggers.CreateLogger<CertificateWatch>());
         TransportDialer dialSource = (address, cancellation) =>
             tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation);

@@ -10,17 +10,18 @@ namespace Redis.Server.Tests.Links;
 /// <summary>The dialling side of the handshake, against a node that answers what it is told to.</summary>
 internal sealed class PeerHandshakeTests
 {
-    [TestCase("+OK 1\r\n")]
+    [TestCase("+OK 3\r\n")]
     [TestCase("+OK")]
     public async Task AnAnswerInPieces_IsPutTogether(string answer)
     {
-        ScriptedTransport transport = new(answer, answer.EndsWith('\n') ? "" : " 1\r\n");
-        Assert.That(await DialAsync(transport), Is.EqualTo(1));
+        ScriptedTransport transport = new(answer, answer.EndsWith('\n') ? "" : " 3\r\n");
+        Assert.That(await DialAsync(transport), Is.EqualTo(3));
         Assert.That(transport.Sent, Does.StartWith("*6\r\n$9\r\nraft.peer\r\n"));
     }
 
     [TestCase("+OK 99\r\n", "upgrade one release at a time")]
     [TestCase("+OK 0\r\n", "upgrade one release at a time")]
+    [TestCase("+OK 2\r\n", "from 0.1.0 to 0.2.0 first")]
     [TestCase("+OK\r\n", "upgrade one release at a time", TestName = "A redis-server that says OK is no node")]
     [TestCase("-ERR peer protocol 1 is not spoken here any more, only 2 to 3: upgrade one release at a time\r\n",
         "only 2 to 3")]

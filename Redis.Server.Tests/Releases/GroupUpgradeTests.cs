@@ -14,8 +14,8 @@ internal sealed class GroupUpgradeTests
     private TestGroups _groups = null!;
 
     [SetUp]
-    public async Task FormAsync() => _groups = await TestGroups.FormAsync(await ReleaseBuild.ServerAsync("9b962ff"), 2, 3,
-        "--raft.shardgroup-update-interval", "500");
+    public async Task FormAsync() => _groups = await TestGroups.FormAsync(await ReleaseBuild.ServerAsync("238df452"),
+        2, 3, "--raft.shardgroup-update-interval", "500");
 
     [TearDown]
     public void Stop()

@@ -81,7 +81,7 @@ internal sealed class RightsInLogOrderTests(int lagging)
         AssertUnchanged();
     }
 
-    /// <summary>Such a node passes requests on to the leader as they are, after checking them by its old users.</summary>
+    /// <summary>Such a node still has its old users, so it takes no write.</summary>
     [TestCase("ACL SETUSER ann -set")]
     [TestCase("ACL DELUSER ann")]
     public void ANodeThatLoadsASnapshot_PassesOnNoRevokedWrite(string change)
@@ -97,7 +97,7 @@ internal sealed class RightsInLogOrderTests(int lagging)
         _cluster.Network.Heal();
         _cluster.RunUntil(() => follower.IsInstallingSnapshot);
 
-        Assert.That(client.Call("SET k after"), Does.StartWith("-NO"));
+        Assert.That(client.Call("SET k after"), Does.StartWith("-LOADING"));
         Assert.That(_cluster[1].Call("GET k"), Is.EqualTo("before"));
     }
 

@@ -34,8 +34,9 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
         if (context.Version >= GroupVersion.Newest || consensus.State.Role != Raft.Core.RaftRole.Leader)
             return;
 
-        // A member that was never reached counts as version 0.
+        // A member that was never reached counts as the oldest version that would be accepted as a peer.
         int common = mesh.Links.Aggregate(GroupVersion.Newest, (least, link) => Math.Min(least, link.Version));
+        common = Math.Max(common, GroupVersion.OldestPeer);
         int before = Volatile.Read(ref _proposed);
         if (common > Version && Interlocked.CompareExchange(ref _proposed, common, before) == before
             && !consensus.ProposePayload([EntryPayload.Version, (byte)common], Settle))

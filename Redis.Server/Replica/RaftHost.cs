@@ -57,16 +57,18 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         Application = new Application(engine, Meter, users, ReadTime, this);
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
-        ILogger proxyLogger = loggers.CreateRaftLogger<FollowerProxy>();
-        Proxy = new FollowerProxy(new ProxyDialer(dial, proxyLogger), Self.ForPeers, options, context.Shards,
-            Application, tracing, proxyLogger);
-        _redirections = new Redirections(Proxy.Groups, context.Shards, context.Table, options.Raft, Application,
+        ILogger proxyLogger = loggers.CreateRaftLogger<GroupProxy>();
+        Proxy = new GroupProxy(new ProxyDialer(dial, proxyLogger), Self.ForPeers, options, context.Shards,
+            Application, ProxyCounters, proxyLogger);
+        Pause = new ElectionPause(options.Raft);
+        _redirections = new Redirections(Proxy, context.Shards, context.Table, options.Raft, Application,
             () => Consensus!.LeaderAddress);
         _room = new DiskRoom(() => Snapshots!.MostLog, () => context.Databases.UsedMemory / 4 * 5, time, _logger);
         Consensus = new Consensus(
             Application,
             Mesh,
-            Proxy,
+            Pause,
+            ProxyCounters,
             this,
             Admission,
             new SlotRedirection(context.Shards, context.Table),
@@ -96,7 +98,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         Snapshots = new SnapshotTaking(Application, Consensus, Self, _room, context, options, _logger);
         SnapshotLoading loading = new(context, Application, options, _logger);
         _installing = new SnapshotInstalling(
-            Consensus, Application, Admission, Self, Proxy, loading, context.Proposals, Fail, options);
+            Consensus, Application, Admission, Self, Pause, loading, context.Proposals, Fail, options);
         LogEvents = new LogEvents(Consensus, Application, Meter, Fail, options, _logger);
         ClusterFounding founding = new(
             Consensus, Application, Self, _upgrade, SharedOptions, ShardProposals, context.Shards, Snapshots, options);
@@ -135,14 +137,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     public bool IsOutOfMemory => _options.Data.MaxMemory is > 0 and long limit && UsedMemory > limit;
 
     /// <inheritdoc cref="IConsensusHost.AnswersClients"/>
-    public bool AnswersClients =>
-        _options.Raft.FollowerProxy && GroupVersion >= Engine.GroupVersion.Names && !IsOpenDoor;
-
-    /// <summary>
-    /// Whether others ask clients for a password and this node does not. Then it passes requests on as they are, and the
-    /// leader asks. Any thread.
-    /// </summary>
-    public bool IsOpenDoor { get; set; }
+    public bool AnswersClients => _options.Raft.FollowerProxy && GroupVersion >= Engine.GroupVersion.Names;
 
     /// <summary>
     /// Whether a member is known to be of an earlier release, and so keeps the group from what is new. Any thread.
@@ -159,7 +154,12 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     public ShardProposals ShardProposals { get; }
 
-    public FollowerProxy Proxy { get; }
+    /// <summary>Relays requests to the other shard groups.</summary>
+    public GroupProxy Proxy { get; }
+
+    public ProxyCounters ProxyCounters { get; } = new();
+
+    public ElectionPause Pause { get; }
 
     /// <summary>Tells other groups what concerns them.</summary>
     public GroupMessengers Messengers { get; }
@@ -319,6 +319,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     byte[] IConsensusHost.MemoryRefusal => MemoryRefusal.Of(_context.Databases);
 
     bool IConsensusHost.KnowsNames => GroupVersion >= Engine.GroupVersion.Names;
+
+    bool IConsensusHost.IsFollowerProxy => _options.Raft.FollowerProxy;
 
     void IConsensusHost.Install(SnapshotId id) => _installing.Begin(States.Files!.Snapshots, id);
 

@@ -9,8 +9,9 @@ namespace Redis.Server;
 /// rest waits for its turn. Under the consensus lock.
 /// </summary>
 internal sealed class ClientRequests(RaftDriver<Proposer> driver, ReadRequests reads, RequestPacker packer,
-    Application application, FollowerProxy proxy, Admission admission, SlotRedirection redirection,
-    WatchCheck watchCheck, WriteAdmission writeAdmission, IntakeBound intake, IConsensusHost host, RaftTracing tracing)
+    Application application, ElectionPause pause, ProxyCounters counters, Admission admission,
+    SlotRedirection redirection, WatchCheck watchCheck, WriteAdmission writeAdmission, IntakeBound intake,
+    IConsensusHost host, RaftTracing tracing)
 {
     private readonly RaftSteps _steps = driver.Steps;
     private readonly ProposalForwarding<Proposer> _forwarding = driver.Forwarding;
@@ -29,26 +30,21 @@ internal sealed class ClientRequests(RaftDriver<Proposer> driver, ReadRequests r
         if (hasRead && server is { Role: RaftRole.Leader, Options.LeaseReads: true })
             _steps.LetTimePass(server); // brings the time up to date, on which the lease depends
 
-        bool asksLeader = staged is [.., { IsForLeader: true }];
-        byte[]? refusal = hasData || asksLeader ? admission.Refusal(server) : null;
-        bool forwards = hasData && Forwards(stream, server, refusal, staged);
+        byte[]? refusal = hasData ? admission.Refusal(server) : null;
+        bool forwards = hasData && Forwards(server, refusal, staged);
         if (forwards && refusal is not null)
-            proxy.Counters.Forwarded(staged.Length);
+            counters.Forwarded(staged.Length);
 
         refusal = forwards ? null : refusal;
-        if (refusal == Admission.NoLeader && proxy.IsBehind && proxy.Pause.IsOn)
-            refusal = Admission.LoadingData; // it passed the gate while the node loaded, before requests were to wait
+        if (refusal is not null && admission.State == NodeState.Up && IsCatchingUp(server, staged))
+            refusal = Admission.LoadingData;
+
+        bool takesData = hasData && server is not null && (refusal is null || (hasRead && stream.TakesFollowerReads));
+        if (takesData && stream.LoginRefusal is { } denied)
+            (takesData, refusal, server) = (false, denied, null);
 
         tracing.Write(
             RaftTrace.Generic, $"{staged.Length} requests of {stream.Address}, reads {hasRead}, writes {hasWrite}, refused {refusal is not null}");
-        bool takesData = hasData && server is not null && (refusal is null || (hasRead && stream.TakesFollowerReads));
-        bool answersHere = takesData && !hasWrite && !asksLeader;
-        if (refusal is not null && proxy.Wants(stream, server, answersHere, AreMessages(staged)) is { } leader)
-        {
-            PassOn(stream, staged, leader, refusal);
-            return false;
-        }
-
         if (takesData)
             _steps.Begin(server!);
 
@@ -77,52 +73,30 @@ internal sealed class ClientRequests(RaftDriver<Proposer> driver, ReadRequests r
     /// <summary>
     /// Whether writes go to another node's log, or behind such that wait to: this node answers them when it applies them.
     /// </summary>
-    private bool Forwards(RequestStream stream, RaftServer? server, byte[]? refusal, ReadOnlySpan<StagedRequest> staged) =>
-        admission.State == NodeState.Up && server is not null
-            && (refusal is null ? _forwarding.IsAny
-                : (server.Leader != 0 || _forwarding.IsPatient)
-                    && (host.AnswersClients || (host.KnowsNames && AreMessages(staged)))
-                    // During an upgrade: what was passed on as it is comes first.
-                    && !(proxy.IsInUse && stream.LastUnderWay.Kind == RequestKind.Proxied));
+    private bool Forwards(RaftServer? server, byte[]? refusal, ReadOnlySpan<StagedRequest> staged)
+    {
+        // A request that passed the gate just before a snapshot began to load is treated like those before it.
+        bool isUp = admission.State == NodeState.Up || (admission.HasStarted && pause.IsOn);
+        return isUp && server is not null && (refusal is null ? _forwarding.IsAny
+            : (server.Leader != 0 || _forwarding.IsPatient)
+                && (host.AnswersClients || (host.KnowsNames && AreMessages(staged))));
+    }
+
+    /// <summary>Whether the requests would be forwarded, or wait for a leader, if this node had caught up.</summary>
+    private bool IsCatchingUp(RaftServer? server, ReadOnlySpan<StagedRequest> staged) => pause.IsCatchingUp
+        && (pause.IsOn || (server is { Leader: not 0 } && (host.IsFollowerProxy || AreMessages(staged))));
 
     /// <summary>Whether all that is for the leader is PUBLISH.</summary>
     private static bool AreMessages(ReadOnlySpan<StagedRequest> staged)
     {
         foreach (ref readonly StagedRequest request in staged)
         {
-            bool isForLeader = request.Kind is RequestKind.Read or RequestKind.Write || request.IsForLeader;
+            bool isForLeader = request.Kind is RequestKind.Read or RequestKind.Write;
             if (isForLeader && request.Command?.Has(CommandTraits.IsTakenAnywhere) != true)
                 return false;
         }
 
         return true;
-    }
-
-    /// <summary>
-    /// Another node leads and is asked instead of the client having to; what concerns this node alone stays here.
-    /// </summary>
-    private void PassOn(RequestStream stream, ReadOnlySpan<StagedRequest> staged, Raft.Core.Member leader,
-        byte[] refusal)
-    {
-        bool hasReady = false;
-        foreach (ref readonly StagedRequest request in staged)
-        {
-            if (request.Kind is RequestKind.Read or RequestKind.Write || request.IsForLeader)
-            {
-                InFlightRequest taken = InFlightRequest.Of(request, RequestKind.Proxied);
-                taken.Bytes = redirection.HasGroups && !request.IsForLeader ? Keep(request) : default;
-                stream.Add(taken);
-                proxy.Add(stream, request, stream.Added);
-            }
-            else
-            {
-                hasReady |= !Take(stream, request, null, refusal, default, forwards: false);
-            }
-        }
-
-        proxy.Send(stream, leader);
-        if (hasReady)
-            application.Add(Work.Advance(stream));
     }
 
     /// <summary>Moves one staged request into the stream; false when it became a ready reply.</summary>

@@ -20,23 +20,24 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     private readonly Func<long> _clock;
     private readonly RaftSection _options;
     private readonly RaftTracing _tracing;
-    private readonly FollowerProxy _proxy;
+    private readonly ElectionPause _pause;
     private readonly ClientRequests _requests;
     private readonly ReadRequests _reads;
     private readonly DiskRoom _room;
     private readonly WriteAdmission _writeAdmission;
     private int _ticking;
     private volatile bool _hasNeverCaughtUp;
+    private bool _awaitsGroupVersion;
 
     public Consensus(
-        Application application, PeerMesh mesh, FollowerProxy proxy, IConsensusHost host, Admission admission,
-        SlotRedirection redirection, WatchCheck watchCheck, DiskRoom room, WriteAdmission writeAdmission,
-        Func<long> clock, RaftSection options, DriverParts parts)
+        Application application, PeerMesh mesh, ElectionPause pause, ProxyCounters counters, IConsensusHost host,
+        Admission admission, SlotRedirection redirection, WatchCheck watchCheck, DiskRoom room,
+        WriteAdmission writeAdmission, Func<long> clock, RaftSection options, DriverParts parts)
     {
         _room = room;
         _writeAdmission = writeAdmission;
         _host = host;
-        _proxy = proxy;
+        _pause = pause;
         _tracing = parts.Tracing;
         _packer = parts.Packer;
         _application = application;
@@ -47,8 +48,8 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         _driver = new RaftDriver<Proposer>(this, new ForwardingRules(watchCheck, writeAdmission), parts);
         _steps = _driver.Steps;
         _reads = new ReadRequests(_driver, application, admission, host, options);
-        _requests = new ClientRequests(_driver, _reads, new RequestPacker(_packer), application, proxy, admission,
-            redirection, watchCheck, writeAdmission, Intake, host, _tracing);
+        _requests = new ClientRequests(_driver, _reads, new RequestPacker(_packer), application, pause, counters,
+            admission, redirection, watchCheck, writeAdmission, Intake, host, _tracing);
     }
 
     /// <summary>Whether this node is a member of a cluster (or about to become one).</summary>
@@ -93,7 +94,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     public void Start(MemberFiles files, Func<IRaftCallbacks, RaftServer> create)
     {
         _reads.Begin(files.Log!);
-        _proxy.FallBehind();
+        _pause.BeginCatchUp();
         _driver.Start(files, create);
         CatchUpAfterStart();
     }
@@ -326,6 +327,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     public void Progressed()
     {
         _driver.Progressed();
+        EndStartPauseIfDue();
         TickIfDue(); // many keys that are due at once are removed over several ticks
     }
 
@@ -389,11 +391,11 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         if (change.Leader != 0 && _hasNeverCaughtUp)
         {
             _hasNeverCaughtUp = false;
-            _proxy.FallBehind();
+            _pause.BeginCatchUp();
             _application.Add(Work.Run(CatchUpAfterStart));
         }
 
-        _proxy.LeaderIs(change.Leader);
+        _pause.OnLeaderChanged(change.Leader);
         StateChanged?.Invoke(change);
     }
 
@@ -417,11 +419,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     bool IDriverHost<Proposer>.TryTake(
         RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch) => false;
 
-    void IDriverHost<Proposer>.Deliver()
-    {
-        _proxy.Flush();
-        _application.Signal();
-    }
+    void IDriverHost<Proposer>.Deliver() => _application.Signal();
 
     void IDriverHost<Proposer>.Fail(Exception exception) => _host.Fail(exception);
 
@@ -433,9 +431,23 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         new Proposer(null, 0, fate =>
         {
             _hasNeverCaughtUp = fate != ProposalFate.Committed;
-            _proxy.CaughtUp();
+            _awaitsGroupVersion = !_hasNeverCaughtUp;
+            if (_hasNeverCaughtUp)
+                _pause.EndCatchUp();
+            else
+                EndStartPauseIfDue();
         }, IsPatient: true),
         needsLeader: false);
+
+    /// <summary>A group that has opened files of release 0.1.0 can forward writes once its version has risen.</summary>
+    private void EndStartPauseIfDue()
+    {
+        if (_awaitsGroupVersion && _host.KnowsNames)
+        {
+            _awaitsGroupVersion = false;
+            _pause.EndCatchUp();
+        }
+    }
 
     // A method of its own, because a lambda in Apply would allocate its closure for every entry.
     private static Action Call(Action<ProposalFate> done, ProposalFate fate) => () => done(fate);

@@ -1,12 +1,11 @@
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server;
 
 /// <summary>Puts a snapshot that the leader has sent in the place of this node's state.</summary>
 internal sealed class SnapshotInstalling(
-    Consensus consensus, Application application, Admission admission, NodeIdentity self, FollowerProxy proxy,
+    Consensus consensus, Application application, Admission admission, NodeIdentity self, ElectionPause pause,
     SnapshotLoading loading, AppliedProposals proposals, Action<Exception> fail, ServerOptions options)
 {
     private BackgroundThread? _thread;
@@ -15,7 +14,7 @@ internal sealed class SnapshotInstalling(
     public void Begin(SnapshotStore store, SnapshotId id)
     {
         application.IsLoading = true;
-        proxy.FallBehind();
+        pause.BeginCatchUp();
         admission.IsInstalling = true;
         _thread = BackgroundThread.Start("snapshot install", () => Load(store, id));
     }
@@ -35,7 +34,7 @@ internal sealed class SnapshotInstalling(
 
             admission.IsInstalling = false;
             application.RunOnTurn(() => consensus.Step(server => SnapshotLoaded(server, id, installed)));
-            proxy.CaughtUp();
+            pause.EndCatchUp();
         }
         catch (OperationCanceledException)
         {

@@ -15,6 +15,9 @@ internal static class GroupVersion
     /// <summary>Release 0.1.0.</summary>
     public const int Oldest = 1;
 
+    /// <summary>Release 0.2.0. Older nodes are refused as peers, although their files still open.</summary>
+    public const int OldestPeer = 3;
+
     /// <summary>Commands, options and results added in Redis 8.2 to 8.8.</summary>
     public const int Redis88 = 3;
 
@@ -44,9 +47,6 @@ internal static class GroupVersion
 
     /// <summary>Sharding across several Raft groups.</summary>
     public const int Shards = 2;
-
-    /// <summary>Followers forward some commands that do not access data (WAIT).</summary>
-    public const int Questions = 2;
 
     /// <summary>Entries carry the caller's user name, and ACL errors in scripts include it.</summary>
     public const int CallerNames = 2;

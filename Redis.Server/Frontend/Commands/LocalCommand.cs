@@ -12,9 +12,6 @@ internal delegate void LocalReplyHandler(ClientConnection client, CommandArgs ar
 /// <summary>As <see cref="LocalReplyHandler"/>, for what is the same to all clients of the node.</summary>
 internal delegate void NodeReplyHandler(ClientServices services, CommandArgs args, RespWriter reply);
 
-/// <summary>As <see cref="LocalHandler"/>, of a command that only the leader can answer.</summary>
-internal delegate bool LeaderHandler(IGroupClient client, CommandArgs args, RespWriter reply);
-
 /// <summary>A row of the command table that never enters the log: answered by the node that got it.</summary>
 internal sealed class LocalCommand : Command
 {
@@ -55,18 +52,6 @@ internal sealed class LocalCommand : Command
         get => field ?? Run;
         init;
     }
-
-    /// <summary>
-    /// What runs it for clients of other nodes, alone and as a part of EXEC: a follower that passes requests on does so
-    /// with this one, too. Null: each node answers for itself.
-    /// </summary>
-    public (LeaderHandler Run, LeaderHandler InTransaction)? AtLeader { get; init; }
-
-    /// <summary>
-    /// Whether the leader answers it instead of this node. One of an earlier release would take it for a read.
-    /// </summary>
-    public bool IsForLeader(RaftHost host) =>
-        AtLeader is not null && host.GroupVersion >= GroupVersion.Questions && !host.AnswersClients;
 
     /// <summary>
     /// The error with which this node refuses it, whatever its arguments; null if it does not. The gate asks early, so

@@ -34,10 +34,6 @@ internal static class TrackingCommands
         {
             reply.Error(objection);
         }
-        else if ((modes & TrackingModes.Broadcast) == 0 && ForwardsReads(client.Services))
-        {
-            reply.Error("ERR this node forwards reads to the leader and cannot track them: use BCAST, or connect to the leader"u8);
-        }
         else if ((modes & TrackingModes.Broadcast) != 0 && client.Services.Shards.HasOthers
             && client.Services.Options.Raft.FollowerProxy)
         {
@@ -54,11 +50,6 @@ internal static class TrackingCommands
             reply.Ok();
         }
     }
-
-    /// <summary>As beside a member of release 0.1.0. A node that has not caught up does not know the version.</summary>
-    private static bool ForwardsReads(ClientServices services) => services.Options.Raft.FollowerProxy
-        && services.Host is { IsFollower: true, AnswersClients: false, Proxy.IsBehind: false }
-        && (services.Host.IsHeldBack || services.Host.IsOpenDoor);
 
     private static bool TryParse(
         ClientConnection client, CommandArgs args, RespWriter reply, List<byte[]> prefixes, out TrackingModes modes,

@@ -16,12 +16,12 @@ internal static class WaitCommands
     [
         new LocalCommand("wait", 3, CommandFlags.Blocking, AclCategories.Connection, Wait)
         {
-            InTransaction = WaitInTransaction, AtLeader = (Wait, WaitInTransaction),
+            InTransaction = WaitInTransaction,
             InScriptsSince = GroupVersion.Streams,
         },
         new LocalCommand("waitaof", 4, CommandFlags.Blocking, AclCategories.Connection, Wait)
         {
-            InTransaction = WaitInTransaction, AtLeader = (Wait, WaitInTransaction),
+            InTransaction = WaitInTransaction,
             InScriptsSince = GroupVersion.Streams,
         },
     ];
@@ -42,7 +42,7 @@ internal static class WaitCommands
         return client.Wait?.TrySetResult(reason) == true;
     }
 
-    private static bool Wait(IGroupClient client, CommandArgs args, RespWriter reply)
+    private static bool Wait(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (TryParse(client, args, reply, out Wanted wanted))
             return Begin(client, wanted, reply);
@@ -52,7 +52,7 @@ internal static class WaitCommands
     }
 
     /// <summary>Inside MULTI nothing waits.</summary>
-    private static bool WaitInTransaction(IGroupClient client, CommandArgs args, RespWriter reply)
+    private static bool WaitInTransaction(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (TryParse(client, args, reply, out Wanted wanted))
             wanted.Reply(reply, Count(client, wanted));
@@ -60,7 +60,7 @@ internal static class WaitCommands
         return true;
     }
 
-    private static bool Begin(IGroupClient client, Wanted wanted, RespWriter reply)
+    private static bool Begin(ClientConnection client, Wanted wanted, RespWriter reply)
     {
         (bool IsLocal, int Others) has = Count(client, wanted);
         if (wanted.IsMetBy(has))
@@ -78,7 +78,7 @@ internal static class WaitCommands
         return false;
     }
 
-    private static async Task WaitAsync(IGroupClient client, Wanted wanted,
+    private static async Task WaitAsync(ClientConnection client, Wanted wanted,
         TaskCompletionSource<UnblockReason> unblocked)
     {
         (bool IsLocal, int Others) has;
@@ -100,14 +100,14 @@ internal static class WaitCommands
         });
     }
 
-    private static (bool IsLocal, int Others) Count(IGroupClient client, Wanted wanted)
+    private static (bool IsLocal, int Others) Count(ClientConnection client, Wanted wanted)
     {
         (bool isLocal, int others) = client.Services.Host.Consensus.HowManyHold(wanted.Index);
         return (isLocal, others + client.Services.Replicas.All.Count(
             replica => replica.Description.Has(wanted.Offset, wanted.Arguments.IsAof)));
     }
 
-    private static bool TryParse(IGroupClient client, CommandArgs args, RespWriter reply, out Wanted wanted)
+    private static bool TryParse(ClientConnection client, CommandArgs args, RespWriter reply, out Wanted wanted)
     {
         RaftHost host = client.Services.Host;
         wanted = default;

@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend;
 /// One client: receives bytes, stages the requests in them, hands them to consensus in one go, and goes on while the
 /// replies come back in their order.
 /// </summary>
-internal sealed class ClientConnection : IGroupClient
+internal sealed class ClientConnection
 {
     // The objects of an idle connection, roughly.
     private const int BaseBytes = 2 * 1024;
@@ -102,7 +102,7 @@ internal sealed class ClientConnection : IGroupClient
 
     /// <summary>Where its requests go while there are several groups (raft.follower-proxy).</summary>
     private ClientRoute Route =>
-        field ??= new ClientRoute(_services.Commands, _services.Shards, _services.Host.Proxy.Groups, this);
+        field ??= new ClientRoute(_services.Commands, _services.Shards, _services.Host.Proxy, this);
 
     /// <summary>Whether its latest request goes to another group.</summary>
     public bool IsElsewhere => _isRouted && Route.Place is not null;
@@ -298,15 +298,6 @@ internal sealed class ClientConnection : IGroupClient
         WaitForTurn();
     }
 
-    /// <summary>
-    /// As <see cref="Stage"/>, of a local command that the leader answers, also if it is another node.
-    /// </summary>
-    public void StageForLeader(Command command, ReadOnlyMemory<byte> frame)
-    {
-        _staged.Add(new StagedRequest(RequestKind.Local, command, frame) { MayWait = true, IsForLeader = true });
-        WaitForTurn();
-    }
-
     /// <summary>Like <see cref="Stage"/>, for a request that ends WATCH.</summary>
     public void StageEndOfWatch(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes)
     {
@@ -463,7 +454,7 @@ internal sealed class ClientConnection : IGroupClient
     {
         IdentifyUser();
         _parser.IsAuthenticated = Session.IsAuthenticated || _services.Users.LetsAnyoneIn;
-        _isRouted = _services.Host.Proxy.Groups.IsOn && _services.Host.Admission.State == NodeState.Up;
+        _isRouted = _services.Host.Proxy.IsOn && _services.Host.Admission.State == NodeState.Up;
         while (_staged.Count < _window.Batch)
         {
             // The rest of its pipeline would run with the deleted user's rights, and after LoseUser as the default user.
@@ -497,7 +488,7 @@ internal sealed class ClientConnection : IGroupClient
             }
 
             bool isPaused = _services.Pause.Kind != PauseKind.None;
-            if ((isPaused || _services.Host.Proxy.Pause.IsOn) && _parser.Count > 0
+            if ((isPaused || _services.Host.Pause.IsOn) && _parser.Count > 0
                 && _gate.IsHeldBack(_parser.Args(_parser.Frame(input.Span, consumed))))
             {
                 _isHeldBack = true;
@@ -539,8 +530,9 @@ internal sealed class ClientConnection : IGroupClient
         if (_services.ReplyTimes.IsDue)
             Time(staged[^1]);
 
+        Requests.LoginRefusal = Session.Node is null ? _services.Access.RefusalOf(Session.Login) : null;
         if (_isRouted && Route.Place is { } leader)
-            _services.Host.Proxy.Groups.Submit(Requests, staged, leader);
+            _services.Host.Proxy.Submit(Requests, staged, leader);
         else
             _services.Host.Consensus.Submit(Requests, staged);
 
@@ -566,7 +558,7 @@ internal sealed class ClientConnection : IGroupClient
         try
         {
             await ReceiveUntilAsync(_services.Pause.EndAsync()).ConfigureAwait(false);
-            await ReceiveUntilAsync(_services.Host.Proxy.Pause.EndAsync()).ConfigureAwait(false);
+            await ReceiveUntilAsync(_services.Host.Pause.EndAsync()).ConfigureAwait(false);
         }
         finally
         {

@@ -52,6 +52,9 @@ internal sealed class Admission
         set => _isInstalling = value;
     }
 
+    /// <summary>Whether the node is up, apart from a leader's snapshot that it may be loading. Any thread.</summary>
+    public bool HasStarted => (NodeState)_state == NodeState.Up;
+
     /// <summary>The error reply for a proposal that was not accepted.</summary>
     public static byte[] Refusal(ProposeResult result) => result switch
     {

@@ -21,7 +21,7 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, KeyM
             WriteStranger(text);
 
         Section(text, "clients");
-        ProxyCounters proxied = host.Proxy.Counters;
+        ProxyCounters proxied = host.ProxyCounters;
         Field(text, "proxy_reqs", proxied.Requests);
         Field(text, "proxy_failed_reqs", proxied.FailedRequests);
         Field(text, "proxy_failed_responses", proxied.FailedResponses);

@@ -117,13 +117,26 @@ internal static class PeerHandshake
     public static int Settle(long offered) =>
         offered < GroupVersion.Oldest ? 0 : (int)Math.Min(offered, GroupVersion.Newest);
 
-    private static int ReadVersion(string answer, int least)
+    /// <summary>Why a peer with this version is refused in a group of that version; null if it is accepted.</summary>
+    public static string? VersionRefusal(long offered, int groupVersion)
     {
+        int least = Math.Max(groupVersion, GroupVersion.OldestPeer);
+        return offered >= least ? null
+            : $"peer protocol {offered} is not spoken here any more, only {least} to {GroupVersion.Newest}: {Advice(offered)}";
+    }
+
+    private static string Advice(long version) => version is >= GroupVersion.Oldest and < GroupVersion.OldestPeer
+        ? "upgrade one release at a time (from 0.1.0 to 0.2.0 first), or stop all nodes and upgrade them together"
+        : "upgrade one release at a time";
+
+    private static int ReadVersion(string answer, int groupVersion)
+    {
+        int least = Math.Max(groupVersion, GroupVersion.OldestPeer);
         if (!int.TryParse(answer.AsSpan("+OK".Length), NumberStyles.AllowLeadingWhite, CultureInfo.InvariantCulture,
             out int version)
             || version < least || version > GroupVersion.Newest)
         {
-            throw new IOException($"the other side answered '{answer}', and this node needs peer protocols {least} to {GroupVersion.Newest}: upgrade one release at a time");
+            throw new IOException($"the other side answered '{answer}', and this node needs peer protocols {least} to {GroupVersion.Newest}: {Advice(version)}");
         }
 
         return version;

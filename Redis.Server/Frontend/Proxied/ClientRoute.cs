@@ -32,7 +32,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         Command? command = client.Commands.Named(args);
         client.Requests.MayTrack |= command is LocalCommand { FullName: "client|tracking" };
         bool isExec = command is not null && TransactionControl.IsExec(command);
-        if (command is null or LocalCommand { AtLeader: null } || (client.Transaction.IsOpen && !isExec))
+        if (command is null or LocalCommand || (client.Transaction.IsOpen && !isExec))
             return true;
 
         if (!isIdle && client.Requests.Pursuit is { } pursuit && pursuit.Number > client.Requests.Taken)

@@ -29,8 +29,7 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
         }
 
         string clusterId = Encoding.Latin1.GetString(args[2]);
-        refusal = PeerHandshake.Settle(version) is var settled && settled < host.GroupVersion
-                ? $"peer protocol {version} is not spoken here any more, only {host.GroupVersion} to {GroupVersion.Newest}: upgrade one release at a time"
+        refusal = PeerHandshake.VersionRefusal(version, host.GroupVersion) is { } tooOld ? tooOld
             : host.Admission.State == NodeState.Loading && !host.Consensus.IsStarted ? "this node is loading its data"
             // or it is just joining, and has no RaftServer yet that could take messages
             : !host.Consensus.IsStarted ? "this node is not a member of a cluster"

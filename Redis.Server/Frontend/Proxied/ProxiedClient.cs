@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Raft.Storage;
 using Redis.Server.Modules.Sharding;
 
@@ -7,7 +8,7 @@ namespace Redis.Server.Frontend;
 /// A client that is connected to another node, as the leader sees it: one session of a proxy connection. Each reply
 /// goes back under the number of its request.
 /// </summary>
-internal sealed class ProxiedClient : IRequester, IGroupClient
+internal sealed class ProxiedClient : IRequester
 {
     private readonly long _session;
 
@@ -57,27 +58,19 @@ internal sealed class ProxiedClient : IRequester, IGroupClient
         Respond(reply);
     }
 
-    /// <summary>Other local commands are the business of the client's own node.</summary>
-    public bool ExecuteLocal(in InFlightRequest request, RespWriter reply)
-    {
-        RequestParser parser = Services.LocalParser;
-        parser.Parse(request.Bytes.Span, out _);
-        CommandArgs args = parser.Args(request.Bytes.Span);
-        long started = Services.Meter.Start();
-        bool isAnswered = ((LocalCommand)request.Command!).AtLeader!.Value.Run(this, args, reply);
-        Services.Meter.Ran(request.Command, args, started, reply.ErrorCount > 0, Requests);
-        return isAnswered;
-    }
+    public bool ExecuteLocal(in InFlightRequest request, RespWriter reply) =>
+        throw new UnreachableException("Local commands run on the client's own node.");
 
     /// <summary>
-    /// Leaves a gap for what the client's own node answers, which that fills (<see cref="LocalParts"/>).
+    /// Leaves a gap for what the client's own node answers, which that fills (<see cref="LocalParts"/>). A follower of
+    /// release 0.2.0 does not fill the gap of WAIT.
     /// </summary>
     public void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply)
     {
-        if (command is not LocalCommand { AtLeader: { } atLeader })
+        if (!Requests.StopsAtRefusal && WaitCommands.Rows.Contains(command))
+            reply.Raw(ProxyInlet.NoWait);
+        else
             reply.Null();
-        else if (!atLeader.InTransaction(this, args, reply))
-            reply.Error(Errors.NotInTransaction);
     }
 
     /// <summary>The client is authenticated as this user, and wants its replies in this version of RESP.</summary>

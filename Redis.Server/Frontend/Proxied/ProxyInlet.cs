@@ -6,16 +6,18 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// The leader's end of a proxy connection: takes the requests of another node's clients as if those were connected
-/// here. When the connection ends, so do its sessions.
+/// here. That node belongs to another shard group, or is a follower of release 0.2.0 that cannot forward proposals at
+/// the moment. When the connection ends, so do its sessions.
 /// </summary>
 /// <param name="transport">The connection.</param>
 /// <param name="from">The other node; <see cref="GroupProxy.Stranger"/>: one of another group.</param>
 /// <param name="services">This node.</param>
 internal sealed class ProxyInlet(Transport transport, int from, ClientServices services) : IPeerReceiver
 {
-    private static readonly byte[] NotHere = "-ERR unknown command on the leader\r\n"u8.ToArray();
+    /// <summary>The reply to WAIT and WAITAOF, which only a follower of release 0.2.0 relays.</summary>
+    public static readonly byte[] NoWait =
+        "-ERR the leader does not take WAIT from a follower of release 0.2.0: send it to the leader\r\n"u8.ToArray();
 
-    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly StrangersRequests? _strange =
         from == GroupProxy.Stranger ? new StrangersRequests(services.Commands, () => services.IsOutOfMemory) : null;
     private readonly SendQueue _output = new(transport, _ => transport.Close());
@@ -71,7 +73,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         }
 
         client.Identify(user, version);
-        client.Requests.UserHeader = _strange is null ? _userHeaders.OfForwarded(user) : _userHeaders.OfProxied(user);
+        client.Requests.UserHeader = _userHeaders.OfProxied(user);
         byte[]? refusal = _strangers.Count > 0 ? RefusalOf(session) : null;
         foreach (ProxiedRequest request in _requests)
         {
@@ -113,7 +115,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
     {
         if ((request.Traits & ProxyTraits.AsksLeader) != 0)
         {
-            _staged.Add(QuestionOf(request.Bytes));
+            _staged.Add(new StagedRequest(RequestKind.Reply, null, NoWait));
             return;
         }
 
@@ -134,20 +136,6 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         _staged.Add(_strange?.Judge(staged) ?? staged);
     }
 
-    /// <summary>Requests come with the commands' own names, whatever rename-command makes of them here.</summary>
-    private StagedRequest QuestionOf(ReadOnlyMemory<byte> bytes)
-    {
-        _parser.Parse(bytes.Span, out _);
-        CommandArgs args = _parser.Args(bytes.Span);
-        foreach (Command command in services.Commands.Commands)
-        {
-            if (command is LocalCommand { AtLeader: not null } && args.Is(0, command.OwnName))
-                return new StagedRequest(RequestKind.Local, command, bytes);
-        }
-
-        return new StagedRequest(RequestKind.Reply, null, NotHere);
-    }
-
     private void Heed(long session, ProxyNote note)
     {
         if (!_clients.TryGetValue(session, out ProxiedClient? client))
@@ -162,8 +150,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
                 break;
             case ProxyNote.TimeOut or ProxyNote.Unblock:
                 UnblockReason reason = note == ProxyNote.TimeOut ? UnblockReason.TimedOut : UnblockReason.Error;
-                services.Host.Application.Post(() => _ = WaitCommands.End(client.Requests, reason)
-                    || services.Host.Application.Unblock(client.Requests, reason));
+                services.Host.Application.Post(() => services.Host.Application.Unblock(client.Requests, reason));
                 break;
             default:
                 throw new FormatException($"A note of kind {(byte)note} on a proxy connection.");

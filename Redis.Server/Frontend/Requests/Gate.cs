@@ -151,7 +151,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
     /// cannot refuse a transaction as a whole: for those it is enough to have caught up since the start.
     /// </summary>
     private bool KnowsReadOnly =>
-        client.Transaction.IsOpen ? !services.Host.Proxy.IsBehind : services.Host.Consensus.IsCurrent;
+        client.Transaction.IsOpen ? !services.Host.Pause.IsCatchingUp : services.Host.Consensus.IsCurrent;
 
     private void StageData(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
@@ -214,7 +214,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
             return false;
         }
 
-        if (services.Host.Proxy.Pause.IsOn && NeedsLeader(command, args.Count > 1))
+        if (services.Host.Pause.IsOn && NeedsLeader(command, args.Count > 1))
             return true;
 
         return services.Pause.Kind switch
@@ -229,12 +229,12 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
     private bool ChangesKeys(Command command) =>
         TransactionControl.IsExec(command) ? client.Transaction.ChangesKeys : command.ChangesKeys;
 
-    /// <summary>Whether this node would pass it on to the leader.</summary>
+    /// <summary>Whether the request cannot be answered without a leader.</summary>
     private bool NeedsLeader(Command command, bool hasArguments) =>
         services.Host.Admission.State is NodeState.Up or NodeState.Loading && !client.IsElsewhere
         && (client.Transaction.IsOpen
             ? TransactionControl.IsExec(command) && (client.Transaction.IsAboutData || hasArguments)
-            : command is LocalCommand local ? local.IsForLeader(services.Host)
+            : command is LocalCommand ? !services.Host.AnswersClients && WaitCommands.Rows.Contains(command)
             : command.EntersLog || !client.Requests.TakesFollowerReads);
 
     private bool IsAboutData(Command command) => TransactionControl.IsExec(command)
@@ -260,12 +260,6 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
             if (local.Ahead?.Invoke(client, args) is { } refusal)
             {
                 Refuse(command, refusal);
-                return;
-            }
-
-            if (local.IsForLeader(services.Host))
-            {
-                client.StageForLeader(command, frame);
                 return;
             }
 

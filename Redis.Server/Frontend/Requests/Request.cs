@@ -24,7 +24,7 @@ internal enum RequestKind : byte
     /// <summary>A local command that is answered later, when something it started has ended.</summary>
     Deferred,
 
-    /// <summary>The leader's reply: the request was passed on to it (<see cref="FollowerProxy"/>).</summary>
+    /// <summary>The reply of another shard group, to which the request was relayed.</summary>
     Proxied,
 
     /// <summary>
@@ -65,11 +65,6 @@ internal readonly record struct StagedRequest(RequestKind Kind, Command? Command
 
     /// <summary>The bytes are a copy that nobody else uses: they stay valid.</summary>
     public bool IsCopied { get; init; }
-
-    /// <summary>
-    /// A local command that only the leader can answer. Nothing stands behind it until it is answered.
-    /// </summary>
-    public bool IsForLeader { get; init; }
 
     /// <summary>Its reply may take for ever. Nothing stands behind it until then.</summary>
     public bool MayWait { get; init; }

@@ -159,6 +159,12 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// </summary>
     public byte[]? UserHeader { get; set; }
 
+    /// <summary>
+    /// The error for reads and writes if the leader would not accept the client's login (<see cref="AccessComparison"/>).
+    /// Set by whoever stages them.
+    /// </summary>
+    public byte[]? LoginRefusal { get; set; }
+
     /// <summary>Whether the read at the head has waited for an entry. Apply thread only.</summary>
     public ReadRepetition HeadRepetition { get; set; }
 

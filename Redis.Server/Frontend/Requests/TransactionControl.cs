@@ -170,7 +170,7 @@ internal static class TransactionControl
                 ? OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span) : payload;
             payload = queue.AsksForRights ? AccessCheck.OnBehalf(client, payload) : payload;
             payload = queue.HasScript || (queue.HasToken && queue.TakesMemory) ? LimitsPayload.Wrap(client.Services.ScriptLimits, payload) : payload;
-            client.Requests.LocalParts = LocalPartsOf(client, queue);
+            client.Requests.LocalParts = LocalPartsOf(queue);
             queue.Depart();
             client.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
             client.WaitForTurn(); // a queued HELLO or AUTH may change what follows
@@ -185,9 +185,9 @@ internal static class TransactionControl
     private static byte[] InLog(ClientConnection client, Command command, byte[] frame) =>
         command is LocalCommand ? client.Services.Secrets.Hide(command, frame) : frame;
 
-    private static LocalParts? LocalPartsOf(ClientConnection client, TransactionQueue queue) => !queue.HasLocal ? null
+    private static LocalParts? LocalPartsOf(TransactionQueue queue) => !queue.HasLocal ? null
         : new LocalParts([.. queue.Frames.Select((queued, position) => new LocalPart(position, queued.Command, queued.Frame))
-            .Where(part => part.Command is LocalCommand local && !local.IsForLeader(client.Services.Host))]);
+            .Where(part => part.Command is LocalCommand)]);
 
     private static void Reply(ClientConnection client, Command command, byte[] reply, bool hasFailed = false) =>
         client.Stage(hasFailed ? RequestKind.Failure : RequestKind.Reply, command, reply);

@@ -34,18 +34,6 @@ internal sealed class UserHeaders(ClientServices services)
     }
 
     /// <summary>
-    /// The header for requests that another node of this group has checked. Its users may be out of date, as while it
-    /// loads a snapshot, so the header names no revision and the requests are always checked again.
-    /// </summary>
-    public byte[]? OfForwarded(string user)
-    {
-        const long noRevision = -1;
-        byte[]? header = Of(user);
-        return header is null || _key.Revision == 0 ? header : UserPayload.Header(
-            user, noRevision, services.Users.Shared.TryFind(user, out _) || services.Users.FindOwn(user) is null);
-    }
-
-    /// <summary>
     /// The header for requests that another node has checked. It may have lagged, so they are always checked again, and
     /// a user that this node does not know has been deleted.
     /// </summary>

@@ -6,10 +6,11 @@ namespace Redis.Server.Frontend;
 /// <summary>
 /// Compares what the nodes demand of clients. A password on one node alone protects nothing, because the others have
 /// the same data. Each node asks the others now and then, and reports differences in the log and in INFO.
+/// A follower without a password also enforces its leader's (<see cref="RefusalOf"/>).
 /// </summary>
 internal sealed class AccessComparison(
     IConsensus consensus, Admission admission, NodeIdentity self, NodeClient client, UserDirectory users,
-    Action<bool> noteOpenDoor, ServerOptions options, ILogger logger)
+    ServerOptions options, ILogger logger)
     : IDisposable
 {
     private const string Advice =
@@ -22,11 +23,37 @@ internal sealed class AccessComparison(
     private Dictionary<int, string> _found = [];
     private Dictionary<int, string> _said = [];
 
+    // The demands of the peers that require a password, by node id; null unless this node lacks one and a peer has one.
+    private volatile Dictionary<int, AccessDemand>? _stricterPeers;
+
     /// <summary>The present differences, in words; empty if there are none. Any thread.</summary>
     public string Warning { get; private set; } = "";
 
     /// <summary>What this node asks of clients.</summary>
     public AccessDemand Own => AccessDemand.Of(users, options.Raft, self.ClusterId);
+
+    /// <summary>
+    /// The error for a client's reads and writes if the leader requires a password that this node does not, and the
+    /// client has not given it; otherwise null. Any thread.
+    /// </summary>
+    /// <remarks>
+    /// This node does not know the password. It is right if this node would have the leader's digest with it.
+    /// </remarks>
+    public byte[]? RefusalOf(ClientLogin login)
+    {
+        if (_stricterPeers is not { } peers || !peers.TryGetValue(consensus.State.Leader, out AccessDemand? leader)
+            || !users.LetsAnyoneIn || !login.User.Rights.NeedsNoPassword
+            || (!users.UsesFile && users.Shared.TryFind(login.User.Name, out _)))
+        {
+            return null;
+        }
+
+        if (login.Password.Length == 0 || login.User != users.Default)
+            return AclText.Bytes($"-{RemoteLogin.NoPassword(UserDirectory.DefaultName)}\r\n");
+
+        return AccessDemand.Of(users, options.Raft, self.ClusterId, login.Password) == leader ? null
+            : AclText.Bytes($"-{RemoteLogin.OtherPassword(UserDirectory.DefaultName)}\r\n");
+    }
 
     public void Start() => _ = RunAsync();
 
@@ -38,8 +65,8 @@ internal sealed class AccessComparison(
         {
             while (true)
             {
-                await Platform.Delay(_found.Count == _said.Count ? Interval : WhenInDoubt, _stop.Token)
-                    .ConfigureAwait(false);
+                bool isSettled = _found.Count == _said.Count && _stricterPeers is null;
+                await Platform.Delay(isSettled ? Interval : WhenInDoubt, _stop.Token).ConfigureAwait(false);
                 GroupView group = GroupView.Of(consensus, self);
                 if (admission.State == NodeState.Up && group.Leader is not null)
                 {
@@ -58,13 +85,20 @@ internal sealed class AccessComparison(
     {
         AccessDemand?[] demands = await Task.WhenAll(members.Select(AskAsync)).ConfigureAwait(false);
         AccessDemand own = Own;
-        noteOpenDoor(!own.Password && demands.Any(static demand => demand is { Password: true }));
+        Dictionary<int, AccessDemand> stricter = [];
         Dictionary<int, string> found = [];
         for (int i = 0; i < members.Count; i++)
         {
             if (demands[i] is { } other && other != own)
                 found[members[i].Id] = DifferenceOf(members[i], other, own);
+
+            // A peer that does not answer keeps its last demand: a lost message must not lift the password.
+            AccessDemand? demand = demands[i] ?? _stricterPeers?.GetValueOrDefault(members[i].Id);
+            if (demand is { Password: true } && !own.Password)
+                stricter[members[i].Id] = demand;
         }
+
+        _stricterPeers = stricter.Count > 0 ? stricter : null;
 
         // An operator changes one node after the other, so a difference counts only when it is found twice.
         Dictionary<int, string> lasting = found.Where(pair => _found.GetValueOrDefault(pair.Key) == pair.Value)

@@ -16,7 +16,11 @@ internal sealed record AccessDemand(bool Password, string Digest)
 
     public IReadOnlyList<string> Words => [Password ? Yes : No, Digest];
 
-    public static AccessDemand Of(UserDirectory users, RaftSection nodes, string clusterId)
+    /// <param name="users">The users of this node.</param>
+    /// <param name="nodes">Names the user of nodes, which does not count.</param>
+    /// <param name="clusterId">Salts the digest.</param>
+    /// <param name="requirePass">The hash of a password: the demand as it would be with that as requirepass.</param>
+    public static AccessDemand Of(UserDirectory users, RaftSection nodes, string clusterId, string? requirePass = null)
     {
         StringBuilder text = new(clusterId);
         foreach (AclUser user in users.All)
@@ -25,14 +29,20 @@ internal sealed record AccessDemand(bool Password, string Digest)
             bool isOfNodes = user.Name == AclText.OfOption(nodes.ClusterUser) && user != users.Default;
             if (!isShared && !isOfNodes)
             {
-                text.Append('\n')
-                    .AppendJoin(' ',
-                        [user.Name, .. AclText.Flags(user.Rights),
-                            .. user.Rights.Passwords.Order(StringComparer.Ordinal)]);
+                AclRights rights = user.Rights;
+                if (requirePass is not null && user == users.Default)
+                {
+                    rights = rights.Copy();
+                    rights.NeedsNoPassword = false;
+                    rights.Passwords.Add(requirePass);
+                }
+
+                text.Append('\n').AppendJoin(
+                    ' ', [user.Name, .. AclText.Flags(rights), .. rights.Passwords.Order(StringComparer.Ordinal)]);
             }
         }
 
-        return new AccessDemand(!users.LetsAnyoneIn,
+        return new AccessDemand(!users.LetsAnyoneIn || requirePass is not null,
             Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text.ToString()))));
     }
 

@@ -6,6 +6,12 @@ namespace Redis.Server.Frontend;
 /// <param name="Permissions">The user's permissions on the forwarding node (<see cref="AclText.Permissions"/>).</param>
 internal sealed record RemoteLogin(string User, string Password, string Permissions)
 {
+    public static string NoPassword(string user) =>
+        $"NOAUTH the leader asks for a password that the node you are connected to does not ask for: AUTH {user} PASSWORD";
+
+    public static string OtherPassword(string user) =>
+        $"NOAUTH the leader has another password for '{user}' than the node you are connected to: give the nodes the same";
+
     /// <summary>
     /// Returns null if this node also accepts the client, or else the error reply. Replicated users are identical on
     /// all nodes, so the forwarding node's password check is trusted. A login without a password is not trusted,
@@ -16,16 +22,14 @@ internal sealed record RemoteLogin(string User, string Password, string Permissi
     public string? Refusal(UserDirectory users, bool isOfCluster)
     {
         if (users.Find(User) is not { } account || (!account.Rights.NeedsNoPassword && Password.Length == 0))
-        {
-            return $"NOAUTH the leader asks for a password that the node you are connected to does not ask for: AUTH {User} PASSWORD";
-        }
+            return NoPassword(User);
 
         AclRights rights = account.Rights;
         if (isOfCluster && !users.UsesFile && users.Shared.TryFind(User, out _))
             return null;
 
         return !rights.IsEnabled || !(rights.NeedsNoPassword || rights.Passwords.Contains(Password))
-                ? $"NOAUTH the leader has another password for '{User}' than the node you are connected to: give the nodes the same"
+                ? OtherPassword(User)
             : rights.IsUnrestricted || IsAllowed(rights, users) ? null
             : $"NOPERM '{User}' has other rights on the leader than on the node you are connected to: give the nodes the same users";
     }

@@ -79,9 +79,9 @@ internal sealed class NodeMetrics : IDisposable
             "Seconds since the latest snapshot was written, or since the start where there is none");
         Count("raft.snapshots.taken", "Snapshots taken", () => host.Snapshots.Taken);
         Count("raft.snapshots.received", "Snapshots received from a leader", () => host.States.SnapshotsReceived);
-        Count("raft.proxy.requests", "Requests passed on to the leader", () => host.Proxy.Counters.Requests);
+        Count("raft.proxy.requests", "Requests passed on to the leader", () => host.ProxyCounters.Requests);
         Count("raft.proxy.failures", "Requests passed on, or tried to, that got no answer",
-            () => host.Proxy.Counters.FailedRequests + host.Proxy.Counters.FailedResponses);
+            () => host.ProxyCounters.FailedRequests + host.ProxyCounters.FailedResponses);
     }
 
     private void AddPeers(RaftHost host)

@@ -14,6 +14,9 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     /// <summary>The node id in handshakes between groups, for both sides.</summary>
     public const int Stranger = 0;
 
+    // Clients are not read from while more bytes than this wait to be sent to a group.
+    private const int MaxWaitingBytes = 32 * 1024 * 1024;
+
     private readonly Lock _lock = new();
     private readonly Dictionary<string, GroupRoute> _routes = [];
     private readonly List<ProxyCandidate> _candidates = [];
@@ -74,18 +77,18 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     }
 
     /// <summary>Completes when more requests may be passed on.</summary>
-    public Task RoomAsync(int mostWaiting)
+    public Task RoomAsync()
     {
         foreach (ProxyLink link in _links)
         {
-            if (link.Waiting > mostWaiting)
+            if (link.Waiting > MaxWaitingBytes)
                 return link.EmptiedAsync();
         }
 
         return Task.CompletedTask;
     }
 
-    /// <inheritdoc cref="FollowerProxy.Tell"/>
+    /// <summary>Notifies the other groups about a client; true if a command of it is blocked there.</summary>
     public bool Tell(RequestStream stream, ProxyNote note)
     {
         bool isWaiting = false;

@@ -13,9 +13,6 @@ internal sealed class SlotRedirection(ShardState state, CommandTable table)
 
     private readonly PayloadCommands _commands = new(table);
 
-    /// <summary>Whether there are other groups, which may have to be asked.</summary>
-    public bool HasGroups => state.Table is not null;
-
     public byte[] Correct(byte[] refusal, StagedRequest request)
     {
         if (request.Kind is not (RequestKind.Read or RequestKind.Write) || !refusal.AsSpan().StartsWith("-MOVED 0 "u8))

@@ -39,7 +39,7 @@ internal enum ProxyTraits : byte
     /// <summary>EXEC: decided by what is watched, and ends that.</summary>
     EndsWatch = 4,
 
-    /// <summary>It is not about data: the leader itself answers (<see cref="GroupVersion.Questions"/>).</summary>
+    /// <summary>WAIT or WAITAOF, from a follower of release 0.2.0.</summary>
     AsksLeader = 8,
 }
 

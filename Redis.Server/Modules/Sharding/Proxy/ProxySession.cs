@@ -15,12 +15,7 @@ internal readonly record struct ProxyCandidate(
     /// <summary>A request that was added to its stream as <paramref name="inStream"/>.</summary>
     public static ProxyCandidate Of(RequestStream stream, in StagedRequest request, long inStream)
     {
-        ProxyTraits traits = request.Kind switch
-        {
-            RequestKind.Write => ProxyTraits.Writes,
-            RequestKind.Local => ProxyTraits.AsksLeader,
-            _ => ProxyTraits.None,
-        };
+        ProxyTraits traits = request.Kind == RequestKind.Write ? ProxyTraits.Writes : ProxyTraits.None;
         return new ProxyCandidate(
             request.Watches is null ? traits : traits | ProxyTraits.EndsWatch,
             DatabasePayload.Wrap(

@@ -1,4 +1,4 @@
-namespace Redis.Server.Modules.Sharding;
+namespace Redis.Server.Frontend;
 
 /// <summary>What INFO raft tells of proxied requests. Any thread.</summary>
 internal sealed class ProxyCounters

@@ -1,0 +1,83 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// With raft.follower-proxy, holds back requests for data while this node knows no leader or is catching up, so that
+/// clients see a pause instead of errors. A pause ends after raft.proxy-response-timeout at the latest. Any thread.
+/// </summary>
+internal sealed class ElectionPause(RaftSection options)
+{
+    private readonly Lock _lock = new();
+    private volatile Period? _period;
+    private bool _knowsLeader;
+    private int _catchUps;
+
+    /// <summary>Whether requests wait now.</summary>
+    public bool IsOn => _period is { } period && options.FollowerProxy && Platform.TickCount < period.Until;
+
+    /// <summary>Whether this node is between <see cref="BeginCatchUp"/> and <see cref="EndCatchUp"/>.</summary>
+    public bool IsCatchingUp => Volatile.Read(ref _catchUps) > 0;
+
+    /// <summary>Completes when the current pause ends. Another one may have begun by then.</summary>
+    public Task EndAsync() => IsOn && _period is { } period ? period.Ended : Task.CompletedTask;
+
+    /// <summary>
+    /// The node loads a snapshot, or has just started and does not know the group version and the current users yet.
+    /// </summary>
+    public void BeginCatchUp()
+    {
+        lock (_lock)
+        {
+            _catchUps++;
+            Begin();
+        }
+    }
+
+    public void EndCatchUp()
+    {
+        lock (_lock)
+        {
+            if (--_catchUps == 0 && _knowsLeader)
+                End();
+        }
+    }
+
+    /// <param name="leader">The leader's node id; 0 if none is known.</param>
+    public void OnLeaderChanged(int leader)
+    {
+        lock (_lock)
+        {
+            // Only the loss of a leader begins a pause. Otherwise every failed election would extend it.
+            if (leader == 0 && _knowsLeader)
+                Begin();
+            else if (leader != 0 && _catchUps == 0)
+                End();
+
+            _knowsLeader = leader != 0;
+        }
+    }
+
+    private void Begin() => Interlocked.Exchange(ref _period, new Period(options.ProxyResponseTimeout))?.End();
+
+    private void End() => Interlocked.Exchange(ref _period, null)?.End();
+
+    private sealed class Period
+    {
+        private readonly Completion _ended = new();
+        private readonly Task _timedOut;
+
+        public Period(TimeSpan length)
+        {
+            Until = Platform.TickCount + (long)length.TotalMilliseconds;
+            _timedOut = Platform.Delay(length);
+        }
+
+        public long Until { get; }
+
+        // A task for each waiter: of several that await one task, all but the first continue on the thread pool.
+        public Task Ended => Task.WhenAny(_ended.Task, _timedOut);
+
+        public void End() => _ended.TrySetResult();
+    }
+}
