@@ -23,7 +23,7 @@ internal readonly ref struct CommandArgs
         IsWhole = isWhole;
     }
 
-    /// <summary>The bytes the arguments are views of: the whole request as a RESP array.</summary>
+    /// <summary>The whole request as a RESP array; the arguments are slices of it.</summary>
     public ReadOnlySpan<byte> Frame => _frame;
 
     /// <summary>
@@ -61,7 +61,7 @@ internal readonly ref struct CommandArgs
     /// </summary>
     public CommandArgs From(int first) => new(_frame, _ranges[first..], IsWhole && first == 0);
 
-    /// <summary>The frame's bytes from an argument on.</summary>
+    /// <summary>Returns the frame's bytes from the given argument to the end.</summary>
     public ReadOnlySpan<byte> Tail(int first) => _frame[_ranges[first].Offset..];
 
     /// <summary>

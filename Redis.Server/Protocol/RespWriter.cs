@@ -396,10 +396,12 @@ internal sealed class RespWriter : IDisposable
     /// </summary>
     public int BeginDeferred() => Length;
 
-    /// <summary>Puts the header of the aggregate begun at <paramref name="place"/> before its elements.</summary>
+    /// <summary>
+    /// Inserts the header of the aggregate that began at <paramref name="place"/> in front of its elements.
+    /// </summary>
     /// <param name="place">What <see cref="BeginDeferred"/> returned.</param>
-    /// <param name="kind">'*' array, '~' set, '%' map; degraded in RESP2.</param>
-    /// <param name="count">Elements, or pairs of a map.</param>
+    /// <param name="kind">'*' for an array, '~' for a set, '%' for a map. Sets and maps become arrays in RESP2.</param>
+    /// <param name="count">The number of elements, or of pairs for a map.</param>
     [SkipLocalsInit]
     public void EndDeferred(int place, char kind, int count)
     {

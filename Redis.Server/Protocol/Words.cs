@@ -3,17 +3,17 @@ using System.Text;
 namespace Redis.Server.Protocol;
 
 /// <summary>
-/// Splits and quotes configuration lines by the rules of redis.conf: "..." with \n \r \t \b \a \xHH, and '...' with \'.
-/// What \xHH names is a byte, so a letter that is no ASCII may take several.
+/// Splits and quotes configuration lines by the rules of redis.conf. Double quotes allow the escapes \n \r \t \b \a and
+/// \xHH; single quotes allow \'. \xHH denotes one byte, so a non-ASCII character takes several.
 /// </summary>
 internal static class Words
 {
-    /// <summary>The words of a line, or null when its quotes are not balanced.</summary>
+    /// <summary>Splits a line into words. Returns null if its quotes are unbalanced.</summary>
     public static List<string>? Split(string line) => Split(line, static (_, _) => false);
 
     /// <summary>
-    /// The same for a line of a configuration file, without the comment behind its values. A first value may begin with
-    /// # itself, and so may rules of users and new names of commands.
+    /// Splits a configuration file line and drops a trailing comment. A # does not start a comment in the first value,
+    /// or at the start of a longer word in user (a password hash) and rename-command.
     /// </summary>
     public static List<string>? SplitLine(string line) => Split(line, static (words, rest) =>
         words.Count > 1 && rest[0] == '#'
@@ -37,7 +37,7 @@ internal static class Words
         }
     }
 
-    /// <summary>The text as one word of a configuration line.</summary>
+    /// <summary>Quotes and escapes the text, if necessary, so that it parses as a single word.</summary>
     public static string Quote(string text)
     {
         if (text.Length > 0 && text.All(IsPlain) && !ByteText.HasBytes(text))
@@ -63,7 +63,8 @@ internal static class Words
     }
 
     /// <summary>
-    /// Whether a text stays one word in a line such as those of CLUSTER NODES: it has no spaces or control characters.
+    /// Whether the text is non-empty and has no whitespace or control characters, so that it stays a single field in
+    /// output such as CLUSTER NODES.
     /// </summary>
     public static bool IsOne(string text) =>
         text.Length > 0 && !text.Any(c => char.IsWhiteSpace(c) || char.IsControl(c));
@@ -88,7 +89,7 @@ internal static class Words
             word.Append(c);
             at++;
         }
-        // Several \x bytes may be one character in UTF-8.
+        // Consecutive \x escapes may form one UTF-8 character, so decode the bytes again.
         string text = word.ToString();
         return ByteText.HasBytes(text) ? ByteText.Of(ByteText.Bytes(text)) : text;
     }

@@ -11,11 +11,11 @@ namespace Redis.Server.Engine;
 /// </remarks>
 internal static class PortableExponentials
 {
-    // Table entries for each power of two, and for each unit of a logarithm's argument.
+    // The number of table entries per power of two, and per unit of a logarithm's argument.
     private const int PowerSteps = 64;
     private const int LogSteps = 128;
 
-    // Beyond this, e^x overflows or is zero, and e^-x is negligible beside e^x.
+    // Beyond the first limit, e^x overflows or is zero. Beyond the second, e^-x is negligible compared with e^x.
     private const double ExponentLimit = 800;
     private const double Saturation = 22;
 
@@ -45,7 +45,7 @@ internal static class PortableExponentials
         return (exponent * Log2Low) + (InverseLn10 * Log(Math.ScaleB(x, -exponent))) + (exponent * Log2High);
     }
 
-    /// <summary>With the special cases of C99's pow.</summary>
+    /// <summary>Computes x to the power of y, with the special cases of C99's pow.</summary>
     public static double Pow(double x, double y)
     {
         if (y == 0 || x == 1)

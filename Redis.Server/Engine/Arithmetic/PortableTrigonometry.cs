@@ -8,7 +8,7 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal static class PortableTrigonometry
 {
-    // Table entries for each unit of the argument.
+    // The number of table entries per unit of the argument.
     private const int Steps = 64;
 
     // Below this, sin x, tan x and asin x round to x.
@@ -60,7 +60,7 @@ internal static class PortableTrigonometry
 
     public static double Atan(double x) => Atan2(x, 1);
 
-    /// <summary>With the special cases of C99's atan2.</summary>
+    /// <summary>Computes the angle of the point (x, y), with the special cases of C99's atan2.</summary>
     public static double Atan2(double y, double x)
     {
         const double Negligible = 1e-30;
@@ -126,7 +126,9 @@ internal static class PortableTrigonometry
     /// <summary>sqrt(1 - x^2).</summary>
     private static DoubleDouble OtherLeg(double x) => (DoubleDouble.Product(-x, x) + 1).Sqrt();
 
-    /// <summary>atan(rise / run) in the first quadrant: that of the nearest table point, and a small rest.</summary>
+    /// <summary>
+    /// Computes atan(rise / run) in the first quadrant, as the nearest table value plus a small correction.
+    /// </summary>
     private static DoubleDouble Angle(DoubleDouble rise, DoubleDouble run)
     {
         if (rise.High > run.High)

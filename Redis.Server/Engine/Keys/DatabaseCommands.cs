@@ -1,6 +1,8 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Several databases: COPY, MOVE, SWAPDB, and SELECT inside of transactions and scripts.</summary>
+/// <summary>
+/// The commands for multiple databases: COPY, MOVE, SWAPDB, and SELECT inside transactions and scripts.
+/// </summary>
 internal static class DatabaseCommands
 {
     public static IReadOnlyList<Command> Rows { get; } =
@@ -48,7 +50,7 @@ internal static class DatabaseCommands
 
         long expiry = from.ExpiryOf(source);
         RedisType replaced = to.Peek(target).Type;
-        to.Remove(target); // as in Redis, an existing key counts as new then
+        to.Remove(target); // as in Redis, an overwritten target counts as a new key
         to.Set(target, value.Clone());
         if (expiry >= 0)
             to.SetExpiry(target, expiry);

@@ -2,7 +2,7 @@ using System.Text;
 
 namespace Redis.Server.Engine;
 
-/// <summary>DUMP and RESTORE: a value as RDB bytes, which redis-server takes and gives too.</summary>
+/// <summary>DUMP and RESTORE. Their payloads are interchangeable with those of redis-server.</summary>
 internal static class DumpCommands
 {
     public static IReadOnlyList<Command> Rows { get; } =

@@ -1,6 +1,8 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Expiry times: EXPIRE, TTL and others. All are kept as absolute milliseconds of cluster time.</summary>
+/// <summary>
+/// EXPIRE, TTL and related commands. Expiry times are stored as absolute milliseconds of cluster time.
+/// </summary>
 internal static class ExpireCommands
 {
     private const CommandFlags Change = CommandFlags.Write | CommandFlags.Fast;

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>An expiry as SET, GETEX and SETEX take it: EX or PX relative, EXAT or PXAT absolute.</summary>
+/// <summary>The expiry argument of SET, GETEX and SETEX: relative (EX, PX) or absolute (EXAT, PXAT).</summary>
 internal readonly ref struct ExpiryArgument
 {
     /// <summary>Whether an expiry was given.</summary>
@@ -9,14 +9,15 @@ internal readonly ref struct ExpiryArgument
     /// <summary>The unparsed number.</summary>
     public ReadOnlySpan<byte> Text { get; init; }
 
-    /// <summary>EX, EXAT: seconds; else milliseconds.</summary>
+    /// <summary>Whether the unit is seconds (EX, EXAT) rather than milliseconds.</summary>
     public bool IsSeconds { get; init; }
 
     /// <summary>Whether the number is a Unix time (EXAT, PXAT) rather than a duration.</summary>
     public bool IsAbsolute { get; init; }
 
     /// <summary>
-    /// The absolute time in milliseconds. False after an error reply that names <paramref name="command"/>.
+    /// Computes the absolute time in milliseconds. Returns false after replying with an error that names
+    /// <paramref name="command"/>.
     /// </summary>
     public bool TryGetTime(CommandContext context, string command, out long at)
     {

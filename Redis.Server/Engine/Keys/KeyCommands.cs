@@ -51,7 +51,7 @@ internal static class KeyCommands
 
     public static void Exists(CommandContext context, CommandArgs args) => Count(context, args);
 
-    /// <summary>TOUCH changes when a key was last used even after CLIENT NO-TOUCH.</summary>
+    /// <summary>TOUCH updates the access time even under CLIENT NO-TOUCH.</summary>
     public static void Touch(CommandContext context, CommandArgs args)
     {
         bool leavesAccessTimes = context.Databases.LeavesAccessTimes;
@@ -125,7 +125,7 @@ internal static class KeyCommands
             long expiry = keyspace.ExpiryOf(source);
             RedisType replaced = keyspace.Peek(target).Type;
             keyspace.Remove(source);
-            keyspace.Remove(target); // as in Redis, an existing key counts as new then
+            keyspace.Remove(target); // as in Redis, an overwritten target counts as a new key
             keyspace.Set(target, value);
             if (expiry >= 0)
                 keyspace.SetExpiry(target, expiry);

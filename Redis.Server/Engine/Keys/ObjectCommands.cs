@@ -3,7 +3,9 @@ namespace Redis.Server.Engine;
 /// <summary>OBJECT: encoding, idle time and reference count of a value.</summary>
 internal static class ObjectCommands
 {
-    /// <summary>Integers from 0 on that Redis shares between keys; OBJECT REFCOUNT shows it.</summary>
+    /// <summary>
+    /// Redis shares the integers from 0 up to this limit between keys, which OBJECT REFCOUNT reveals.
+    /// </summary>
     private const long SharedIntegers = 10_000;
 
     public static IReadOnlyList<Command> Rows { get; } =
@@ -52,7 +54,7 @@ internal static class ObjectCommands
         context.Reply.Integer(RefCountOf(value));
     }
 
-    /// <summary>1, but for the integers that Redis shares.</summary>
+    /// <summary>Returns the reference count that Redis would report: 1, except for shared integers.</summary>
     public static int RefCountOf(in RedisValue value) =>
         value.IsInteger && value.TryGetInteger(out long integer) && integer is >= 0 and < SharedIntegers
             ? int.MaxValue : 1;

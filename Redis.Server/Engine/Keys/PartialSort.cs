@@ -6,8 +6,8 @@ namespace Redis.Server.Engine;
 /// store the same ones.
 /// </summary>
 /// <remarks>
-/// J. Bentley, M. McIlroy: Engineering a Sort Function. Software: Practice and Experience 23 (1993): insertion sort
-/// below 7 elements, pivots by the median of 3 or of 9, what equals the pivot gathered at both ends.
+/// The algorithm is from J. Bentley and M. McIlroy, "Engineering a Sort Function", Software: Practice and Experience 23
+/// (1993): insertion sort below 7 elements, a median-of-3 or median-of-9 pivot, and three-way partitioning.
 /// </remarks>
 /// <param name="items">The elements to sort in place.</param>
 /// <param name="compare">The ordering.</param>
@@ -56,7 +56,7 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
     {
         Swap(start, Pivot(start, length));
         int end = start + length;
-        int equalsBefore = start + 1, low = start + 1; // equal ones lie before the first, smaller ones up to the second
+        int equalsBefore = start + 1, low = start + 1; // the ends of the equal and of the smaller elements
         int equalsBehind = end - 1, high = end - 1;
         while (true)
         {

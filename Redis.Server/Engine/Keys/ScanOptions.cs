@@ -8,7 +8,7 @@ internal readonly ref struct ScanOptions
     /// <summary>The cursor to continue from; 0 starts a scan.</summary>
     public ulong Cursor { get; private init; }
 
-    /// <summary>COUNT: about how many elements to look at.</summary>
+    /// <summary>COUNT: the approximate number of elements to examine.</summary>
     public long Count { get; private init; }
 
     private ReadOnlySpan<byte> Pattern { get; init; }
@@ -19,7 +19,7 @@ internal readonly ref struct ScanOptions
 
     private bool HasType { get; init; }
 
-    /// <summary>NOVALUES: the fields of a hash alone.</summary>
+    /// <summary>NOVALUES: whether HSCAN returns only field names.</summary>
     public bool OmitsValues { get; private init; }
 
     /// <summary>Whether a key or element matches the MATCH pattern.</summary>
@@ -48,7 +48,7 @@ internal readonly ref struct ScanOptions
     {
         cursor = 0;
         bool isNumber = Numbers.TryParseInteger(text, out long number);
-        bool is70 = context.Reply.Speaks70; // strtoul, which takes a sign, or nothing at all
+        bool is70 = context.Reply.Speaks70; // Redis 7.0's strtoul accepts a sign or an empty text
         ReadOnlySpan<byte> digits = is70 ? text : text.TrimStart(" \t\n\v\f\r"u8);
         bool isNegative = digits.Length > 0 && digits[0] == '-';
         digits = digits.Length > 0 && digits[0] is (byte)'-' or (byte)'+' ? digits[1..] : digits;

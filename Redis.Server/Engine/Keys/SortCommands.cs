@@ -85,7 +85,7 @@ internal static class SortCommands
         bool isSorted = options.By is not { IsConstant: true };
         if (!isSorted && source.Type == RedisType.Set && options.StoreAt != 0)
         {
-            // A set has no order, so what is stored is sorted.
+            // A set has no defined order, so sort it anyway to make the stored result deterministic.
             isSorted = options.IsAlphabetic = true;
             options.By = null;
         }

@@ -13,7 +13,7 @@ internal sealed class SortOptions
 
     public bool IsDescending { get; private set; }
 
-    /// <summary>Compare as bytes, not as numbers.</summary>
+    /// <summary>ALPHA: whether elements are compared as bytes rather than as numbers.</summary>
     public bool IsAlphabetic { get; set; }
 
     public long LimitStart { get; private set; }
@@ -24,7 +24,7 @@ internal sealed class SortOptions
     /// <summary>The index of STORE's key among the arguments, or 0.</summary>
     public int StoreAt { get; private set; }
 
-    /// <summary>Reads the options. Null after an error reply.</summary>
+    /// <summary>Parses the options. Returns null after replying with an error.</summary>
     public static SortOptions? TryRead(CommandContext context, CommandArgs args, bool mayStore)
     {
         SortOptions options = new();

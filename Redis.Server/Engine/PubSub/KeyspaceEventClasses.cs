@@ -27,12 +27,12 @@ internal enum KeyspaceEventClasses
     SubkeyspaceItem = 1 << 19,  // I
     SubkeyspaceEvent = 1 << 20, // V
 
-    /// <summary>"A": everything but key misses, and new, overwritten and retyped keys.</summary>
+    /// <summary>"A": all event classes except key misses and the new, overwritten and type-changed events.</summary>
     All = Generic | String | List | Set | Hash | SortedSet | Expired | Evicted | Stream | Module | Array,
 
-    /// <summary>The channels that name the fields of a hash.</summary>
+    /// <summary>The channels whose messages include hash field names.</summary>
     SubkeyChannels = Subkeyspace | Subkeyevent | SubkeyspaceItem | SubkeyspaceEvent,
 
-    /// <summary>Without one of these nothing is published.</summary>
+    /// <summary>All channel kinds. Nothing is published unless at least one is enabled.</summary>
     Channels = Keyspace | Keyevent | SubkeyChannels,
 }

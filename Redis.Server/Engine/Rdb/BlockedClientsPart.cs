@@ -20,7 +20,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
     // token. Omitted if there are none.
     private const string TokensField = "raft-blocked-tokens";
 
-    // The run id of each waiter's node, 8 bytes each. Omitted if none is known.
+    // The incarnation id of each waiter's node, 8 bytes each. Omitted if none is known.
     private const string RunsField = "raft-blocked-runs";
 
     // One byte per waiter, 1 if it is suspended. Omitted if none is.

@@ -21,7 +21,7 @@ internal static class Crc64
     // reflected values gains a factor of x.
     private static readonly Vector128<ulong> Factors = Vector128.Create(PowerOfX(64 + 127), PowerOfX(127));
 
-    /// <summary>The checksum of what <paramref name="crc"/> covers followed by <paramref name="data"/>.</summary>
+    /// <summary>Extends the checksum <paramref name="crc"/> with <paramref name="data"/>.</summary>
     public static ulong Update(ulong crc, ReadOnlySpan<byte> data)
     {
         if (!Pclmulqdq.IsSupported || data.Length < 4 * Lane)

@@ -11,7 +11,7 @@ internal sealed class LoadedDatabase(Keyspace keyspace)
     public ulong Number => (ulong)keyspace.Number;
 
     /// <summary>
-    /// Presizes the keyspace. Ignored after the first key, because the loader owns the keyspace from then on.
+    /// Presizes the keyspace. Ignored after the first key, because the loader then owns the keyspace.
     /// </summary>
     public void Reserve(int keys)
     {

@@ -24,8 +24,8 @@ internal sealed class Lzf
     private int _base = 1;
 
     /// <summary>
-    /// Compresses into <paramref name="output"/>; 0 when it does not fit, which is how callers ask for "only if
-    /// smaller".
+    /// Compresses into <paramref name="output"/> and returns the length, or 0 if the result does not fit. Callers pass
+    /// a buffer shorter than the input to compress only when it saves space.
     /// </summary>
     public int Compress(ReadOnlySpan<byte> input, Span<byte> output)
     {
@@ -35,7 +35,7 @@ internal sealed class Lzf
         int start = NextBase(input.Length);
         ref byte source = ref MemoryMarshal.GetReference(input);
         int ip = 0;
-        int op = 1; // output[op - literals - 1] is kept for the control byte of the run of literals under way
+        int op = 1; // output[op - literals - 1] is reserved for the current literal run's control byte
         int literals = 0;
         while (ip < input.Length - 2)
         {
@@ -197,9 +197,9 @@ internal sealed class Lzf
     }
 
     /// <summary>
-    /// How far the text at <paramref name="candidate"/> and at <paramref name="ip"/> agree, at least 3. LibLZF's limit
-    /// is two less than what is left, but its loop tests the limit only after the third byte, or after sixteen more
-    /// when there are as many.
+    /// Returns the length of the match between <paramref name="candidate"/> and <paramref name="ip"/>, at least 3. To
+    /// produce identical output, it reproduces a LibLZF quirk: the limit (the remaining input minus two) is tested only
+    /// after the third byte, or after sixteen more bytes if that many remain.
     /// </summary>
     private static int MatchLength(ReadOnlySpan<byte> input, int candidate, int ip)
     {

@@ -4,8 +4,8 @@ using System.Text;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// What an RDB file holds besides keys: auxiliary fields, which Redis ignores where it does not know them, and function
-/// libraries, which Redis loads as its own.
+/// The content of an RDB file other than keys: auxiliary fields, which Redis ignores if it does not know them, and
+/// function libraries, which Redis loads.
 /// </summary>
 internal sealed class RdbExtras : IEnumerable<KeyValuePair<byte[], byte[]>>
 {

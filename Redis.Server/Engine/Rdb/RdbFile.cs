@@ -17,10 +17,10 @@ internal static class RdbFile
     /// </summary>
     public static ReadOnlySpan<byte> OrderField => "raft-order"u8;
 
-    /// <summary>When fields of the hash that follows expire (<see cref="FieldTimes"/>).</summary>
+    /// <summary>The field expiry times of the hash that follows (<see cref="FieldTimes"/>).</summary>
     public static ReadOnlySpan<byte> FieldTimesField => "raft-field-times"u8;
 
-    /// <summary>When consumers of the stream that follows last got an entry (<see cref="ActiveTimes"/>).</summary>
+    /// <summary>The consumers' active times for the stream that follows (<see cref="ActiveTimes"/>).</summary>
     public static ReadOnlySpan<byte> ActiveTimesField => "raft-active-times"u8;
 
     /// <summary>Additional state of the stream that follows (<see cref="StreamSupplement"/>).</summary>
@@ -40,7 +40,7 @@ internal static class RdbFile
 
     public static ReadOnlySpan<byte> UsedMemoryField => "used-mem"u8;
 
-    /// <summary>The start of a file up to its first key.</summary>
+    /// <summary>Writes the start of a file, up to its first key.</summary>
     public static void WriteHeader(RdbOutput output, RdbExtras extras, long time, long usedMemory)
     {
         output.Raw("REDIS0010"u8);

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The byte before a record of an RDB file, where it is not a value's type.</summary>
+/// <summary>The first byte of an RDB record that is not a key-value pair.</summary>
 internal enum RdbOpcode : byte
 {
     /// <summary>The lower bound for opcodes. Value types count up from 0 and opcodes down from 255.</summary>
@@ -51,7 +51,7 @@ internal enum RdbOpcode : byte
     Eof = 255,
 }
 
-/// <summary>How a value is stored.</summary>
+/// <summary>The type byte of a value, which identifies its encoding in the file.</summary>
 internal enum RdbType : byte
 {
     String = 0,
@@ -84,8 +84,8 @@ internal enum RdbType : byte
     HashListPackExpiryPreRelease = 23,
 
     /// <summary>
-    /// A hash whose fields may expire (7.4): smallest expiry, then per field (expiry less smallest plus one, or 0),
-    /// field, value.
+    /// A hash with expiring fields (7.4): the minimum expiry, then for each field its expiry (minus the minimum, plus
+    /// one; 0 for none), name and value.
     /// </summary>
     HashMetadata = 24,
 
@@ -149,7 +149,7 @@ internal static class RdbFormat
     /// <summary>Container of a quicklist node that is a listpack.</summary>
     public const int QuickListPacked = 2;
 
-    /// <summary>First byte "11" and then the encoding of a string that is not stored raw.</summary>
+    /// <summary>The first byte of a specially encoded string: the bits 11, followed by the encoding.</summary>
     public const byte EncodedInt8 = 0xC0;
 
     public const byte EncodedInt16 = 0xC1;

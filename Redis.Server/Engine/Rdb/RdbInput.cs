@@ -41,7 +41,7 @@ internal sealed class RdbInput
     /// <summary>Bytes consumed so far.</summary>
     public long Offset => _bufferOffset + _position;
 
-    /// <summary>Whether bytes in memory are all consumed.</summary>
+    /// <summary>Whether an in-memory input has been fully consumed.</summary>
     public bool IsAtEnd => _position == _end && _source is null;
 
     /// <summary>CRC-64 of the bytes consumed so far.</summary>
@@ -97,11 +97,11 @@ internal sealed class RdbInput
         return BinaryPrimitives.ReadInt64LittleEndian(bytes);
     }
 
-    /// <summary>The score of a sorted set of version 2: eight bytes.</summary>
+    /// <summary>Reads a binary 8-byte score (sorted set format 2).</summary>
     public double ReadDouble() => BitConverter.Int64BitsToDouble(ReadInt64LittleEndian());
 
     /// <summary>
-    /// The score of a sorted set of version 1: a length and a text, or a length that means NaN or an infinity.
+    /// Reads a text score (sorted set format 1). Special length values denote NaN and the infinities.
     /// </summary>
     public double ReadTextDouble()
     {

@@ -10,7 +10,7 @@ internal static class RdbModuleData
     private const int NameLength = 9;
     private const int VersionBits = 10;
 
-    // Kinds of a part.
+    // The tags that precede each item.
     private const ulong End = 0;
     private const ulong SignedInteger = 1;
     private const ulong UnsignedInteger = 2;
@@ -18,7 +18,7 @@ internal static class RdbModuleData
     private const ulong Double = 4;
     private const ulong Text = 5;
 
-    /// <summary>The name of a module's type: its id holds nine letters of six bits, and a version.</summary>
+    /// <summary>Decodes a module type's name from its id, which holds nine 6-bit characters and a version.</summary>
     public static string NameOf(ulong id) => string.Create(NameLength, id >> VersionBits, static (name, letters) =>
     {
         for (int i = name.Length - 1; i >= 0; i--, letters >>= 6)

@@ -147,7 +147,7 @@ internal sealed class RdbOutput : IDisposable
         }
     }
 
-    /// <summary>A string in its smallest form: as a 32 bit integer, compressed, or raw.</summary>
+    /// <summary>Writes a string in its smallest form: as a 32-bit integer, compressed, or raw.</summary>
     public void String(ReadOnlySpan<byte> value)
     {
         if (value.Length <= 11 && TryInteger(value, out int integer))
@@ -165,7 +165,7 @@ internal sealed class RdbOutput : IDisposable
         RawString(value);
     }
 
-    /// <summary>An element of a collection, as a string.</summary>
+    /// <summary>Writes a collection element as a string.</summary>
     public void Element(PackedElement element)
     {
         if (element.IsInteger)

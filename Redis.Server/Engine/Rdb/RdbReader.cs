@@ -13,7 +13,8 @@ internal sealed class RdbReader
     // The minimum bytes per key: a type, an empty name and an empty value.
     private const int ShortestKey = 3;
 
-    // The module whose data RedisRaft adds to its snapshots. Its members and log position do not apply here.
+    // The name of the module data in RedisRaft's snapshots. It holds that cluster's members and log position, which do
+    // not apply to this one.
     private const string RedisRaft = "redisraft";
 
     private readonly RdbInput _input;

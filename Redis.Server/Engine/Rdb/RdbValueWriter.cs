@@ -7,7 +7,7 @@ internal sealed class RdbValueWriter(RdbDialect dialect)
 {
     private IEnumerator<bool>? _parts;
 
-    /// <summary>Whether a value has been begun and not finished.</summary>
+    /// <summary>Whether a large value is partly written.</summary>
     public bool IsUnfinished => _parts is not null;
 
     /// <summary>The type byte of a value.</summary>
@@ -21,7 +21,9 @@ internal sealed class RdbValueWriter(RdbDialect dialect)
         Continue(output, long.MaxValue);
     }
 
-    /// <summary>Writes a value that is small. A large one is left to <see cref="Continue"/>.</summary>
+    /// <summary>
+    /// Starts writing a value. A small one is written completely; a large one needs <see cref="Continue"/>.
+    /// </summary>
     public void Begin(in RedisValue value, RdbOutput output)
     {
         _parts = null;

@@ -1,7 +1,7 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A value stored outside the record arena ("apart"), because it is large, can grow, or is being modified.
+/// A value stored out of line instead of in the record arena, because it is large, can grow, or is being modified.
 /// </summary>
 internal struct ApartValue
 {

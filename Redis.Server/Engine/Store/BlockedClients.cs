@@ -33,13 +33,15 @@ internal sealed record BlockedClient(
     /// </summary>
     public bool MovesOn { get; init; }
 
-    /// <summary>The id of the process incarnation ("run") that the client is connected to, or 0 if unknown.</summary>
+    /// <summary>The id of the process incarnation that the client is connected to, or 0 if unknown.</summary>
     public long Run { get; init; }
 
     /// <summary>The id of the node that the client is connected to.</summary>
     public int Node => (int)(Run >> 32);
 
-    /// <summary>Whether it is skipped until its node confirms it (<see cref="Waiting.BeginTerm"/>).</summary>
+    /// <summary>
+    /// Whether the waiter is not served until its node confirms it (<see cref="Waiting.BeginTerm"/>).
+    /// </summary>
     public bool IsSuspended { get; set; }
 
     /// <summary>The error to reply with instead of serving the command, or empty.</summary>
@@ -48,7 +50,7 @@ internal sealed record BlockedClient(
     /// <summary>The deduplication state if the request has an idempotency token; otherwise null.</summary>
     public OnceWaiter? Once { get; set; }
 
-    /// <summary>XREAD or XREADGROUP, told apart by the length of the name.</summary>
+    /// <summary>Whether the frame is XREADGROUP rather than XREAD, judging by the length of the command name.</summary>
     private static bool IsXReadGroup(ReadOnlySpan<byte> frame) =>
         frame[frame.IndexOf((byte)'$')..].StartsWith("$10\r\n"u8);
 
@@ -97,7 +99,7 @@ internal sealed class BlockedClients
     /// <summary>The number of waiters that will modify a second key. Readable from any thread.</summary>
     public int Movers => _movers;
 
-    /// <summary>The waiters in order of arrival, as a snapshot keeps them; add them again in this order.</summary>
+    /// <summary>The waiters in order of arrival. A snapshot must save and restore them in this order.</summary>
     public IEnumerable<BlockedClient> InOrderOfArrival => _byId.Values;
 
     /// <summary>The earliest timeout of any waiter, or long.MaxValue if there is none.</summary>
@@ -160,7 +162,7 @@ internal sealed class BlockedClients
         }
     }
 
-    /// <summary>Removes all waiters, because another state replaces this one.</summary>
+    /// <summary>Removes all waiters, before the state is replaced.</summary>
     public void Clear()
     {
         foreach (BlockedClient client in _byId.Values.ToArray())
@@ -297,7 +299,7 @@ internal sealed class BlockedClients
         return true;
     }
 
-    /// <summary>Ends the suspension of waiters: they are served after the entry, if their keys allow it.</summary>
+    /// <summary>Resumes suspended waiters. Those whose keys are ready are served after the current entry.</summary>
     public void Reactivate(IEnumerable<BlockedClient> clients)
     {
         HashSet<List<BlockedClient>> queued = [];

@@ -21,7 +21,7 @@ internal sealed class Databases
         Account(_used[0]);
     }
 
-    /// <summary>The databases that were ever used, by number.</summary>
+    /// <summary>The databases that have been created, sorted by number.</summary>
     public ReadOnlySpan<Keyspace> Used => _used;
 
     /// <summary>Gets or creates a database. Only on the apply thread, except for database 0.</summary>
@@ -130,11 +130,12 @@ internal sealed class Databases
     /// <summary>The number of keys that clients on this node watch.</summary>
     public long WatchedKeys => Sum(static keyspace => keyspace.WatchedKeys);
 
-    /// <summary>Number of keys. Any thread.</summary>
+    /// <summary>The number of keys. Readable from any thread.</summary>
     public long Count => Sum(static keyspace => keyspace.Count);
 
     /// <summary>
-    /// Estimated bytes of all keys, values, tables and kept answers, as of the last entry. Any thread.
+    /// The estimated bytes of all keys, values, tables and stored replies, as of the last entry. Readable from any
+    /// thread.
     /// </summary>
     public long UsedMemory => Volatile.Read(ref _usedMemory) + Answers.MemoryBytes;
 
@@ -293,7 +294,7 @@ internal sealed class Databases
             keyspace.InvalidateWatches();
     }
 
-    /// <summary>From now on changes of the key make <paramref name="watches"/> dirty.</summary>
+    /// <summary>Watches a key, so that later modifications mark <paramref name="watches"/> dirty.</summary>
     public void Watch(Keyspace keyspace, ReadOnlySpan<byte> key, WatchSet watches)
     {
         Watchers += watches.Count == 0 ? 1 : 0;

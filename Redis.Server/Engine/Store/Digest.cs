@@ -70,7 +70,7 @@ internal struct Digest : IEquatable<Digest>
 
     public override readonly int GetHashCode() => HashCode.Combine(_a, _b);
 
-    /// <summary>40 digits, as a Redis digest has.</summary>
+    /// <summary>Formats the digest as 40 hexadecimal digits, the length of a Redis digest.</summary>
     public override readonly string ToString() => $"{_a:x16}{_b:x16}{(uint)(_a ^ _b):x8}";
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

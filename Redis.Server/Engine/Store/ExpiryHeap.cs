@@ -28,7 +28,7 @@ internal sealed class ExpiryHeap
     /// <summary>When the soonest key expires; long.MaxValue when none does.</summary>
     public long EarliestTime => Count == 0 ? long.MaxValue : _items[0].At;
 
-    /// <summary>Entry number of the key that expires soonest.</summary>
+    /// <summary>The index of the key that expires first.</summary>
     public int EarliestEntry => _items[0].Entry;
 
     /// <summary>The mean remaining time to live at <paramref name="now"/> (INFO's avg_ttl).</summary>

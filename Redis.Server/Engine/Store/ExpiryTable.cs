@@ -24,7 +24,7 @@ internal sealed class ExpiryTable
     /// <summary>Returns the name at an index. The order is arbitrary.</summary>
     public ReadOnlySpan<byte> NameAt(int index) => _times.KeyAt(index);
 
-    /// <summary>When name number <paramref name="index"/> expires.</summary>
+    /// <summary>Returns the expiry time of the name at an index.</summary>
     public long TimeAt(int index) => _times.ValueAt(index);
 
     /// <summary>When the name expires, or -1.</summary>
@@ -67,7 +67,7 @@ internal sealed class ExpiryTable
         return true;
     }
 
-    /// <summary>How many names are due at <paramref name="now"/>.</summary>
+    /// <summary>Counts the names that have expired at <paramref name="now"/>.</summary>
     public int CountDue(long now) => _order.CountBelow(new ScoreBound(now, isBehind: false));
 
     public ExpiryTable Clone()

@@ -9,7 +9,7 @@ internal static class Glob
     /// <summary>Whether the whole <paramref name="text"/> matches.</summary>
     public static bool Matches(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text, bool ignoreCase = false)
     {
-        // Redis returns at once if there is no text, even for stars.
+        // As in Redis, an empty text does not match even a pattern of stars.
         if (text.IsEmpty)
             return pattern.IsEmpty;
         int p = 0, t = 0, starPattern = -1, starText = 0;
@@ -88,7 +88,9 @@ internal static class Glob
         return matches != negated;
     }
 
-    /// <summary>Bounds in either order; bytes compare as C's signed char.</summary>
+    /// <summary>
+    /// Tests a character range whose bounds may be in either order. Bytes compare as C's signed char.
+    /// </summary>
     private static bool InRange(byte first, byte last, byte c, bool ignoreCase)
     {
         (sbyte low, sbyte high) = (sbyte)first <= (sbyte)last

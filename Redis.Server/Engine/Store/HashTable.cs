@@ -42,7 +42,7 @@ internal abstract class HashTable<TItem>
         public TItem Item;
         public uint Hash;
 
-        /// <summary>A link, as in a bucket: the next entry's number + 1, 0 at the end of the chain.</summary>
+        /// <summary>The index + 1 of the next entry in the bucket's chain, or 0 at the end.</summary>
         public int Next;
     }
 
@@ -59,7 +59,7 @@ internal abstract class HashTable<TItem>
         {
             Entry[][] chunks = _chunks;
             int count = Math.Min(_chunkCount, chunks.Length); // the two reads may race with a resize
-            // only the first chunk starts small
+            // Only the first chunk starts small.
             long entries = count == 1 ? chunks[0]?.Length ?? 0 : (long)count * ChunkSize;
             return OwnBytes + entries * Unsafe.SizeOf<Entry>() + (8L * chunks.Length) + ((long)count * ArrayHeader)
                 + 4L * (_buckets.Length + (_target?.Length ?? 0));
@@ -108,7 +108,7 @@ internal abstract class HashTable<TItem>
         }
     }
 
-    /// <summary>Removes entry <paramref name="index"/>; the last entry takes its number.</summary>
+    /// <summary>Removes the entry at <paramref name="index"/> and moves the last entry into its place.</summary>
     public virtual void RemoveAt(int index)
     {
         if (_isShared != null)
@@ -129,7 +129,7 @@ internal abstract class HashTable<TItem>
 
         moved = default;
         Count = last;
-        // One empty chunk is kept, so that a count that moves around a boundary does not allocate again and again.
+        // Keep one empty chunk, so that a count that oscillates around a chunk boundary does not keep allocating.
         int needed = (last >> ChunkBits) + 2;
         if (_chunkCount > needed)
             RemoveLastChunk();
@@ -323,7 +323,7 @@ internal abstract class HashTable<TItem>
             Array.Resize(ref _chunks, _chunkCount);
     }
 
-    /// <summary>The link that leads to entry <paramref name="index"/>: its bucket, or the Next before it.</summary>
+    /// <summary>Returns the link that points to an entry: its bucket, or its predecessor's Next.</summary>
     private ref int LinkTo(uint hash, int index)
     {
         ref int link = ref Bucket(hash);

@@ -4,8 +4,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The keys and values of a database. A key with a small value is packed into one record of a <see cref="RecordArena"/>
-/// and needs no heap object. Any other value is stored "apart", as an <see cref="ApartValue"/>. A small collection is
-/// also apart while a log entry modifies it, and <see cref="EndEntry"/> packs it again.
+/// and needs no heap object. Any other value is stored out of line, as an <see cref="ApartValue"/>. A small collection
+/// is also out of line while a log entry modifies it, and is packed again when that entry has been applied.
 /// </summary>
 internal sealed class KeyTable : HashTable<KeyEntry>
 {
@@ -25,7 +25,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     public KeyTable(RecordArena records) => _records = records;
 
-    /// <summary>Bytes of keys and values. Any thread.</summary>
+    /// <summary>The bytes used by keys and values. Readable from any thread.</summary>
     public long DataBytes => _records.UsedBytes + _apartBytes;
 
     /// <summary>Returns the key's index, or -1. Indexes change when a key is removed.</summary>
@@ -94,7 +94,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return entry.IsApart ? _apart[entry.Apart].Value : ValueIn(entry.Record);
     }
 
-    /// <summary>The value of key number <paramref name="index"/>, for changing it in place.</summary>
+    /// <summary>Returns the value at an index, for modification in place.</summary>
     public RedisValue ValueForChange(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
@@ -225,7 +225,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             (entry.IsApart ? _apart[entry.Apart].Bytes : _records.HeaderAt(entry.Record).Units * RecordArena.Unit);
     }
 
-    /// <summary>Prefetches the records, or the apart slots, of the keys with these hashes.</summary>
+    /// <summary>Prefetches the records or out-of-line slots of the keys with these hashes.</summary>
     public void PrefetchValues(ReadOnlySpan<uint> hashes)
     {
         Span<int> links = _prefetched.AsSpan(0, hashes.Length);
@@ -237,7 +237,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
     }
 
-    /// <summary>Prefetches the record, or the apart slot, of the key at an index.</summary>
+    /// <summary>Prefetches the record or out-of-line slot of the key at an index.</summary>
     public void PrefetchValue(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
@@ -367,7 +367,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     {
         ref ApartValue apart = ref _apart[number];
         if (apart.Entry < 0)
-            return; // it was removed, or is in the list twice
+            return; // the value was removed or has already been repacked
         Span<byte> scratch = stackalloc byte[PackedForm.MostIntegerBytes];
         if (apart.Value.Pack(scratch) is { FitsRecord: true } form && TrySetRecord(ref EntryAt(apart.Entry), form))
             return;

@@ -4,8 +4,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The keys of one database, as a deterministic state machine whose time is <see cref="Databases.Now"/>. Reads never
-/// change replicated state: an expired key ("due") appears absent, but stays until a log entry removes it. Every
-/// modification goes through <see cref="FindForWrite(ReadOnlySpan{byte})"/>, <see cref="Set"/>, <see cref="Store"/>,
+/// change replicated state: an expired key appears absent, but stays until a log entry removes it. Every modification
+/// goes through <see cref="FindForWrite(ReadOnlySpan{byte})"/>, <see cref="Set"/>, <see cref="Store"/>,
 /// <see cref="Remove"/> or an expiry method, so that a snapshot in progress can save the old value first.
 /// </summary>
 internal sealed class Keyspace
@@ -158,8 +158,7 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// Puts another value in the place of the one that <see cref="FindForWrite(ReadOnlySpan{byte}, out int)"/> found.
-    /// The expiry stays.
+    /// Replaces the value that <see cref="FindForWrite(ReadOnlySpan{byte}, out int)"/> found, keeping the key's expiry.
     /// </summary>
     public void Store(int entry, RedisValue value) => _keys.SetValue(entry, value);
 
@@ -275,7 +274,7 @@ internal sealed class Keyspace
         _databases.Observer?.Flushed();
     }
 
-    /// <summary>As <see cref="Flush"/>, without telling observers.</summary>
+    /// <summary>Like <see cref="Flush"/>, but without notifying observers.</summary>
     public void Empty()
     {
         _databases.Blocked.AllKeysGo(Number);
@@ -393,7 +392,7 @@ internal sealed class Keyspace
         observer.Event(Number, kind, name, key);
     }
 
-    /// <summary>From now on changes of the key make <paramref name="watches"/> dirty.</summary>
+    /// <summary>Watches a key, so that later modifications mark <paramref name="watches"/> dirty.</summary>
     public void Watch(ReadOnlySpan<byte> key, WatchSet watches)
     {
         RedisValue value = Peek(key);
@@ -417,19 +416,19 @@ internal sealed class Keyspace
     {
         _watched?.Remove(keys, watches);
         if (_watched is { IsEmpty: true })
-            _watched = null; // then writes cost one branch
+            _watched = null; // so that writes skip the watch lookup
     }
 
     /// <summary>
-    /// The name of key number <paramref name="index"/>, 0 to Count - 1 (RANDOMKEY, KEYS, snapshots). Numbers change
-    /// when a key is removed.
+    /// Returns the name of the key at an index from 0 to Count - 1 (RANDOMKEY, KEYS, snapshots). Indexes change when a
+    /// key is removed.
     /// </summary>
     public ReadOnlySpan<byte> KeyAt(int index) => _keys.KeyAt(index);
 
-    /// <summary>The value of key number <paramref name="index"/>.</summary>
+    /// <summary>Returns the value of the key at an index.</summary>
     public RedisValue ValueAt(int index) => _keys.ValueAt(index);
 
-    /// <summary>When key number <paramref name="index"/> expires, or -1.</summary>
+    /// <summary>Returns the expiry time of the key at an index, or -1 if it has none.</summary>
     public long ExpiryAt(int index)
     {
         int slot = _keys.EntryAt(index).ExpirySlot;
@@ -452,9 +451,7 @@ internal sealed class Keyspace
     public void SetIdle(ReadOnlySpan<byte> key, long seconds) =>
         _keys.Find(key, out _).AccessSeconds = (int)((_databases.AccessSeconds - seconds) & 0xFFFFFF);
 
-    /// <summary>
-    /// Estimated bytes of a key with its value and its place in the tables (MEMORY USAGE); for a key that was found.
-    /// </summary>
+    /// <summary>Estimates the bytes used by an existing key, its value and its table entries (MEMORY USAGE).</summary>
     public long MemoryOf(ReadOnlySpan<byte> key) => _keys.IndexOf(key) is >= 0 and int index ? _keys.BytesOf(index) : 0;
 
     /// <summary>CONFIG RESETSTAT.</summary>

@@ -61,7 +61,7 @@ internal interface IKeyspaceObserver
     /// <summary>A notification such as (String, "set", key).</summary>
     void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key);
 
-    /// <summary>A field that the next event of the class <see cref="EventClass.Hash"/> is about.</summary>
+    /// <summary>Adds a field to the next event of the class <see cref="EventClass.Hash"/>.</summary>
     void FieldChanged(ReadOnlySpan<byte> field)
     {
     }

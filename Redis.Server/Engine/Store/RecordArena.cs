@@ -11,7 +11,7 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class RecordArena
 {
-    /// <summary>The allocation unit in bytes. Record addresses ("places") and sizes count these units.</summary>
+    /// <summary>The allocation unit in bytes. Record addresses and sizes are expressed in these units.</summary>
     public const int Unit = 8;
 
     /// <summary>The null address.</summary>
@@ -50,10 +50,10 @@ internal sealed class RecordArena
         Array.Fill(_free, Nowhere);
     }
 
-    /// <summary>Bytes of all records. Any thread.</summary>
+    /// <summary>The bytes used by records. Readable from any thread.</summary>
     public long UsedBytes { get; private set; }
 
-    /// <summary>Bytes of memory that hold no record. Any thread.</summary>
+    /// <summary>The allocated bytes that hold no record. Readable from any thread.</summary>
     public long SpareBytes => (_units * Unit) - UsedBytes;
 
     /// <summary>Whether the arena is fragmented enough to start an evacuation.</summary>

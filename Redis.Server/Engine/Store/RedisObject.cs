@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A value that is not a string: list, hash, set, sorted set. Changed in place, and only after
-/// <see cref="Keyspace.FindForWrite(ReadOnlySpan{byte})"/> gave it for writing.
+/// A value that is not a string: a list, hash, set, sorted set or stream. It is modified in place, and only after
+/// <see cref="Keyspace.FindForWrite(ReadOnlySpan{byte})"/> has returned it.
 /// </summary>
 internal abstract class RedisObject
 {
@@ -11,7 +11,7 @@ internal abstract class RedisObject
     /// <summary>The type's name and serialization formats.</summary>
     public abstract ValueForms Forms { get; }
 
-    /// <summary>What OBJECT ENCODING says.</summary>
+    /// <summary>The encoding name that OBJECT ENCODING reports.</summary>
     public abstract string Encoding { get; }
 
     /// <summary>
@@ -23,12 +23,14 @@ internal abstract class RedisObject
     public virtual int Pieces => Encoding is "listpack" or "listpackex" or "intset" ? 1 : Count;
 
     /// <summary>
-    /// An estimate of the bytes that this value takes on the heap. Must be cheap: updated with each change, not
-    /// counted.
+    /// The estimated heap size of this value. Implementations maintain it incrementally, because it must be cheap to
+    /// read.
     /// </summary>
     public abstract long MemoryBytes { get; }
 
-    /// <summary>When the first part of the value expires (fields of hashes do); long.MaxValue when none will.</summary>
+    /// <summary>
+    /// The earliest expiry of a part of the value, such as a hash field; long.MaxValue if there is none.
+    /// </summary>
     public virtual long EarliestExpiry => long.MaxValue;
 
     /// <summary>Whether all parts of the value have expired at <paramref name="now"/>.</summary>

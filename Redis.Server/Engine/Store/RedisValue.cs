@@ -42,11 +42,11 @@ internal readonly struct RedisValue
     public static RedisValue FromString(ReadOnlySpan<byte> value) =>
         Numbers.TryParseInteger(value, out long integer) ? FromInteger(integer) : FromBytes(value);
 
-    /// <summary>A string that is kept as bytes even if it looks like an integer (what INCRBYFLOAT leaves).</summary>
+    /// <summary>Creates a string that stays bytes even if it looks like an integer, as after INCRBYFLOAT.</summary>
     public static RedisValue FromBytes(ReadOnlySpan<byte> value) => new(value.ToArray(), (uint)value.Length);
 
     /// <summary>
-    /// A string in <paramref name="buffer"/>, which the value owns from now on; encoding raw, as after APPEND and
+    /// Creates a string that takes ownership of <paramref name="buffer"/> and has the raw encoding, as after APPEND and
     /// SETRANGE.
     /// </summary>
     public static RedisValue FromBuffer(byte[] buffer, int length) => new(buffer, (uint)length | RawFlag);
@@ -107,10 +107,10 @@ internal readonly struct RedisValue
         _ => RedisType.String,
     };
 
-    /// <summary>What TYPE says.</summary>
+    /// <summary>The type name that TYPE reports.</summary>
     public ReadOnlySpan<byte> TypeName => Object is { } value ? value.Forms.Name : IsNone ? "none"u8 : "string"u8;
 
-    /// <summary>What OBJECT ENCODING says.</summary>
+    /// <summary>The encoding name that OBJECT ENCODING reports.</summary>
     public string Encoding => _data switch
     {
         RedisObject value => value.Encoding,
@@ -129,8 +129,8 @@ internal readonly struct RedisValue
     }
 
     /// <summary>
-    /// The string's bytes: a view of the value, or, of an integer, its digits written to <paramref name="scratch"/>
-    /// (at least <see cref="Numbers.MaxIntegerLength"/> bytes). Copy before the value may change.
+    /// Returns the string's bytes, valid until the value changes. An integer is formatted into
+    /// <paramref name="scratch"/>, which needs at least <see cref="Numbers.MaxIntegerLength"/> bytes.
     /// </summary>
     public ReadOnlySpan<byte> AsSpan(Span<byte> scratch) => IsInteger
         ? scratch[..Numbers.FormatInteger(_bits, scratch)]

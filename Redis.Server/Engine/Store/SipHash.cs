@@ -5,8 +5,8 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// SipHash-1-3 (Aumasson, Bernstein) with one fixed key: every replica hashes alike, so a SCAN cursor stays good after
-/// a change of leader, and colliding keys cannot be found without computing the keyed hash.
+/// SipHash-1-3 (Aumasson, Bernstein) with a fixed key. Every replica computes the same hashes, so a SCAN cursor stays
+/// valid after a leader change. Colliding keys can be found only by computing the keyed hash.
 /// </summary>
 internal static class SipHash
 {

@@ -12,7 +12,7 @@ internal sealed class SlotIndex(KeyTable keys)
     private const int StepSize = 64;
     private const int PrefetchedAhead = 8;
 
-    // As in Dict, links are numbers + 1, and 0 is none.
+    // As in Dict, a link is an index + 1, and 0 means none.
     private readonly int[] _heads = new int[KeySlot.Count];
     private readonly int[] _counts = new int[KeySlot.Count];
     private readonly List<Links[]> _chunks = [];

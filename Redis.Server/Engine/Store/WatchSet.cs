@@ -2,17 +2,19 @@ namespace Redis.Server.Engine;
 
 /// <summary>The keys that one client watches, and whether any of them has changed since.</summary>
 /// <remarks>
-/// The apply thread fills it, dirties it and empties it. The client's network thread reads it when it submits EXEC; no
-/// WATCH of that client is under way then.
+/// The apply thread adds keys, marks the set dirty and clears it. The client's network thread reads it when it submits
+/// EXEC, at which point that client has no WATCH in flight.
 /// </remarks>
-/// <param name="onChange">Set for one of the <see cref="ReplicatedWatches"/>: called at each change of a key.</param>
+/// <param name="onChange">
+/// Called whenever a watched key changes. Given only for the <see cref="ReplicatedWatches"/>.
+/// </param>
 internal sealed class WatchSet(Action? onChange = null)
 {
     private readonly List<WatchedKeys> _databases = [];
     private volatile bool _isDirty;
     private volatile int _unconfirmed;
 
-    /// <summary>Whether it belongs to a client, and not to the replicated state.</summary>
+    /// <summary>Whether the set belongs to a local client rather than to the replicated state.</summary>
     public bool IsOfClient => onChange is null;
 
     /// <summary>Number of keys.</summary>
@@ -21,7 +23,7 @@ internal sealed class WatchSet(Action? onChange = null)
     /// <summary>The keys by database.</summary>
     public IReadOnlyList<WatchedKeys> Databases => _databases;
 
-    /// <summary>Whether a watched key has changed, by an entry that is applied.</summary>
+    /// <summary>Whether an applied log entry has modified a watched key.</summary>
     public bool IsDirty => _isDirty;
 
     /// <summary>Whether a WATCH is unconfirmed, so that changes to its keys may have been missed.</summary>
@@ -33,7 +35,7 @@ internal sealed class WatchSet(Action? onChange = null)
     /// <summary>The earliest expiry of a watched key or hash field, which counts as a modification.</summary>
     public long EarliestExpiry { get; private set; } = long.MaxValue;
 
-    /// <summary>A watched key has changed.</summary>
+    /// <summary>Records that a watched key has changed.</summary>
     public void MakeDirty()
     {
         _isDirty = true;
@@ -46,7 +48,9 @@ internal sealed class WatchSet(Action? onChange = null)
     /// <summary>The client's latest WATCH has succeeded.</summary>
     public void OnWatchConfirmed() => _unconfirmed = Math.Max(_unconfirmed - 1, 0);
 
-    /// <summary>For each key: database (4 bytes), whether it existed (1 byte), length (4 bytes), name.</summary>
+    /// <summary>
+    /// Encodes each key as its database (4 bytes), whether it existed (1 byte), its length (4 bytes) and its name.
+    /// </summary>
     public byte[] EncodeKeys()
     {
         using MemoryStream bytes = new();
@@ -66,8 +70,8 @@ internal sealed class WatchSet(Action? onChange = null)
         return bytes.ToArray();
     }
 
-    /// <summary>Begins to watch the keys that <see cref="EncodeKeys"/> has written.</summary>
-    /// <exception cref="FormatException">The bytes are damaged.</exception>
+    /// <summary>Watches the keys that <see cref="EncodeKeys"/> encoded.</summary>
+    /// <exception cref="FormatException">The encoded bytes are corrupt.</exception>
     public void AddEncodedKeys(ReadOnlySpan<byte> encoded, Databases databases)
     {
         PayloadReader reader = new(encoded, 0);
@@ -94,7 +98,7 @@ internal sealed class WatchSet(Action? onChange = null)
         return null;
     }
 
-    /// <summary>Adds a key; false when it is watched already.</summary>
+    /// <summary>Adds a key. Returns false if it is already watched.</summary>
     public bool Add(int database, ReadOnlySpan<byte> key, bool exists, long expiry)
     {
         if (In(database) is not { } keys)

@@ -3,8 +3,8 @@ using System.Text.RegularExpressions;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Directives of Redis and Valkey that have no meaning in this server. They are checked, kept and answered by CONFIG
-/// GET like in Redis, so that existing configuration files and tools work.
+/// Redis and Valkey directives that have no effect in this server. They are validated, stored and returned by CONFIG
+/// GET as in Redis, so that existing configuration files and tools keep working.
 /// </summary>
 internal sealed class AcceptedOptions
 {
@@ -34,7 +34,7 @@ internal sealed class AcceptedOptions
         rows.AddValkey();
     }
 
-    /// <summary>Those of which a Raft cluster can work with one value only.</summary>
+    /// <summary>Adds the options for which a Raft cluster supports only one value.</summary>
     private void AddSettled()
     {
         _table.Begin(OptionSection.General);
@@ -242,7 +242,9 @@ internal sealed class AcceptedOptions
         YesNo("tls-prefer-server-ciphers", false, Free);
     }
 
-    /// <summary>Those that only Valkey has. They are hidden, so that CONFIG GET * lists what Redis lists.</summary>
+    /// <summary>
+    /// Adds the Valkey-only options. They are hidden, so that CONFIG GET * lists the same options as Redis.
+    /// </summary>
     private void AddValkey()
     {
         Number("active-defrag-cycle-us", 500, 0, 100000, Hidden);
@@ -318,7 +320,10 @@ internal sealed class AcceptedOptions
             ? "shutdown options SAVE and NOSAVE can't be used simultaneously"
             : null;
 
-    /// <summary>Something of the title has to be left; {{ stands for one brace.</summary>
+    /// <summary>
+    /// Validates proc-title-template: it must not be blank or use unknown variables. Two opening braces stand for a
+    /// literal one.
+    /// </summary>
     private static string? CheckTitle(string template)
     {
         string title = Regex.Replace(template, $@"\{{\{{|\{{({TitleVariables})\}}", "x");
@@ -335,7 +340,7 @@ internal sealed class AcceptedOptions
         name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.') ? null
         : "Announced human node name contained invalid character";
 
-    /// <summary>Nothing here depends on a locale, so only C's own are accepted.</summary>
+    /// <summary>Accepts only the C locale, because nothing in this server is locale-dependent.</summary>
     private static string? CheckLocale(string name) => name is "" or "C" or "POSIX" ? null : "Invalid locale name";
 
     private void Choice(string name, string initial, IReadOnlyList<string> choices, OptionFlags flags,

@@ -4,21 +4,23 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// One name that leads to all nodes, as container engines keep it, and how many must be there before they begin a
-/// cluster: raft.bootstrap tasks.server:6379/3.
+/// The DNS form of raft.bootstrap, such as tasks.server:6379/3: a name that resolves to all nodes, as container engines
+/// provide, and the number of nodes required to bootstrap the cluster.
 /// </summary>
 internal sealed record BootstrapName(string Host, int Port, int Count)
 {
-    /// <summary>Its address, as if it were one node's.</summary>
+    /// <summary>The DNS name and port as host:port.</summary>
     public string Address => HostNames.Join(Host, Port);
 
-    /// <summary>Null when the text is something else, such as host:port.</summary>
+    /// <summary>Parses host:port/count. Returns null for any other form, such as a plain host:port.</summary>
     public static BootstrapName? Parse(string text) =>
         text.Split('/') is [var address, var count] && HostPort.TryParse(address, out string host, out int port)
         && int.TryParse(count, NumberStyles.None, CultureInfo.InvariantCulture, out int nodes) && nodes > 0
             ? new BootstrapName(host, port, nodes) : null;
 
-    /// <summary>The addresses behind it now; none while it is not known.</summary>
+    /// <summary>
+    /// Resolves the name to its current addresses. The list is empty if the name does not resolve yet.
+    /// </summary>
     public Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellation) =>
         HostNames.ResolveAsync(Address, cancellation);
 

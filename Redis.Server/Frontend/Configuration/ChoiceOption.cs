@@ -1,6 +1,8 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>One of some names, kept as its name; several of them when the option takes several words.</summary>
+/// <summary>
+/// An option whose value is one of a fixed set of strings, or several of them if it has the MultiWord flag.
+/// </summary>
 internal sealed class ChoiceOption(
     string name, string initial, IReadOnlyList<string> choices, OptionFlags flags, string summary,
     Func<IReadOnlyList<string>, string?>? check = null)

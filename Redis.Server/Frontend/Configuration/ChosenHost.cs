@@ -3,14 +3,14 @@ using System.Globalization;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The name that somebody chose for the container: the entry point hands it over, and it takes the place of a missing
-/// raft.addr, with the port that the configuration says.
+/// Applies the host name that the user gave the container, which the entry point passes in an environment variable. If
+/// raft.addr is not set, it defaults to this name and the configured port.
 /// </summary>
 internal static class ChosenHost
 {
     public const string Variable = "REDIS_RAFT_HOST";
 
-    /// <exception cref="ConfigurationException">It is no host name.</exception>
+    /// <exception cref="ConfigurationException">The value is not a valid host name.</exception>
     public static void Apply(ServerOptions options, string? host)
     {
         if (string.IsNullOrEmpty(host) || options.Raft.Address.Length > 0 || options.AdvertisedPort == 0)

@@ -1,14 +1,14 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Arguments of a node: [file|-] --name value value --name value. What stands on the command line comes after the file
-/// and overrides it; "-", first or last, reads standard input. The forms are those of redis-server 7.0.
+/// Parses the server's arguments as redis-server 7.0 does: [file|-] --name value value --name value. Command-line
+/// options override the file. A "-" as the first or last argument reads directives from standard input.
 /// </summary>
 internal static class CommandLine
 {
     private const string Source = "the command line";
 
-    /// <exception cref="ConfigurationException">Something in it is unknown or wrong.</exception>
+    /// <exception cref="ConfigurationException">An option is unknown or has an invalid value.</exception>
     public static ServerOptions Parse(
         IReadOnlyList<ServerModule> modules, IReadOnlyList<string> arguments, TextReader standardInput)
     {
@@ -18,8 +18,10 @@ internal static class CommandLine
         return options;
     }
 
-    /// <summary>The same, for a check that goes on where something is wrong.</summary>
-    /// <exception cref="ConfigurationException">It cannot even be read.</exception>
+    /// <summary>
+    /// Parses the arguments and collects invalid options instead of throwing, so that all can be reported.
+    /// </summary>
+    /// <exception cref="ConfigurationException">The arguments are malformed or a file cannot be read.</exception>
     public static ServerOptions Parse(
         IReadOnlyList<ServerModule> modules, IReadOnlyList<string> arguments, TextReader standardInput,
         Refusals refusals)
@@ -37,7 +39,7 @@ internal static class CommandLine
         }
         else if (last > 0 && arguments[0].Length == 0)
         {
-            first++; // "$CONFIG" of a script, without a value
+            first++; // ignore an empty argument, such as an unset "$CONFIG" in a script
         }
         else if (last > 0 && !arguments[0].StartsWith('-'))
         {
@@ -65,7 +67,7 @@ internal static class CommandLine
             string name = arguments[at];
             if (!IsName(name) || name.AsSpan(2).IsWhiteSpace())
                 throw new ConfigurationException(Source, 0, name, "an option starts with '--'");
-            // Its value may stand in the same argument: "--port 6380".
+            // The name and the value may be in the same argument: "--port 6380".
             List<string> words = Words.Split(name[2..])
                 ?? throw new Directive(Source, 0, name[2..], []).Hidden.Refused("Unbalanced quotes");
             at++;

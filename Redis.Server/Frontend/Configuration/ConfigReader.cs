@@ -1,8 +1,8 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Reads redis.conf syntax: one directive a line, # comments, quotes, include. As in Redis, a relative path of an
-/// include begins at the working directory, and behind a dir directive there.
+/// Reads redis.conf syntax: one directive per line, # comments, quotes and include. As in Redis, a relative include
+/// path is resolved against the working directory or, after a dir directive, against that directory.
 /// </summary>
 internal sealed class ConfigReader
 {
@@ -10,15 +10,17 @@ internal sealed class ConfigReader
 
     private string _directory = Environment.CurrentDirectory;
 
-    /// <summary>The directives of a file and of what it includes, in order.</summary>
+    /// <summary>Reads the directives of a file and of the files that it includes, in order.</summary>
     public IEnumerable<Directive> ReadFile(string path) => ReadFile(path, 0);
 
     /// <summary>
-    /// The directives of a text, such as standard input; <paramref name="source"/> names it in errors.
+    /// Reads directives from a text, such as standard input. <paramref name="source"/> identifies it in error messages.
     /// </summary>
     public IEnumerable<Directive> ReadText(string source, string text) => ReadText(source, text, 0);
 
-    /// <summary>The directive itself, or those of the files that it includes.</summary>
+    /// <summary>
+    /// Expands an include into the directives of its files. Any other directive is returned unchanged.
+    /// </summary>
     public IEnumerable<Directive> Resolve(Directive directive) => Resolve(directive, 0);
 
     private IEnumerable<Directive> ReadFile(string path, int depth)

@@ -1,7 +1,8 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The configuration cannot be used: where (a file and line, or the command line), the directive, and why.
+/// An invalid configuration. The message gives the reason, the directive and its location (a file and line, or the
+/// command line).
 /// </summary>
 internal sealed class ConfigurationException : Exception
 {
@@ -10,11 +11,11 @@ internal sealed class ConfigurationException : Exception
             ? $"*** FATAL CONFIG FILE ERROR ***\nReading {source}, at line {line}\n>>> '{directive}'\n{reason}"
             : $"*** FATAL CONFIG ERROR ***\nReading {source}\n>>> '{directive}'\n{reason}";
 
-    /// <summary>Several at once.</summary>
+    /// <summary>Combines several configuration errors into one exception.</summary>
     public ConfigurationException(IReadOnlyList<ConfigurationException> all)
         : base(string.Join("; ", all.Select(one => one.Message))) =>
         Report = string.Join('\n', all.Select(one => one.Report));
 
-    /// <summary>The message as redis-server prints it.</summary>
+    /// <summary>The error in the format that redis-server prints.</summary>
     public string Report { get; }
 }

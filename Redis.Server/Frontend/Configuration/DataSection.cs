@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Limits of the data and of its encodings.</summary>
+/// <summary>The options for memory and script limits, keyspace notifications and encoding thresholds.</summary>
 internal sealed class DataSection(OptionTable table)
 {
     private const OptionFlags None = OptionFlags.None;
@@ -22,7 +22,7 @@ internal sealed class DataSection(OptionTable table)
         "once-retention", 600, 1, 1_000_000_000, "s", None,
         "How long a request with a token (RAFT.ONCE) may be sent again. The leader's value counts."));
 
-    /// <summary>In milliseconds.</summary>
+    /// <summary>How long a RAFT.ONCE request can be retried, in milliseconds.</summary>
     public long OnceRetention => _onceRetention.Value * 1000;
 
     private readonly KeyspaceEventsOption _notifyKeyspaceEvents = table.Add(new KeyspaceEventsOption(

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Slow log and latency.</summary>
+/// <summary>The options for the slow log, latency monitoring and the metrics endpoint.</summary>
 internal sealed class DiagnosticsSection(OptionTable table)
 {
     private const OptionFlags None = OptionFlags.None;
@@ -12,7 +12,7 @@ internal sealed class DiagnosticsSection(OptionTable table)
         "Run time above which a command is kept in the slow log; -1: none, 0: all.")
     { ValkeyName = "commandlog-execution-slower-than" });
 
-    /// <summary>Negative: the slow log is off.</summary>
+    /// <summary>The slow log's threshold; a negative value disables the slow log.</summary>
     public long SlowLogSlowerThanMicroseconds => _slowLogSlowerThan.Value;
 
     private readonly IntegerOption _slowLogMaxLength = table.Add(new IntegerOption(
@@ -36,7 +36,7 @@ internal sealed class DiagnosticsSection(OptionTable table)
         "latency-monitor-threshold", 0, 0, long.MaxValue, "ms", None,
         "Duration above which an event is kept for LATENCY; 0: none."));
 
-    /// <summary>Milliseconds; 0: off.</summary>
+    /// <summary>The latency monitor's threshold in milliseconds; 0 disables the monitor.</summary>
     public long LatencyMonitorThreshold => _latencyMonitorThreshold.Value;
 
     private readonly YesNoOption _latencyTracking = table.Add(new YesNoOption(
@@ -58,17 +58,17 @@ internal sealed class DiagnosticsSection(OptionTable table)
         "metrics-port", 0, 0, 65535, "", OptionFlags.Immutable | OptionFlags.Ours,
         "Port for Prometheus and for a page about the cluster; protected-mode applies to it. 0: none."));
 
-    /// <summary>0: none.</summary>
+    /// <summary>The port of the metrics endpoint; 0 disables it.</summary>
     public int MetricsPort => (int)_metricsPort.Value;
 
     private readonly WordsOption _metricsBind = table.Add(new WordsOption(
         "metrics-bind", [], ' ', "addresses", OptionFlags.Immutable | OptionFlags.Ours,
         "Addresses for metrics-port, written as in bind; empty: those of bind."));
 
-    /// <summary>Empty: the addresses of bind.</summary>
+    /// <summary>The listen addresses of the metrics endpoint; if empty, those of bind are used.</summary>
     public IReadOnlyList<string> MetricsBind => _metricsBind.Value;
 
-    /// <summary>As Redis writes it back: 50 for 50.0, and at most six decimals.</summary>
+    /// <summary>Normalizes a percentile as Redis prints it: 50 for 50.0, and at most six decimals.</summary>
     private static string Shorten(string word) =>
         double.TryParse(word, NumberStyles.Float, CultureInfo.InvariantCulture, out double percentile)
             ? percentile.ToString("0.######", CultureInfo.InvariantCulture) : word;

@@ -2,7 +2,7 @@ using System.Buffers;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>One line of configuration, split into words, and where it stands (line 0: on the command line).</summary>
+/// <summary>One configuration line, split into words, with its location. Line is 0 for a command-line option.</summary>
 internal readonly record struct Directive(string Source, int Line, string Text, IReadOnlyList<string> Words)
 {
     private static readonly SearchValues<char> NameCharacters =
@@ -15,19 +15,19 @@ internal readonly record struct Directive(string Source, int Line, string Text, 
     public IReadOnlyList<string> Arguments => [.. Words.Skip(1)];
 
     /// <summary>
-    /// The arguments as the option takes them. One word may hold several, as in --bind "127.0.0.1 ::1", or quotes that
-    /// a shell has left, as in --save '""'.
+    /// Returns the arguments in the form that the option expects. For a multi-word option, a single argument may
+    /// contain several words (--bind "127.0.0.1 ::1") or quotes that the shell did not remove (--save '""').
     /// </summary>
     public IReadOnlyList<string> ArgumentsFor(Option option) => Words.Count > 2 || !option.Has(OptionFlags.MultiWord)
         ? Arguments : Words.Count == 1 || Words[1] is "\"\"" or "''" ? [""] : Words[1].Split(' ');
 
-    /// <summary>Its quotes are not balanced, so it has no words.</summary>
+    /// <summary>Whether the line has unbalanced quotes and therefore could not be split into words.</summary>
     public bool IsUnbalanced => Words.Count == 0;
 
-    /// <summary>The characters that certainly belong to the name: people also type name=value.</summary>
+    /// <summary>The text up to the first character that is not valid in a name. This also handles name=value.</summary>
     public string NameAlone => Text.AsSpan().IndexOfAnyExcept(NameCharacters) is >= 0 and int end ? Text[..end] : Text;
 
-    /// <summary>The directive with its value hidden.</summary>
+    /// <summary>A copy whose text omits the value, for error messages that must not reveal a password.</summary>
     public Directive Hidden => NameAlone.Length == Text.Length ? this : this with { Text = $"{NameAlone} (hidden)" };
 
     public ConfigurationException Refused(string reason) => new(Source, Line, Text, reason);

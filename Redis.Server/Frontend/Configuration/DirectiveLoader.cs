@@ -1,16 +1,14 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>
-/// Applies the directives of a start, in order: options of the table, and the few that are not options.
-/// </summary>
+/// <summary>Applies the startup directives in order: those that set an option, and the few special ones.</summary>
 internal static class DirectiveLoader
 {
-    // Directives that are no options.
+    // Directives that have no entry in the option table.
     private static readonly string[] Others = ["include", "loadmodule", "rename-command", "user"];
 
-    /// <param name="options">Gets the values.</param>
-    /// <param name="directives">In their order.</param>
-    /// <param name="refusals">Gets what is unknown or wrong.</param>
+    /// <param name="options">Receives the values.</param>
+    /// <param name="directives">The directives in the order in which they were read.</param>
+    /// <param name="refusals">Receives an error for each unknown or invalid directive.</param>
     public static void Load(ServerOptions options, IEnumerable<Directive> directives, Refusals refusals)
     {
         List<(Option Option, Directive Line)> given = [];
@@ -30,7 +28,7 @@ internal static class DirectiveLoader
         }
 
         if (!refusals.AreNone)
-            return; // a value that was refused may have been the right one beside another
+            return; // skip the constraints: a rejected value could cause false conflicts
 
         foreach (OptionPair pair in options.Table.Pairs)
         {
@@ -42,7 +40,7 @@ internal static class DirectiveLoader
     private static void Take(
         ServerOptions options, Directive directive, List<(Option Option, Directive Line)> given)
     {
-        // A mistyped option may be one with a password, so its value is not shown.
+        // A misspelled option may carry a password, so show a value only if its option is known not to be sensitive.
         Directive shown = options.Table.Find(directive.NameAlone)?.Has(OptionFlags.Sensitive) == false
             ? directive : directive.Hidden;
         if (directive.IsUnbalanced)

@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>An existing directory, kept as its full path.</summary>
+/// <summary>An option that names an existing directory. The value is stored as a full path.</summary>
 internal sealed class DirectoryOption(string name, string initial, OptionFlags flags, string summary)
     : Option<string>(name, initial, flags, summary)
 {

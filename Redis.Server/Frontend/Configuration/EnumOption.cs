@@ -1,8 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>
-/// One of some names; several of them when the enum is a set of flags and the option takes several words.
-/// </summary>
+/// <summary>An option whose value is an enum member, or a combination of flags if it has the MultiWord flag.</summary>
 internal sealed class EnumOption<T>(string name, T initial, (string Name, T Value)[] names, OptionFlags flags,
     string summary)
     : Option<T>(name, initial, flags, summary)

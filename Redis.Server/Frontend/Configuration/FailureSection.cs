@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Hidden options that slow down or break parts of a node, for tests of failure.</summary>
+/// <summary>Hidden fault-injection options, which let tests delay or break parts of a node.</summary>
 internal sealed class FailureSection(OptionTable table)
 {
     private const OptionFlags Hidden = OptionFlags.Hidden;
@@ -9,7 +9,7 @@ internal sealed class FailureSection(OptionTable table)
         "raft.clock-offset", 0, int.MinValue, int.MaxValue, "ms", Hidden,
         "How far this node's clock is ahead of the machine's."));
 
-    /// <summary>In milliseconds: as if an operator had set the clock of the machine.</summary>
+    /// <summary>Simulated clock skew in milliseconds, added to the machine's wall clock.</summary>
     public long ClockOffset => _clockOffset.Value;
 
     private readonly IntegerOption _logDelayApply = table.Add(new IntegerOption(
@@ -51,14 +51,14 @@ internal sealed class FailureSection(OptionTable table)
         "key-load-delay", 0, int.MinValue, int.MaxValue, "µs", Hidden,
         "Sleep after each key of a snapshot that is loaded; -N: 1 µs after N keys."));
 
-    /// <summary>Microseconds a key.</summary>
+    /// <summary>The delay per loaded key, in microseconds.</summary>
     public double KeyLoadDelay => MicrosecondsAKey(_keyLoadDelay.Value);
 
     private readonly IntegerOption _keySaveDelay = table.Add(new IntegerOption(
         "rdb-key-save-delay", 0, int.MinValue, int.MaxValue, "µs", Hidden,
         "Sleep for each key of a snapshot before it is finished; -N: 1 µs for N keys."));
 
-    /// <summary>Microseconds a key.</summary>
+    /// <summary>The delay per saved key, in microseconds.</summary>
     public double KeySaveDelay => MicrosecondsAKey(_keySaveDelay.Value);
 
     private static (string, MigrationFailure)[] MigrationFailures =>

@@ -3,21 +3,21 @@ using System.Runtime.InteropServices;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Owner and group of files, for which the base library has no name.</summary>
+/// <summary>Copies file ownership through libc, because .NET has no API for it.</summary>
 internal static partial class FileOwner
 {
     private const int CurrentDirectory = -100;
     private const uint UserAndGroup = 0x18;
     private const uint Unchanged = uint.MaxValue;
 
-    // struct statx is the same on every architecture: stx_uid and stx_gid stand here.
+    // The size of struct statx and the offsets of stx_uid and stx_gid, which are the same on every architecture.
     private const int StatusLength = 256;
     private const int UserAt = 20;
     private const int GroupAt = 24;
 
     /// <summary>
-    /// Gives a file the owner and group of another. A process that may not give files away sets the group if it belongs
-    /// to it.
+    /// Gives a file the owner and group of another file. If the process may not change the owner, it still tries to set
+    /// the group, which succeeds if it is a member of that group.
     /// </summary>
     public static void Copy(string from, string to)
     {
@@ -32,7 +32,7 @@ internal static partial class FileOwner
         }
         catch (EntryPointNotFoundException)
         {
-            return; // a C library of before 2018
+            return; // glibc before 2.28 has no statx
         }
 
         uint group = BinaryPrimitives.ReadUInt32LittleEndian(status[GroupAt..]);

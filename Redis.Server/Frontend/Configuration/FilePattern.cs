@@ -3,8 +3,8 @@ using System.Text;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The files that an include names, as glob(3) finds them for Redis: * ? [ab] in any part of the path, in the order of
-/// their names, without hidden ones.
+/// Expands the wildcards of an include directive as glob(3) does for Redis: *, ? and [ab] may occur in any path
+/// segment, results are sorted by name, and hidden files are skipped.
 /// </summary>
 internal static class FilePattern
 {
@@ -12,7 +12,7 @@ internal static class FilePattern
 
     public static bool IsPattern(string path) => path.AsSpan().ContainsAny('*', '?', '[');
 
-    /// <summary>The files that match a full path with a pattern in it; there may be none.</summary>
+    /// <summary>Returns the files that match an absolute path pattern, possibly none.</summary>
     public static IEnumerable<string> Find(string pattern)
     {
         string root = Path.GetPathRoot(pattern)!;

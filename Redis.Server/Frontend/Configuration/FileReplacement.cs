@@ -3,13 +3,15 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Replaces a user's file as a whole or not at all. Symbolic links to it stay valid, and it keeps its permissions and,
-/// as far as this process may set them, its owner and group.
+/// Replaces a file atomically. Symbolic links to the file stay valid. Its permissions are preserved, and so are its
+/// owner and group if this process may set them.
 /// </summary>
 internal static class FileReplacement
 {
-    /// <exception cref="IOException">It could not be made durable; the file is the old or the new one.</exception>
-    /// <exception cref="UnauthorizedAccessException">This process may not write it.</exception>
+    /// <exception cref="IOException">
+    /// The write could not be made durable. The file has either its old or its new content.
+    /// </exception>
+    /// <exception cref="UnauthorizedAccessException">This process may not write the file.</exception>
     public static void Write(string path, ReadOnlySpan<byte> content)
     {
         bool isLink = new FileInfo(path).LinkTarget is not null; // the file itself may have been deleted
@@ -33,7 +35,7 @@ internal static class FileReplacement
     {
         FileStreamOptions options = new() { Mode = FileMode.Create, Access = FileAccess.Write };
         if (like is not null && !OperatingSystem.IsWindows())
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite; // until the owner is set
+            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite; // private until the owner is set
 
         using FileStream file = new(path, options);
         file.Write(content);

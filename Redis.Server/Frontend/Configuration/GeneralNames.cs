@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Who may use a dangerous command (enable-debug-command, enable-protected-configs).</summary>
+/// <summary>Which connections may use a dangerous command (enable-debug-command, enable-protected-configs).</summary>
 internal enum CommandAccess
 {
     No,
@@ -8,7 +8,7 @@ internal enum CommandAccess
     Local,
 }
 
-/// <summary>Whether TLS clients must show a certificate.</summary>
+/// <summary>Whether TLS clients must present a certificate.</summary>
 internal enum TlsClientAuthentication
 {
     No,
@@ -16,7 +16,7 @@ internal enum TlsClientAuthentication
     Optional,
 }
 
-/// <summary>The spellings that several options share.</summary>
+/// <summary>The configuration names of enum values that several options share.</summary>
 internal static class GeneralNames
 {
     public static (string, LogVerbosity)[] LogVerbosities =>

@@ -1,29 +1,29 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// How a heap with a limit is divided, where the configuration does not say it. A process in a container has such a
-/// heap, and ends beyond the limit: the nodes of a cluster, which hold the same data, would end together.
+/// Derives memory defaults from the GC heap limit, which is set when the process runs in a container. A process that
+/// exceeds the limit crashes, and since all nodes hold the same data, they would all crash at the same time.
 /// </summary>
 internal static class HeapShare
 {
-    // Of the program itself.
+    // The memory reserved for the server itself, without any data.
     private const long Program = 48 << 20;
 
     private const int LogCaches = 24;
 
-    /// <summary>What the runtime allows this process; 0: all that the machine has.</summary>
+    /// <summary>The GC heap hard limit in bytes; 0 if there is none.</summary>
     public static long Limit =>
         GC.GetConfigurationVariables().TryGetValue("GCHeapHardLimit", out object? limit) && limit is long bytes
             ? bytes : 0;
 
-    /// <summary>Sets the defaults of a process whose heap may have so many bytes; 0: they stay as they are.</summary>
+    /// <summary>Sets the defaults for a heap limit in bytes. A limit of 0 leaves them unchanged.</summary>
     public static void Apply(ServerOptions options, long limit)
     {
         if (limit <= 0)
             return;
 
         options.HeapLimit = limit;
-        // As much again is for garbage, requests and replies.
+        // Data gets half of the remaining heap. The other half is for garbage, requests and replies.
         options.Data.SuggestMaxMemory(Math.Max(limit / 8, (limit - Program) / 2));
         options.Raft.SuggestLogMaxCacheSize(limit / LogCaches);
     }

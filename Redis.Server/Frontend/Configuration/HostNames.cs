@@ -5,14 +5,16 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Resolves the host of an address.</summary>
+/// <summary>Resolves and formats host:port addresses.</summary>
 internal static class HostNames
 {
-    /// <summary>All ip:port behind host:port, in a stable order; none if the name is not known.</summary>
+    /// <summary>
+    /// Resolves host:port to all its ip:port addresses, sorted. Returns none if the name does not resolve.
+    /// </summary>
     public static async Task<IReadOnlyList<string>> ResolveAsync(string address, CancellationToken cancellation)
     {
         if (Platform.Simulation is not null)
-            return [address]; // simulated hosts have one address, their name
+            return [address]; // a simulated host's name is its only address
 
         (string host, int port) = HostPort.Parse(address);
         try
@@ -26,7 +28,7 @@ internal static class HostNames
         }
     }
 
-    /// <summary>host:port, with an IPv6 host in brackets.</summary>
+    /// <summary>Formats host:port, with brackets around an IPv6 host.</summary>
     public static string Join(string host, int port) => string.Create(CultureInfo.InvariantCulture,
         $"{(host.Contains(':', StringComparison.Ordinal) ? $"[{host}]" : host)}:{port}");
 }

@@ -2,12 +2,16 @@ using System.Globalization;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>A whole number in a range. <paramref name="unit"/> is for people: "ms", "s", "µs", or empty.</summary>
+/// <summary>
+/// An integer option with a valid range. <paramref name="unit"/> is only displayed in help: "ms", "s", "µs" or empty.
+/// </summary>
 internal sealed class IntegerOption(string name, long initial, long min, long max, string unit, OptionFlags flags,
     string summary)
     : Option<long>(name, initial, flags, summary)
 {
-    /// <summary>How Redis corrects a value that it accepts (hz); null if it does not.</summary>
+    /// <summary>
+    /// Adjusts an accepted value as Redis does, for example by clamping hz. Null if there is no adjustment.
+    /// </summary>
     public Func<long, long>? Adjust { get; init; }
 
     public override string Accepts => $"{Bound(min)}..{Bound(max)}{(unit.Length > 0 ? " " + unit : "")}";

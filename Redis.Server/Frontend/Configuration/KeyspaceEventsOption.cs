@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, string summary)
     : Option<KeyspaceEventClasses>(name, KeyspaceEventClasses.None, flags, summary)
 {
-    // In the order in which Redis prints them back.
+    // Ordered as Redis prints them in CONFIG GET.
     private static readonly (char Letter, KeyspaceEventClasses Class)[] Letters =
     [
         ('g', KeyspaceEventClasses.Generic),
@@ -54,7 +54,7 @@ internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, strin
         return null;
     }
 
-    // Beside A, Redis omits n, o and c from CONFIG GET. A file must keep them.
+    // When A is set, Redis omits n, o and c from CONFIG GET. FileLines keeps them, so that a rewrite loses nothing.
     protected override string Format(KeyspaceEventClasses value) => LettersOf(value,
         KeyspaceEventClasses.New | KeyspaceEventClasses.Overwritten | KeyspaceEventClasses.TypeChanged);
 

@@ -1,20 +1,22 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A loadmodule directive. RedisRaft is built in, so what stands behind its name are options of this server:
-/// raft.addr=VALUE, addr=VALUE, raft-addr=VALUE, or a name and a value.
+/// Interprets loadmodule directives. RedisRaft is built in, so its module arguments are treated as options of this
+/// server. The accepted forms are raft.addr=VALUE, addr=VALUE, raft-addr=VALUE, and a name followed by a value.
 /// </summary>
 internal static class LoadedModule
 {
     private const string Prefix = "raft.";
 
-    /// <summary>Whether the file of a module is RedisRaft's.</summary>
+    /// <summary>Whether the path names the RedisRaft module.</summary>
     public static bool IsRedisRaft(string path) =>
         Path.GetFileName(path).StartsWith("redisraft", StringComparison.OrdinalIgnoreCase);
 
-    /// <summary>The directive, and the options that it sets as directives of their own.</summary>
-    /// <param name="directive">Any directive.</param>
-    /// <param name="options">Where the options are; it notes names that it does not know.</param>
+    /// <summary>
+    /// Returns the directive, followed by one directive per RedisRaft module argument, if it has any.
+    /// </summary>
+    /// <param name="directive">The directive to expand; it need not be loadmodule.</param>
+    /// <param name="options">Used to look up option names and to record unknown module arguments.</param>
     public static IEnumerable<Directive> WithOptions(Directive directive, ServerOptions options)
     {
         yield return directive;

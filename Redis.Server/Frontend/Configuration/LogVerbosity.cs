@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Redis's log levels, the most talkative first.</summary>
+/// <summary>Redis's log levels, from most to least verbose.</summary>
 internal enum LogVerbosity
 {
     Debug,

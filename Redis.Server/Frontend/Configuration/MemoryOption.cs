@@ -3,15 +3,15 @@ using System.Globalization;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A number of bytes with redis.conf's units. A negative value is a percentage where one is allowed (maxmemory-clients
-/// 5%).
+/// An option for a size in bytes, with redis.conf's units. If percentages are allowed (maxmemory-clients 5%), they are
+/// stored as negative values.
 /// </summary>
 internal sealed class MemoryOption(string name, long initial, long min, OptionFlags flags, string summary)
     : Option<long>(name, initial, flags, summary)
 {
     public bool AllowsPercent { get; init; }
 
-    /// <summary>What Redis makes of smaller values, without a word.</summary>
+    /// <summary>Smaller values are silently raised to this one, as in Redis.</summary>
     public long Floor { get; init; }
 
     public override string Accepts => min > 0 ? $"bytes, at least {MemorySize.Format(min)}" : "bytes";

@@ -2,10 +2,14 @@ using System.Globalization;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Sizes as redis.conf writes them: 1k = 1000, 1kb = 1024, likewise m, mb, g, gb, in any case.</summary>
+/// <summary>
+/// Parses and formats redis.conf sizes: 1k = 1000, 1kb = 1024, likewise m, mb, g and gb, ignoring case.
+/// </summary>
 internal static class MemorySize
 {
-    /// <summary>False when it is no size. A size beyond 64 bits saturates, so that a range check reports it.</summary>
+    /// <summary>
+    /// Parses a size. A value that overflows 64 bits saturates, so that the caller's range check rejects it.
+    /// </summary>
     public static bool TryParse(string text, out long bytes)
     {
         bytes = 0;
@@ -33,7 +37,7 @@ internal static class MemorySize
         return true;
     }
 
-    /// <summary>The shortest exact spelling: 64mb, 1500.</summary>
+    /// <summary>Formats a size with the largest binary unit that divides it exactly, such as 64mb or 1500.</summary>
     public static string Format(long bytes)
     {
         if (bytes == 0)

@@ -1,16 +1,16 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>raft.migration-debug: where MIGRATE is made to fail.</summary>
+/// <summary>raft.migration-debug: the step at which MIGRATE fails, for tests.</summary>
 internal enum MigrationFailure
 {
     None,
 
-    /// <summary>Before it has a connection to the other group.</summary>
+    /// <summary>Fail before connecting to the target group.</summary>
     Connect,
 
-    /// <summary>Before it sends the keys.</summary>
+    /// <summary>Fail before sending the keys.</summary>
     Import,
 
-    /// <summary>Once they have arrived, before they are removed here.</summary>
+    /// <summary>Fail after the target has imported the keys, before they are deleted from the source.</summary>
     Unlock,
 }

@@ -1,11 +1,11 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Finds the name that somebody meant who mistyped it.</summary>
+/// <summary>Suggests the intended name for a misspelled one ("Did you mean ...?").</summary>
 internal static class NameGuess
 {
     private const string Prefix = "raft.";
 
-    /// <summary>Null when nothing is near enough.</summary>
+    /// <summary>Returns the closest name, or null if none is close enough.</summary>
     public static string? Find(string typed, IEnumerable<string> names)
     {
         string wanted = typed.ToLowerInvariant().Replace('_', '-');
@@ -16,7 +16,7 @@ internal static class NameGuess
     }
 
     /// <summary>
-    /// How many characters are missing, too many, wrong, or changed places with the next one.
+    /// The edit distance: the number of insertions, deletions, substitutions and adjacent transpositions.
     /// </summary>
     private static int Distance(string one, string other)
     {

@@ -1,16 +1,16 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// One directive: its name, what it accepts, and its present value. Rows of the <see cref="OptionTable"/>.
+/// A configuration option in the <see cref="OptionTable"/>: its name, accepted values and current value.
 /// </summary>
 internal abstract class Option(string name, OptionFlags flags, string summary)
 {
     public string Name { get; } = name;
 
-    /// <summary>Redis's other name of the same directive (hash-max-ziplist-entries), or null.</summary>
+    /// <summary>Redis's alternative name for the option, such as hash-max-ziplist-entries, or null.</summary>
     public string? Alias { get; init; }
 
-    /// <summary>Valkey's name of it (primaryauth), or null. Patterns of CONFIG GET do not match it.</summary>
+    /// <summary>Valkey's name for the option, such as primaryauth, or null. CONFIG GET globs do not match it.</summary>
     public string? ValkeyName { get; init; }
 
     public OptionFlags Flags { get; } = flags;
@@ -20,10 +20,10 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
 
     public OptionSection Section { get; set; }
 
-    /// <summary>The values it accepts, for people: "yes/no", "1..65535 ms".</summary>
+    /// <summary>A description of the accepted values for help texts, such as "yes/no" or "1..65535 ms".</summary>
     public abstract string Accepts { get; }
 
-    /// <summary>The present value as CONFIG GET answers it.</summary>
+    /// <summary>The current value as CONFIG GET returns it.</summary>
     public abstract string Text { get; }
 
     public abstract string DefaultText { get; }
@@ -33,30 +33,30 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
     public bool Has(OptionFlags flag) => (Flags & flag) != 0;
 
     /// <summary>
-    /// Takes a new value. Returns null, or Redis's words for what is wrong with it; then the old value stays.
+    /// Sets the value. Returns null on success; otherwise returns Redis's error text and keeps the old value.
     /// </summary>
     public abstract string? Set(IReadOnlyList<string> words);
 
     /// <summary>
-    /// The same while the configuration is read: a later line, or the command line, may still replace a value that no
-    /// cluster can work with.
+    /// Like <see cref="Set"/>, but for startup. It accepts a well-formed value that the cluster does not support,
+    /// because a later line or the command line may override it. <see cref="Objection"/> is checked afterwards.
     /// </summary>
     public abstract string? Load(IReadOnlyList<string> words);
 
-    /// <summary>Why a cluster cannot work with the present value; null if it can.</summary>
+    /// <summary>The reason why a Raft cluster does not support the current value, or null if it does.</summary>
     public abstract string? Objection { get; }
 
-    /// <summary>Whether these words stand for the present value.</summary>
+    /// <summary>Whether the words parse to the current value.</summary>
     public abstract bool IsSetBy(IReadOnlyList<string> words);
 
     /// <summary>
-    /// The present value, to be handed back to <see cref="Restore"/> when a CONFIG SET of several options fails.
+    /// Captures the current value, so that <see cref="Restore"/> can roll back a failed CONFIG SET of several options.
     /// </summary>
     public abstract object? Capture();
 
     public abstract void Restore(object? captured);
 
-    /// <summary>The lines that set the present value in a configuration file.</summary>
+    /// <summary>The configuration file lines that set the current value.</summary>
     public virtual IEnumerable<string> FileLines =>
         [$"{Name} {(Has(OptionFlags.MultiWord) ? string.Join(' ', Text.Split(' ').Select(Words.Quote)) : Words.Quote(Text))}"];
 }
@@ -65,14 +65,18 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
 internal abstract class Option<T>(string name, T initial, OptionFlags flags, string summary)
     : Option(name, flags, summary)
 {
-    /// <summary>Read by any thread at any time: one reference or one machine word.</summary>
+    /// <summary>
+    /// The current value. Any thread may read it without a lock, as it is one reference or machine word.
+    /// </summary>
     public T Value { get; private set; } = initial;
 
     public T Default { get; private set; } = initial;
 
     private bool _isGiven;
 
-    /// <summary>Another default, for this process. It takes effect where the configuration says nothing.</summary>
+    /// <summary>
+    /// Changes the default for this process. The value changes too, unless it was configured explicitly.
+    /// </summary>
     public void Suggest(T value)
     {
         Default = value;
@@ -83,7 +87,9 @@ internal abstract class Option<T>(string name, T initial, OptionFlags flags, str
 
     public override string DefaultText => Format(Default);
 
-    /// <summary>The one value a Raft cluster can work with, and why; null when any will do.</summary>
+    /// <summary>
+    /// The only value that a Raft cluster supports, with the reason; null if there is no such restriction.
+    /// </summary>
     public (T Value, string Because)? MustBe { get; init; }
 
     public sealed override string? Objection => ObjectionTo(Value);
@@ -104,7 +110,7 @@ internal abstract class Option<T>(string name, T initial, OptionFlags flags, str
 
     public sealed override void Restore(object? captured) => Value = (T)captured!;
 
-    /// <summary>Null and the value, or what is wrong in Redis's words.</summary>
+    /// <summary>Parses a value. Returns null on success, otherwise Redis's error text.</summary>
     protected abstract string? Parse(IReadOnlyList<string> words, out T value);
 
     protected abstract string Format(T value);

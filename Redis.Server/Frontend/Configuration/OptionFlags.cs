@@ -1,39 +1,41 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>What may be done with an option, and when.</summary>
+/// <summary>Controls when an option can be changed and how it is parsed and shown.</summary>
 [Flags]
 internal enum OptionFlags
 {
-    /// <summary>May be set at any time and takes effect at once.</summary>
+    /// <summary>The option can be set at any time and takes effect immediately.</summary>
     None = 0,
 
-    /// <summary>Read at start; CONFIG SET refuses it.</summary>
+    /// <summary>The option is read only at startup; CONFIG SET rejects it.</summary>
     Immutable = 1,
 
-    /// <summary>CONFIG SET refuses it unless enable-protected-configs allows it.</summary>
+    /// <summary>CONFIG SET rejects the option unless enable-protected-configs allows the change.</summary>
     Protected = 2,
 
-    /// <summary>CONFIG GET shows it only when asked by its full name.</summary>
+    /// <summary>CONFIG GET returns the option only for its exact name, not for a glob.</summary>
     Hidden = 4,
 
-    /// <summary>May be changed until the node is a member of a cluster.</summary>
+    /// <summary>The option can be changed only until the node becomes a member of a cluster.</summary>
     FixedAfterInit = 8,
 
-    /// <summary>A secret: never written to the log.</summary>
+    /// <summary>The value is a secret and is never logged.</summary>
     Sensitive = 16,
 
-    /// <summary>Takes several words, in a file and separated by spaces in CONFIG SET.</summary>
+    /// <summary>The value consists of several words, which CONFIG SET takes as one space-separated argument.</summary>
     MultiWord = 32,
 
-    /// <summary>Known to Redis, kept and answered, and without meaning here.</summary>
+    /// <summary>The option is stored and reported for compatibility with Redis, but has no effect.</summary>
     NoEffect = 64,
 
     /// <summary>
-    /// An option that Redis does not have. CONFIG SET to its present value is no error even if it cannot change: tools
-    /// write back what they have read.
+    /// The option does not exist in Redis. CONFIG SET accepts its current value even if the option is immutable,
+    /// because tools write back the values that they have read.
     /// </summary>
     Ours = 128,
 
-    /// <summary>Names a file whose content may change: CONFIG SET applies it even with the same value.</summary>
+    /// <summary>
+    /// The option names a file whose content may change, so CONFIG SET applies even an unchanged value.
+    /// </summary>
     Volatile = 256,
 }

@@ -1,21 +1,21 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>
-/// Two options whose values have to fit together. Together they are checked at the start and with each CONFIG SET.
-/// </summary>
-/// <param name="One">Its name.</param>
-/// <param name="Other">And that of the other one.</param>
-/// <param name="Objection">Why their present values cannot work, naming both; null if they can.</param>
+/// <summary>A constraint between the values of two options, checked at startup and on each CONFIG SET.</summary>
+/// <param name="One">The name of the first option.</param>
+/// <param name="Other">The name of the second option.</param>
+/// <param name="Objection">
+/// Returns an error that names both options if their current values conflict, otherwise null.
+/// </param>
 internal sealed record OptionPair(string One, string Other, Func<string?> Objection)
 {
     public bool Has(Option option) => option.Name == One || option.Name == Other;
 }
 
-/// <summary>All such pairs.</summary>
+/// <summary>Defines all constraints between two options.</summary>
 internal static class OptionPairs
 {
     /// <summary>
-    /// The options that name a file of the server's own. The data directory holds them where they are relative.
+    /// The options that name a file of the server. Relative paths are resolved against the data directory.
     /// </summary>
     private static readonly string[] Files =
         ["raft.log-filename", "dbfilename", "aclfile", "logfile", "pidfile", "unixsocket"];
@@ -49,14 +49,15 @@ internal static class OptionPairs
 
         string TextOf(string name) => options.Table.Find(name)!.Text;
 
-        // /dev/null may take several
+        // Several options may name the same device, such as /dev/null.
         string? PathOf(string name) =>
             TextOf(name) is { Length: > 0 } path && !path.StartsWith("/dev/", StringComparison.Ordinal)
                 ? options.PathOf(path) : null;
     }
 
     /// <summary>
-    /// A leader is heard at these intervals. Who waits no longer for it holds elections for ever.
+    /// Requires a timeout to exceed an interval. If the election timeout is not longer than the heartbeat and timer
+    /// intervals, followers start elections endlessly.
     /// </summary>
     private static OptionPair Longer(string name, Func<TimeSpan> time, string interval, Func<TimeSpan> length) =>
         new(name, interval, () => time() > length() ? null

@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>The chapters of --help and of the configuration reference, in their order.</summary>
+/// <summary>The sections of --help and of the configuration reference, in display order.</summary>
 internal enum OptionSection
 {
     Raft,
@@ -14,9 +14,9 @@ internal enum OptionSection
     Backups,
     Diagnostics,
 
-    /// <summary>Hidden options that make failures for tests.</summary>
+    /// <summary>Hidden fault-injection options for tests.</summary>
     Failures,
 
-    /// <summary>Options that exist in Redis and change nothing here.</summary>
+    /// <summary>Redis options that are accepted but have no effect.</summary>
     Accepted,
 }

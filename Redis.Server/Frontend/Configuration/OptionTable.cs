@@ -3,8 +3,8 @@ using System.Text;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Every option of the server, one row each, with its present value; CONFIG GET and CONFIG SET work on it.
-/// <see cref="ServerOptions"/> and its sections have typed properties for the same rows.
+/// The registry of all options and their current values; implements CONFIG GET and CONFIG SET.
+/// <see cref="ServerOptions"/> and its sections expose the same options as typed properties.
 /// </summary>
 internal sealed class OptionTable
 {
@@ -19,12 +19,14 @@ internal sealed class OptionTable
 
     public IReadOnlyList<Option> All => _options;
 
-    /// <summary>Set when the node is a member of a cluster: then some options cannot change any more.</summary>
+    /// <summary>
+    /// Whether the node is a member of a cluster, after which FixedAfterInit options cannot be changed.
+    /// </summary>
     public bool IsMember { get; set; }
 
     public Option? Find(string name) => _byName.GetValueOrDefault(name);
 
-    /// <summary>The rows added from here on belong to this chapter.</summary>
+    /// <summary>Starts a section. Options added after this call belong to it.</summary>
     public OptionTable Begin(OptionSection section)
     {
         _section = section;
@@ -43,24 +45,27 @@ internal sealed class OptionTable
         return option;
     }
 
-    /// <summary>Options whose values have to fit together.</summary>
+    /// <summary>The constraints between pairs of options.</summary>
     public IReadOnlyList<OptionPair> Pairs { get; set; } = [];
 
     /// <summary>
-    /// Lets a part of the server take over what CONFIG SET changes. It gets the options that have just changed and
-    /// returns null, or why they cannot be applied; then the old values are restored and it is called once more.
+    /// Registers a callback that applies the changes of a CONFIG SET. The callback returns null on success or the
+    /// reason for a failure. After a failure, the old values are restored and the callback is called again to apply
+    /// them.
     /// </summary>
-    /// <param name="concerns">Which options it is called for.</param>
-    /// <param name="apply">Gets those that have changed, one or more.</param>
+    /// <param name="concerns">Selects the options that the callback handles.</param>
+    /// <param name="apply">The callback. It receives at least one changed option.</param>
     public void OnApply(Predicate<Option> concerns, Func<IReadOnlyList<Option>, string?> apply) =>
         _appliers.Add((concerns, apply));
 
     /// <summary>
-    /// What CONFIG GET answers: each option at most once a name, in the table's order. A name comes back as it was
-    /// asked for.
+    /// Implements CONFIG GET. Each matching name or alias is returned once, in table order. An exact name is returned
+    /// in the caller's spelling.
     /// </summary>
-    /// <param name="patterns">Names, or globs.</param>
-    /// <param name="withSecrets">False: for a user who may not change options.</param>
+    /// <param name="patterns">Exact names or glob patterns.</param>
+    /// <param name="withSecrets">
+    /// Whether to include sensitive options; false for users who may not change options.
+    /// </param>
     public List<(string Name, string Value)> Get(IReadOnlyList<string> patterns, bool withSecrets = true)
     {
         List<(string, string)> found = [];
@@ -78,9 +83,11 @@ internal sealed class OptionTable
         return found;
     }
 
-    /// <summary>CONFIG SET: all of the pairs or none. Returns null, or the error reply.</summary>
-    /// <param name="pairs">Options and their new values.</param>
-    /// <param name="mayChangeProtected">Whether enable-protected-configs allows it to the caller.</param>
+    /// <summary>Implements CONFIG SET atomically. Returns null on success, otherwise the error reply.</summary>
+    /// <param name="pairs">The option names and their new values.</param>
+    /// <param name="mayChangeProtected">
+    /// Whether enable-protected-configs lets the caller change protected options.
+    /// </param>
     public string? Set(IReadOnlyList<(string Name, string Value)> pairs, bool mayChangeProtected = false)
     {
         lock (_changing)

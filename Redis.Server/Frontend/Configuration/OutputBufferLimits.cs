@@ -1,19 +1,19 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// When a client that reads too slowly is disconnected: at <paramref name="Hard"/> bytes waiting for it, or at
-/// <paramref name="Soft"/> bytes for <paramref name="SoftSeconds"/> seconds on end. 0 is no limit.
+/// The output buffer size at which a slow client is disconnected: immediately at <paramref name="Hard"/> bytes, or
+/// after staying at <paramref name="Soft"/> bytes for <paramref name="SoftSeconds"/> seconds. 0 means no limit.
 /// </summary>
 internal readonly record struct OutputBufferLimit(long Hard, long Soft, int SoftSeconds)
 {
-    // What one queue can hold, with some reserve. It limits output even if there is no hard limit, or a higher one.
+    // The capacity of an output queue, less a margin. It applies even if the hard limit is higher or disabled.
     private const long Most = 1L << 30;
 
-    /// <summary>Maximum number of bytes that may wait to be read.</summary>
+    /// <summary>The effective hard limit in bytes.</summary>
     public long MostAtOnce => Hard is > 0 and < Most ? Hard : Most;
 }
 
-/// <summary>The limits a client class.</summary>
+/// <summary>The output buffer limits for each client class.</summary>
 internal sealed record OutputBufferLimits(OutputBufferLimit Normal, OutputBufferLimit Replica, OutputBufferLimit PubSub)
 {
     public static OutputBufferLimits RedisDefaults { get; } =
@@ -21,7 +21,8 @@ internal sealed record OutputBufferLimits(OutputBufferLimit Normal, OutputBuffer
 }
 
 /// <summary>
-/// client-output-buffer-limit: groups of class, hard, soft and seconds; classes not named keep what they have.
+/// The client-output-buffer-limit option: groups of class, hard limit, soft limit and seconds. Classes that are not
+/// listed keep their limits.
 /// </summary>
 internal sealed class OutputBufferLimitsOption(string name, OptionFlags flags, string summary)
     : Option<OutputBufferLimits>(name, OutputBufferLimits.RedisDefaults, flags | OptionFlags.MultiWord, summary)
@@ -35,7 +36,7 @@ internal sealed class OutputBufferLimitsOption(string name, OptionFlags flags, s
     {
         value = Value;
         if (words is [""])
-            return null; // no group at all
+            return null; // an empty value changes nothing
         if (words.Count == 0 || words.Count % 4 != 0)
             return "Wrong number of arguments in buffer limit configuration.";
         for (int i = 0; i < words.Count; i += 4)

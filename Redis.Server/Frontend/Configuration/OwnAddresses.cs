@@ -4,14 +4,17 @@ using System.Net.Sockets;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>The addresses of this machine.</summary>
+/// <summary>Finds and classifies the IP addresses of this machine.</summary>
 internal static class OwnAddresses
 {
     /// <summary>
-    /// The first address of this machine that others can reach, IPv4 before IPv6; if there is none, a loopback address.
+    /// Returns the first listen address that other machines can reach, preferring IPv4. Falls back to a loopback
+    /// address.
     /// </summary>
-    /// <param name="bind">Where it listens, as bind has it.</param>
-    /// <exception cref="IOException">The system does not tell, as where a service may not use AF_NETLINK.</exception>
+    /// <param name="bind">The value of the bind option.</param>
+    /// <exception cref="IOException">
+    /// The network interfaces cannot be listed, for example because a service sandbox denies AF_NETLINK.
+    /// </exception>
     public static string FirstReachable(IReadOnlyList<string> bind)
     {
         IPAddress[] addresses =
@@ -29,7 +32,7 @@ internal static class OwnAddresses
             ?? $"{IPAddress.Loopback}";
     }
 
-    /// <summary>Whether only this machine can reach the host.</summary>
+    /// <summary>Whether the host is a loopback address or localhost.</summary>
     public static bool IsLoopback(string host) =>
         IPAddress.TryParse(host, out IPAddress? address) ? IPAddress.IsLoopback(address) : host == "localhost";
 

@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>The raft.* options, named and meant as in RedisRaft.</summary>
+/// <summary>The raft.* options, with the names and meanings that they have in RedisRaft.</summary>
 internal sealed class RaftSection(OptionTable table)
 {
     private const OptionFlags Fixed = OptionFlags.FixedAfterInit;
@@ -10,7 +10,7 @@ internal sealed class RaftSection(OptionTable table)
     private readonly IntegerOption _id = table.Begin(OptionSection.Raft).Add(new IntegerOption(
         "raft.id", 0, 0, int.MaxValue, "", Fixed, "This node's id; 0 lets the cluster choose one."));
 
-    /// <summary>0: the cluster chooses.</summary>
+    /// <summary>The configured node id; 0 lets the cluster assign one.</summary>
     public int Id => (int)_id.Value;
 
     private readonly TextOption _address = table.Add(new TextOption(
@@ -19,7 +19,7 @@ internal sealed class RaftSection(OptionTable table)
         HostPort.Check, "host:port"));
 
     /// <summary>
-    /// host:port as configured, or empty; <see cref="ServerOptions.AdvertisedAddress"/> fills that in.
+    /// The configured host:port, or empty. <see cref="ServerOptions.AdvertisedAddress"/> supplies the default.
     /// </summary>
     public string Address => _address.Value;
 
@@ -29,11 +29,12 @@ internal sealed class RaftSection(OptionTable table)
         CheckBootstrap));
 
     /// <summary>
-    /// Empty: the cluster is formed by hand, or by the nodes behind <see cref="BootstrapName"/>.
+    /// The addresses of the initial members. Empty if the cluster is formed manually or through
+    /// <see cref="BootstrapName"/>.
     /// </summary>
     public IReadOnlyList<string> Bootstrap => BootstrapName is null ? _bootstrap.Value : [];
 
-    /// <summary>Null where raft.bootstrap names each node.</summary>
+    /// <summary>The DNS form of raft.bootstrap; null if the option is empty or lists each node.</summary>
     public BootstrapName? BootstrapName => _bootstrap.Value is [var only] ? BootstrapName.Parse(only) : null;
 
     private readonly TextOption _clusterName = table.Add(new TextOption(
@@ -80,7 +81,7 @@ internal sealed class RaftSection(OptionTable table)
         "raft.remove-dead-after", 24 * 3600 * 1000, 0, int.MaxValue, "ms", OptionFlags.Ours,
         "How long a member may be gone before it is removed, once a node that joined since votes in its place; 0: for ever."));
 
-    /// <summary>Zero: members are removed by hand only.</summary>
+    /// <summary>How long a member must be unreachable before it is replaced; zero disables automatic removal.</summary>
     public TimeSpan RemoveDeadAfter => TimeSpan.FromMilliseconds(_removeDeadAfter.Value);
 
     private readonly IntegerOption _responseTimeout = table.Add(Milliseconds(
@@ -105,7 +106,10 @@ internal sealed class RaftSection(OptionTable table)
 
     public bool FollowerProxy => _followerProxy.Value;
 
-    /// <summary>Clients of several groups expect to be told where a key is, as by Redis Cluster.</summary>
+    /// <summary>
+    /// Changes the default of raft.follower-proxy. Clients of a sharded deployment expect MOVED redirects, as from
+    /// Redis Cluster.
+    /// </summary>
     public void SuggestFollowerProxy(bool value) => _followerProxy.Suggest(value);
 
     private readonly EnumOption<FollowerRole> _followerRole = table.Add(new EnumOption<FollowerRole>(
@@ -129,7 +133,7 @@ internal sealed class RaftSection(OptionTable table)
 
     public long LogMaxCacheSize => _logMaxCacheSize.Value;
 
-    /// <summary>A default for a small process.</summary>
+    /// <summary>Lowers the default log cache size for a process with a small heap.</summary>
     public void SuggestLogMaxCacheSize(long most) =>
         _logMaxCacheSize.Suggest(Math.Min(most, _logMaxCacheSize.Default));
 

@@ -1,28 +1,26 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>raft.quorum-reads: how a leader makes sure that it still leads before it answers reads.</summary>
+/// <summary>raft.quorum-reads: how a leader confirms its leadership before it serves a read.</summary>
 internal enum QuorumReads
 {
-    /// <summary>It asks a majority; many reads share one round.</summary>
+    /// <summary>The leader confirms with a majority (ReadIndex). Concurrent reads share one heartbeat round.</summary>
     Yes,
 
-    /// <summary>Not at all: a read may be stale when another leader was elected meanwhile.</summary>
+    /// <summary>The leader does not confirm. A read may be stale if a new leader has been elected.</summary>
     No,
 
     /// <summary>
-    /// It relies on a majority's answers of a moment ago, and on clocks that run at about the same speed.
+    /// The leader relies on recent acknowledgements from a majority. This assumes bounded clock drift.
     /// </summary>
     Lease,
 }
 
-/// <summary>raft.follower-reads: what READONLY turns on at a follower.</summary>
+/// <summary>raft.follower-reads: how a follower serves reads after READONLY.</summary>
 internal enum FollowerReads
 {
-    /// <summary>
-    /// The leader is asked how far the log was committed; the answer waits until this node has applied that.
-    /// </summary>
+    /// <summary>The follower requests the leader's commit index and waits until it has applied that index.</summary>
     Linearizable,
 
-    /// <summary>Whatever this node has applied, however old.</summary>
+    /// <summary>The follower reads its local state, however stale.</summary>
     Stale,
 }

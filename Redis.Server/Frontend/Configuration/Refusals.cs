@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Collects what is wrong with a configuration, so that people hear all of it at once.</summary>
+/// <summary>Collects configuration errors, so that all of them are reported together.</summary>
 internal sealed class Refusals
 {
     private readonly List<ConfigurationException> _found = [];
@@ -9,7 +9,7 @@ internal sealed class Refusals
 
     public void Add(ConfigurationException refusal) => _found.Add(refusal);
 
-    /// <summary>Does a step of the check; the next one is done even if it fails.</summary>
+    /// <summary>Runs a validation step and records its error instead of propagating it.</summary>
     public void Try(Action check)
     {
         try
@@ -22,7 +22,7 @@ internal sealed class Refusals
         }
     }
 
-    /// <exception cref="ConfigurationException">Something was found; it says all of it.</exception>
+    /// <exception cref="ConfigurationException">Errors were recorded. The exception lists all of them.</exception>
     public void ThrowIfAny()
     {
         if (!AreNone)

@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>How this node talks to a Redis that the cluster follows, and to plain replicas.</summary>
+/// <summary>The options for Redis replication, both from an external master and to plain Redis replicas.</summary>
 internal sealed class ReplicationSection(OptionTable table)
 {
     private const OptionFlags None = OptionFlags.None;

@@ -2,10 +2,10 @@ using System.Globalization;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>The syntax of the save directive: pairs of seconds and changes.</summary>
+/// <summary>Validates the save directive, which consists of pairs of seconds and change counts.</summary>
 internal static class SavePoints
 {
-    /// <summary>For the option's row: null, or what is wrong.</summary>
+    /// <summary>Returns null if the words are valid, otherwise the error text.</summary>
     public static string? Check(IReadOnlyList<string> words)
     {
         bool wellFormed = words.Count % 2 == 0 && words.Select((w, i) => (w, i)).All(p =>

@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Passwords, users, and who may use dangerous commands.</summary>
+/// <summary>The options for passwords, ACL users and access to dangerous commands.</summary>
 internal sealed class SecuritySection(OptionTable table)
 {
     private readonly TextOption _requirePass = table.Begin(OptionSection.Security).Add(new TextOption(
@@ -11,7 +11,7 @@ internal sealed class SecuritySection(OptionTable table)
     private readonly TextOption _aclFile = table.Add(new TextOption(
         "aclfile", "", OptionFlags.Immutable, "File with the users of ACL LOAD and ACL SAVE.", accepts: "path"));
 
-    /// <summary>The aclfile directive, relative to the data directory, or empty.</summary>
+    /// <summary>The path of the ACL file, relative to the data directory; empty if there is none.</summary>
     public string AclFile => _aclFile.Value;
 
     private readonly IntegerOption _aclLogMaxLength = table.Add(new IntegerOption(
@@ -37,9 +37,11 @@ internal sealed class SecuritySection(OptionTable table)
 
     public CommandAccess ProtectedConfigs => _protectedConfigs.Value;
 
-    /// <summary>The user directives: a name and ACL rules.</summary>
+    /// <summary>The user directives, each with a user name and ACL rules.</summary>
     public List<Directive> Users { get; } = [];
 
-    /// <summary>The rename-command directives: a command and its new name, empty to take it away.</summary>
+    /// <summary>
+    /// The rename-command directives, each with a command and its new name. An empty name disables it.
+    /// </summary>
     public List<Directive> RenamedCommands { get; } = [];
 }

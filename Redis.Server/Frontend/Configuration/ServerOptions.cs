@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The settings of one node, typed. Each property reads the row of <see cref="Table"/> that CONFIG GET and SET work on,
-/// so a value read here is always the present one.
+/// The typed settings of a node. Each property reads the option in <see cref="Table"/> that CONFIG GET and CONFIG SET
+/// use, so it always returns the current value.
 /// </summary>
 internal sealed class ServerOptions(OptionTable table)
 {
@@ -42,7 +42,8 @@ internal sealed class ServerOptions(OptionTable table)
         "Addresses to listen on; * is all of them, and a leading - makes an address optional."));
 
     /// <summary>
-    /// "*" is every IPv4 address, "::*" every IPv6 address; a leading "-" lets the address be missing.
+    /// The listen addresses. "*" means all IPv4 addresses and "::*" all IPv6 addresses. A leading "-" marks an address
+    /// that may be unavailable.
     /// </summary>
     public IReadOnlyList<string> Bind => _bind.Value;
 
@@ -60,7 +61,7 @@ internal sealed class ServerOptions(OptionTable table)
     private readonly IntegerOption _tcpKeepAlive = table.Add(new IntegerOption(
         "tcp-keepalive", 300, 0, int.MaxValue, "s", None, "Idle time after which TCP checks a connection; 0: never."));
 
-    /// <summary>Zero: off.</summary>
+    /// <summary>The idle time before TCP keepalive probes are sent; zero disables them.</summary>
     public TimeSpan TcpKeepAlive => TimeSpan.FromSeconds(_tcpKeepAlive.Value);
 
     private readonly TextOption _unixSocket = table.Add(new TextOption(
@@ -72,27 +73,27 @@ internal sealed class ServerOptions(OptionTable table)
         "unixsocketperm", "0", Immutable, "Permissions of the Unix socket, octal; 0: those of the umask.",
         CheckPermissions, "octal"));
 
-    /// <summary>None: as the umask says.</summary>
+    /// <summary>The permissions of the Unix socket; None leaves them to the umask.</summary>
     public UnixFileMode UnixSocketPermissions => (UnixFileMode)Convert.ToInt32(_unixSocketPermissions.Value, 8);
 
     private readonly IntegerOption _sentinelPort = table.Add(new IntegerOption(
         "sentinel-port", 0, 0, 65535, "", Immutable | OptionFlags.Ours,
         "Second port, which is only a Redis Sentinel. Its distance from port must be the same on all nodes. 0: none."));
 
-    /// <summary>0: none.</summary>
+    /// <summary>The port that serves the Sentinel protocol; 0 disables it.</summary>
     public int SentinelPort => (int)_sentinelPort.Value;
 
     private readonly TextOption _sentinelName = table.Add(new TextOption(
         "sentinel-name", "", Immutable | OptionFlags.Ours,
         "The cluster's name for clients that ask a Sentinel; empty: whatever they ask for.", accepts: "name"));
 
-    /// <summary>Empty: any.</summary>
+    /// <summary>The master name reported to Sentinel clients; if empty, any name is accepted.</summary>
     public string SentinelName => _sentinelName.Value;
 
     private readonly DirectoryOption _dir = table.Begin(OptionSection.General).Add(new DirectoryOption(
         "dir", Environment.CurrentDirectory, OptionFlags.Protected, "The data directory."));
 
-    /// <summary>The data directory, a full path.</summary>
+    /// <summary>The full path of the data directory.</summary>
     public string Directory => _dir.Value;
 
     private readonly TextOption _dbFileName = table.Add(new TextOption(
@@ -110,7 +111,7 @@ internal sealed class ServerOptions(OptionTable table)
     private readonly TextOption _logFile = table.Add(new TextOption(
         "logfile", "", Immutable, "Log file; empty: standard output.", accepts: "path"));
 
-    /// <summary>Empty: standard output.</summary>
+    /// <summary>The path of the log file; if empty, the server logs to standard output.</summary>
     public string LogFile => _logFile.Value;
 
     public SyslogSection Syslog { get; } = new(table);
@@ -142,7 +143,7 @@ internal sealed class ServerOptions(OptionTable table)
     private readonly IntegerOption _timeout = table.Add(new IntegerOption(
         "timeout", 0, 0, int.MaxValue, "s", None, "Idle time after which a client is disconnected; 0: never."));
 
-    /// <summary>Zero: never.</summary>
+    /// <summary>The idle time after which a client is disconnected; zero disables the timeout.</summary>
     public TimeSpan ClientTimeout => TimeSpan.FromSeconds(_timeout.Value);
 
     private readonly MemoryOption _protoMaxBulkLength = table.Add(new MemoryOption(
@@ -164,7 +165,9 @@ internal sealed class ServerOptions(OptionTable table)
         "maxmemory-clients", 0, 0, None, "Memory for all clients' buffers, or percent of maxmemory; 0: no limit.")
     { AllowsPercent = true });
 
-    /// <summary>Bytes, or a negative percentage of maxmemory; 0: no limit.</summary>
+    /// <summary>
+    /// The limit on all client buffers: bytes if positive, a percentage of maxmemory if negative, 0 for none.
+    /// </summary>
     public long MaxMemoryClients => _maxMemoryClients.Value;
 
     private readonly IntegerOption _trackingTableMaxKeys = table.Add(new IntegerOption(
@@ -183,49 +186,48 @@ internal sealed class ServerOptions(OptionTable table)
 
     public DiagnosticsSection Diagnostics { get; } = new(table);
 
-    /// <summary>Whether nodes talk to each other over TLS.</summary>
+    /// <summary>Whether connections between nodes use TLS.</summary>
     public bool PeersUseTls => Tls.Cluster || Raft.TlsEnabled;
 
     /// <summary>
-    /// As whom nodes log in to each other; null: they do not. If they have no password of their own, it is requirepass.
+    /// The credentials with which nodes authenticate to each other, or null if they do not authenticate. Without a
+    /// cluster user or password, requirepass is used.
     /// </summary>
     public (string User, string Password)? NodeLogin =>
         Raft.ClusterPassword.Length > 0 || Raft.ClusterUser != "default" ? (Raft.ClusterUser, Raft.ClusterPassword)
         : Security.RequirePass.Length > 0 ? (Raft.ClusterUser, Security.RequirePass)
         : null;
 
-    /// <summary>raft.addr, or the first address others can reach and the port that other nodes use.</summary>
+    /// <summary>raft.addr or, if that is not set, the first externally reachable address with the peer port.</summary>
     public string AdvertisedAddress =>
         Raft.Address.Length > 0 ? HostPort.Plain(Raft.Address) : $"{OwnAddresses.FirstReachable(Bind)}:{AdvertisedPort}";
 
-    /// <summary>The port of that address. Unlike the address, it can always be told.</summary>
+    /// <summary>
+    /// The port of <see cref="AdvertisedAddress"/>. Unlike the address, it is known without listing network interfaces.
+    /// </summary>
     public int AdvertisedPort => Raft.Address.Length > 0 ? HostPort.Parse(Raft.Address).Port
         : Port == 0 || (PeersUseTls && Tls.Port > 0) ? Tls.Port
         : Port;
 
-    /// <summary>What the process's heap may have; 0: all that the machine has.</summary>
+    /// <summary>The GC heap limit in bytes; 0 if there is none.</summary>
     public long HeapLimit { get; set; }
 
-    /// <summary>The files of loadmodule directives: named in the log, otherwise without effect.</summary>
+    /// <summary>The paths from loadmodule directives. They are logged but not loaded.</summary>
     public List<string> LoadedModules { get; } = [];
 
-    /// <summary>What RedisRaft got in its loadmodule directive and is no option: named in the log.</summary>
+    /// <summary>The arguments of RedisRaft's loadmodule directive that match no option. They are logged.</summary>
     public List<string> UnknownModuleArguments { get; } = [];
 
     /// <summary>
-    /// The lines of users' files that are no UTF-8: named in the log, as what clients send is likely to be something
-    /// else.
+    /// The locations of configuration lines that are not valid UTF-8. They are logged, because a password in such a
+    /// line probably differs from the bytes that clients send.
     /// </summary>
     public List<string> NotUtf8 { get; } = [];
 
-    /// <summary>
-    /// The configuration file the node was started with, a full path, or null; CONFIG REWRITE writes it.
-    /// </summary>
+    /// <summary>The full path of the configuration file, which CONFIG REWRITE updates; null if there is none.</summary>
     public string? ConfigFile { get; set; }
 
-    /// <summary>
-    /// A path that is relative to the data directory, as Redis resolves logfile, aclfile and the rest.
-    /// </summary>
+    /// <summary>Resolves a path against the data directory, as Redis does for logfile, aclfile and others.</summary>
     public string PathOf(string relative) => Path.GetFullPath(relative, Directory);
 
     private static string? CheckDbFileName(string name) =>

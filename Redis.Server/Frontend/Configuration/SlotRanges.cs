@@ -2,7 +2,9 @@ using System.Globalization;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Hash slots as raft.slot-config writes them: "0:8191,9000"; empty: none.</summary>
+/// <summary>
+/// Parses the hash slot ranges of raft.slot-config, such as "0:8191,9000". An empty text means no slots.
+/// </summary>
 internal static class SlotRanges
 {
     private const int Slots = 16384;
@@ -22,7 +24,7 @@ internal static class SlotRanges
         return true;
     }
 
-    /// <summary>For option rows: null, or what is wrong.</summary>
+    /// <summary>Returns null if the text is valid, otherwise the error text.</summary>
     public static string? Check(string text) =>
         TryParse(text, out _) ? null : "Not a valid slot config";
 

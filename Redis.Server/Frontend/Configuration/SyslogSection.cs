@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>The system's log, which gets log lines besides the log file.</summary>
+/// <summary>The options for logging to syslog in addition to the log file.</summary>
 internal sealed class SyslogSection(OptionTable table)
 {
     private static readonly string[] Facilities =
@@ -19,6 +19,6 @@ internal sealed class SyslogSection(OptionTable table)
     private readonly ChoiceOption _facility = table.Add(new ChoiceOption(
         "syslog-facility", "local0", Facilities, OptionFlags.Immutable, "The facility there."));
 
-    /// <summary>Its number in syslog(3).</summary>
+    /// <summary>The facility code defined by syslog(3).</summary>
     public int Facility => _facility.Value == "user" ? 1 : 16 + _facility.Value[^1] - '0';
 }

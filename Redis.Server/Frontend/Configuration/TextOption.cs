@@ -1,6 +1,8 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Any text, or what <paramref name="check"/> lets pass (it returns null or what is wrong).</summary>
+/// <summary>
+/// A string option. The optional <paramref name="check"/> returns null for a valid value, otherwise the error text.
+/// </summary>
 internal sealed class TextOption(string name, string initial, OptionFlags flags, string summary,
     Func<string, string?>? check = null, string accepts = "text")
     : Option<string>(name, initial, flags, summary)

@@ -1,6 +1,8 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Words separated by spaces, or by <paramref name="separator"/> within one word ("get,set").</summary>
+/// <summary>
+/// An option whose value is a list, separated by spaces or by <paramref name="separator"/> ("get,set").
+/// </summary>
 internal sealed class WordsOption(
     string name,
     IReadOnlyList<string> initial,
@@ -11,7 +13,9 @@ internal sealed class WordsOption(
     Func<IReadOnlyList<string>, string?>? check = null)
     : Option<IReadOnlyList<string>>(name, initial, separator == ' ' ? flags | OptionFlags.MultiWord : flags, summary)
 {
-    /// <summary>How Redis reads words that mean something else; null if there are none.</summary>
+    /// <summary>
+    /// Normalizes the list as Redis does, such as "no one" to an empty list. Null if there is no adjustment.
+    /// </summary>
     public Func<IReadOnlyList<string>, IReadOnlyList<string>>? Adjust { get; init; }
 
     public override string Accepts => accepts;

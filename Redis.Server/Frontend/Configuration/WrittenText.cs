@@ -4,18 +4,18 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Files as editors save them: UTF-8 with or without a byte-order mark, UTF-16 with one; lines that end in LF, CR LF or
-/// CR. Bytes that are no UTF-8 stay what they are (<see cref="ByteText"/>).
+/// Decodes text files as editors save them: UTF-8 with or without a byte-order mark, or UTF-16 with one, and lines that
+/// end in LF, CRLF or CR. Invalid UTF-8 bytes are preserved (see <see cref="ByteText"/>).
 /// </summary>
 internal static class WrittenText
 {
     private static readonly string[] LineEnds = ["\r\n", "\n", "\r"];
 
-    /// <exception cref="IOException">The file cannot be read, or is no text.</exception>
-    /// <exception cref="UnauthorizedAccessException">It may not be read.</exception>
+    /// <exception cref="IOException">The file cannot be read or is not a text file.</exception>
+    /// <exception cref="UnauthorizedAccessException">This process may not read the file.</exception>
     public static string ReadFile(string path) => Of(File.ReadAllBytes(path));
 
-    /// <exception cref="IOException">It is no text.</exception>
+    /// <exception cref="IOException">The content contains NUL characters, so it is not text.</exception>
     public static string Of(ReadOnlySpan<byte> bytes)
     {
         string text = bytes switch
@@ -32,9 +32,7 @@ internal static class WrittenText
 
     public static string[] Lines(string text) => text.Split(LineEnds, StringSplitOptions.None);
 
-    /// <summary>
-    /// Warns of bytes that are not UTF-8: they are taken as they are, which may not be what was meant.
-    /// </summary>
+    /// <summary>Logs a warning for each location with invalid UTF-8, whose bytes are used unchanged.</summary>
     public static void Report(IReadOnlyList<string> notUtf8, ILogger logger)
     {
         foreach (string place in notUtf8)
@@ -44,6 +42,6 @@ internal static class WrittenText
         }
     }
 
-    /// <summary>The line end of a text, for lines that are added to it.</summary>
+    /// <summary>Returns the line ending that the text uses, so that appended lines can match it.</summary>
     public static string LineEnd(string text) => text.Contains("\r\n", StringComparison.Ordinal) ? "\r\n" : "\n";
 }

@@ -1,12 +1,12 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Standard input as <see cref="WrittenText"/>; it is read when it is first needed.</summary>
+/// <summary>Reads standard input on demand and decodes it with <see cref="WrittenText"/>.</summary>
 internal sealed class WrittenTextReader(string source, Func<Stream> open) : TextReader
 {
-    /// <summary>What was read; empty if it was not needed.</summary>
+    /// <summary>The text that was read; empty if the input was never requested.</summary>
     public string Text { get; private set; } = "";
 
-    /// <exception cref="ConfigurationException">It is no text.</exception>
+    /// <exception cref="ConfigurationException">The input cannot be read or is not text.</exception>
     public override string ReadToEnd()
     {
         using Stream stream = open();

@@ -1,21 +1,21 @@
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Backups that the cluster makes by itself.</summary>
+/// <summary>The options for scheduled backups.</summary>
 internal sealed class BackupSection(OptionTable table)
 {
     private readonly IntegerOption _every = table.Begin(OptionSection.Backups).Add(new IntegerOption(
         "backup-every", 0, 0, int.MaxValue, "s", OptionFlags.Ours,
         "How often the cluster is backed up, by one of the nodes that have this option; 0: never."));
 
-    /// <summary>Zero: never.</summary>
+    /// <summary>The interval between backups; zero disables them.</summary>
     public TimeSpan Every => TimeSpan.FromSeconds(_every.Value);
 
-    // Protected, because it may name a program.
+    // Protected, because the value may name a program that the server will run.
     private readonly TextOption _to = table.Add(new TextOption(
         "backup-to", "", OptionFlags.Ours | OptionFlags.Protected,
         "Where backups go: a directory, or a program that keeps them.", accepts: "path"));
 
-    /// <summary>A path; empty: nowhere.</summary>
+    /// <summary>The directory or program that receives backups; empty if none is configured.</summary>
     public string To => _to.Value;
 
     private readonly IntegerOption _keep = table.Add(new IntegerOption(

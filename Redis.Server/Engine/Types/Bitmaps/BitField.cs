@@ -17,7 +17,7 @@ internal readonly record struct BitField(bool IsSigned, int Width)
 
     private long Min => IsSigned ? ~Max : 0;
 
-    /// <summary>The value at a bit.</summary>
+    /// <summary>Reads the field's value at a bit offset.</summary>
     public long Get(ReadOnlySpan<byte> bytes, long bit) => Narrow(Bitmap.GetField(bytes, bit, Width));
 
     public void Set(Span<byte> bytes, long bit, long value) => Bitmap.SetField(bytes, bit, Width, (ulong)value);

@@ -2,7 +2,7 @@ using System.Text;
 
 namespace Redis.Server.Engine;
 
-/// <summary>What one step of BITFIELD does.</summary>
+/// <summary>The kind of a BITFIELD operation.</summary>
 internal enum BitFieldAction
 {
     Get,
@@ -10,14 +10,14 @@ internal enum BitFieldAction
     IncrementBy,
 }
 
-/// <summary>One GET, SET or INCRBY of BITFIELD.</summary>
+/// <summary>One GET, SET or INCRBY operation of BITFIELD.</summary>
 internal readonly record struct BitFieldStep(BitFieldAction Action, BitField Field, long Bit, long Operand,
     BitFieldOverflow Overflow)
 {
     public long LastBit => Bit + Field.Width - 1;
 }
 
-/// <summary>Reads BITFIELD's steps from its arguments, one by one.</summary>
+/// <summary>Parses BITFIELD's operations from its arguments, one at a time.</summary>
 internal ref struct BitFieldSteps(CommandContext context, CommandArgs args)
 {
     private readonly CommandContext _context = context;
@@ -25,10 +25,10 @@ internal ref struct BitFieldSteps(CommandContext context, CommandArgs args)
     private BitFieldOverflow _overflow = BitFieldOverflow.Wrap;
     private int _next = 2;
 
-    /// <summary>Whether reading stopped at an error, which has been replied.</summary>
+    /// <summary>Whether parsing stopped at an error. The error reply has already been written.</summary>
     public bool HasFailed { get; private set; }
 
-    /// <summary>The next step; false at the end or after an error reply.</summary>
+    /// <summary>Parses the next operation. Returns false at the end or after replying with an error.</summary>
     public bool TryNext(out BitFieldStep step)
     {
         step = default;

@@ -133,7 +133,7 @@ internal static class Bitmap
             bytes[i] = (byte)~bytes[i];
     }
 
-    /// <summary>An unsigned integer of up to 64 bits at any bit; bits after the end are zeros.</summary>
+    /// <summary>Reads an unsigned integer of up to 64 bits at a bit offset. Bits past the end read as zero.</summary>
     public static ulong GetField(ReadOnlySpan<byte> bytes, long bit, int width)
     {
         Span<byte> window = stackalloc byte[9];

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Redis.Server.Engine;
 
-/// <summary>The common part of HSCAN, SSCAN and ZSCAN: a step over a table, of about COUNT elements.</summary>
+/// <summary>The logic that HSCAN, SSCAN and ZSCAN share: one cursor step that collects about COUNT elements.</summary>
 internal static class CollectionScan
 {
     /// <summary>Scans one bucket: appends the indexes of its elements and returns the next cursor.</summary>
@@ -33,7 +33,7 @@ internal static class CollectionScan
         context.Reply.BulkString(cursor.ToString(CultureInfo.InvariantCulture));
     }
 
-    /// <summary>The reply for a key that is absent.</summary>
+    /// <summary>Writes the empty reply for an absent key.</summary>
     public static void ReplyEmpty(CommandContext context)
     {
         ReplyCursor(context, 0);

@@ -38,7 +38,7 @@ internal struct ListPack
     /// <summary>Bytes in use, header and terminator included.</summary>
     public readonly int Size => BinaryPrimitives.ReadInt32LittleEndian(Room);
 
-    /// <summary>The pack as Redis stores it.</summary>
+    /// <summary>The listpack's bytes, as Redis stores them.</summary>
     public readonly ReadOnlySpan<byte> Bytes => _array.AsSpan(_start, Size);
 
     /// <summary>The bytes allocated for the listpack.</summary>
@@ -52,7 +52,7 @@ internal struct ListPack
     /// <summary>Whether the listpack is a slice of a shared array.</summary>
     public readonly bool IsPart => _start > 0;
 
-    /// <summary>Number of elements: O(1) up to 65,534, else counted.</summary>
+    /// <summary>The number of elements. It is O(1) up to 65,534 and requires a scan beyond that.</summary>
     public readonly int Count
     {
         get
@@ -297,7 +297,7 @@ internal struct ListPack
     {
         ReadOnlySpan<byte> entry = Room[position..];
         if (entry[0] < ListPackCodec.Text6)
-            return 2; // most integers
+            return 2; // the common case: a small integer
         int size = ListPackCodec.SizeAt(entry);
         return size + ListPackCodec.BackLengthSize(size);
     }

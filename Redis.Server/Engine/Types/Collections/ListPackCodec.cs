@@ -21,7 +21,7 @@ internal static class ListPackCodec
     private const byte Integer32 = 0xF3;
     private const byte Integer64 = 0xF4;
 
-    /// <summary>Bytes of encoding and data, without the backward length.</summary>
+    /// <summary>Returns the size of an entry's encoding and data, without the back length.</summary>
     public static int SizeOf(in PackedElement element) =>
         element.IsInteger ? SizeOf(element.Integer) : SizeOfBytes(element.Text.Length);
 
@@ -39,7 +39,7 @@ internal static class ListPackCodec
     /// <summary>The size of the encoding and data of a string of this length, without the back length.</summary>
     public static int SizeOfBytes(int length) => length + (length < 64 ? 1 : length < 4096 ? 2 : 5);
 
-    /// <summary>Bytes that the backward length of an entry of <paramref name="size"/> takes.</summary>
+    /// <summary>Returns the size of the back length for an entry of <paramref name="size"/> bytes.</summary>
     public static int BackLengthSize(int size) => size switch
     {
         <= 127 => 1,
@@ -64,7 +64,7 @@ internal static class ListPackCodec
     public static void Write(Span<byte> to, long integer, int size)
     {
         WriteInteger(to, integer, size);
-        to[size] = (byte)size; // its backward length
+        to[size] = (byte)size; // the back length
     }
 
     /// <inheritdoc cref="Write(Span{byte}, in PackedElement, int)"/>
@@ -75,7 +75,8 @@ internal static class ListPackCodec
     }
 
     /// <summary>
-    /// Bytes of encoding and data of the entry at the start of <paramref name="at"/>; 0 when the encoding is unknown.
+    /// Returns the size of the encoding and data of the first entry in <paramref name="at"/>, or 0 if the encoding is
+    /// unknown.
     /// </summary>
     public static int SizeAt(ReadOnlySpan<byte> at)
     {

@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Replies with elements of collections.</summary>
+/// <summary>Writes collection elements as replies.</summary>
 internal static class PackedReplies
 {
-    /// <summary>A bulk string of an element's bytes.</summary>
+    /// <summary>Writes an element as a bulk string.</summary>
     public static void BulkString(this RespWriter reply, PackedElement element)
     {
         if (element.IsInteger)

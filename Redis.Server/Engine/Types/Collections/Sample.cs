@@ -4,8 +4,8 @@ namespace Redis.Server.Engine;
 internal static class Sample
 {
     /// <summary>
-    /// <paramref name="count"/> different numbers below <paramref name="size"/>, every set of them equally likely
-    /// (Floyd), in O(count).
+    /// Picks <paramref name="count"/> distinct numbers below <paramref name="size"/> uniformly at random in O(count),
+    /// with Floyd's algorithm.
     /// </summary>
     public static IReadOnlySet<int> Distinct(DeterministicRandom random, int count, int size)
     {

@@ -3,10 +3,12 @@ using System.Text;
 
 namespace Redis.Server.Engine;
 
-/// <summary>Points, distances and units as geo commands take and give them.</summary>
+/// <summary>Parses and formats the points, distances and units of geo commands.</summary>
 internal static class GeoArguments
 {
-    /// <summary>Longitude and latitude at <paramref name="position"/>. False after an error reply.</summary>
+    /// <summary>
+    /// Parses the longitude and latitude at <paramref name="position"/>. Returns false after replying with an error.
+    /// </summary>
     public static bool TryPoint(CommandContext context, CommandArgs args, int position, out GeoPoint point)
     {
         point = default;
@@ -24,8 +26,8 @@ internal static class GeoArguments
     }
 
     /// <summary>
-    /// A distance and its unit at <paramref name="position"/>: the radius in metres and the unit's metres. False after
-    /// an error reply.
+    /// Parses the radius and unit at <paramref name="position"/>. The radius stays in that unit, whose length is
+    /// returned in metres. Returns false after replying with an error.
     /// </summary>
     public static bool TryRadius(CommandContext context, CommandArgs args, int position, out double radius,
         out double unit)
@@ -42,7 +44,9 @@ internal static class GeoArguments
         return TryUnit(context, args[position + 1], out unit);
     }
 
-    /// <summary>Width, height and unit at <paramref name="position"/>. False after an error reply.</summary>
+    /// <summary>
+    /// Parses the width, height and unit at <paramref name="position"/>. Returns false after replying with an error.
+    /// </summary>
     public static bool TryBox(CommandContext context, CommandArgs args, int position, out double width,
         out double height, out double unit)
     {
@@ -62,7 +66,7 @@ internal static class GeoArguments
         return TryUnit(context, args[position + 2], out unit);
     }
 
-    /// <summary>Metres of a unit. False after an error reply.</summary>
+    /// <summary>Parses a unit name into its length in metres. Returns false after replying with an error.</summary>
     public static bool TryUnit(CommandContext context, ReadOnlySpan<byte> name, out double metres)
     {
         metres = Ascii.EqualsIgnoreCase(name, "m"u8) ? 1
@@ -76,7 +80,7 @@ internal static class GeoArguments
         return false;
     }
 
-    /// <summary>A distance: printf's %.4f.</summary>
+    /// <summary>Writes a distance, formatted like printf's %.4f.</summary>
     public static void ReplyDistance(RespWriter reply, double distance)
     {
         Span<byte> text = stackalloc byte[400];
@@ -84,7 +88,7 @@ internal static class GeoArguments
         reply.BulkString(text[..length]);
     }
 
-    /// <summary>An array of longitude and latitude.</summary>
+    /// <summary>Writes a point as an array of longitude and latitude.</summary>
     public static void ReplyPoint(CommandContext context, GeoPoint point)
     {
         RespWriter reply = context.Reply;
@@ -102,7 +106,7 @@ internal static class GeoArguments
 
     private static void ReplyCoordinate(RespWriter reply, double degrees)
     {
-        // %.17f without the zeros at the end
+        // Format like %.17f, without trailing zeros.
         Span<byte> text = stackalloc byte[40];
         degrees.TryFormat(text, out int length, "F17", CultureInfo.InvariantCulture);
         ReadOnlySpan<byte> trimmed = text[..length].TrimEnd((byte)'0').TrimEnd((byte)'.');

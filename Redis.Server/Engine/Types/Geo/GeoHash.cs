@@ -7,10 +7,10 @@ internal readonly record struct GeoPoint(double Longitude, double Latitude)
 {
     public const double MaxLongitude = 180;
 
-    /// <summary>Where the Mercator projection of the whole world is a square (EPSG:900913).</summary>
+    /// <summary>The latitude at which the Mercator projection of the world is square (EPSG:900913).</summary>
     public const double MaxLatitude = 85.05112878;
 
-    /// <summary>Whether a geo command accepts it; not for NaN.</summary>
+    /// <summary>Whether both coordinates are within the ranges that geo commands accept. NaN is invalid.</summary>
     public bool IsValid => Longitude is >= -MaxLongitude and <= MaxLongitude
         && Latitude is >= -MaxLatitude and <= MaxLatitude;
 }
@@ -34,7 +34,7 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
 
     private static ReadOnlySpan<byte> Alphabet => "0123456789bcdefghjkmnpqrstuvwxyz"u8;
 
-    /// <summary>Whether it stands for "no cell".</summary>
+    /// <summary>Whether this is the default value, which denotes no cell.</summary>
     public bool IsNone => Step == 0;
 
     /// <summary>The lowest score of a point in this cell.</summary>
@@ -46,7 +46,7 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     /// <summary>The cell of a valid point.</summary>
     public static GeoHash Encode(GeoPoint point, int step = MaxStep) => Encode(point, step, GeoPoint.MaxLatitude);
 
-    /// <summary>The point in the middle of the cell that a score stands for.</summary>
+    /// <summary>Decodes a score to the centre of its cell.</summary>
     public static GeoPoint PointOf(double score)
     {
         GeoBox box = new GeoHash(ScoreBits(score), MaxStep).Box();
@@ -101,7 +101,9 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
         _ => value,
     };
 
-    /// <summary>A sorted set may hold any score; as Redis does, take its integer part.</summary>
+    /// <summary>
+    /// Converts a score to geohash bits. A sorted set may hold any score, so it is truncated as in Redis.
+    /// </summary>
     private static ulong ScoreBits(double score) => score switch
     {
         >= 18446744073709551616.0 => 0,

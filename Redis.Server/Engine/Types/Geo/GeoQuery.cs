@@ -2,7 +2,7 @@ using System.Text;
 
 namespace Redis.Server.Engine;
 
-/// <summary>Which command of the family of GEOSEARCH and GEORADIUS is asked.</summary>
+/// <summary>The variant of GEOSEARCH or GEORADIUS that is being executed.</summary>
 internal enum GeoQueryKind
 {
     Radius,
@@ -13,7 +13,7 @@ internal enum GeoQueryKind
     SearchStore,
 }
 
-/// <summary>What a search of the GEOSEARCH and GEORADIUS family asks for, read from its arguments.</summary>
+/// <summary>The parsed arguments of a GEOSEARCH or GEORADIUS command.</summary>
 internal ref struct GeoQuery
 {
     private readonly CommandContext _context;
@@ -49,16 +49,18 @@ internal ref struct GeoQuery
 
     public bool WithPoint { get; private set; }
 
-    /// <summary>Most results; 0: all.</summary>
+    /// <summary>The maximum number of results, or 0 for no limit.</summary>
     public long Count { get; private set; }
 
-    /// <summary>Whether any <see cref="Count"/> results will do.</summary>
+    /// <summary>
+    /// ANY: whether the search stops at the first <see cref="Count"/> matches instead of finding the nearest.
+    /// </summary>
     public bool TakesAny { get; private set; }
 
-    /// <summary>1: nearest first; -1: farthest first; 0: as found.</summary>
+    /// <summary>The sort order: 1 for nearest first, -1 for farthest first, 0 for unsorted.</summary>
     public int Order { get; private set; }
 
-    /// <summary>Metres of the unit of distances.</summary>
+    /// <summary>The length of the distance unit in metres.</summary>
     public double Unit { get; private set; }
 
     public readonly GeoShape Shape => _polygon is not null ? GeoShape.Of(_polygon)
@@ -69,7 +71,7 @@ internal ref struct GeoQuery
 
     private readonly bool MayStore => _kind is GeoQueryKind.Radius or GeoQueryKind.RadiusByMember;
 
-    /// <summary>Reads the arguments. False after an error reply.</summary>
+    /// <summary>Parses the arguments. Returns false after replying with an error.</summary>
     public static bool TryRead(CommandContext context, CommandArgs args, GeoQueryKind kind, SortedSetValue? source,
         out GeoQuery query)
     {
@@ -148,7 +150,7 @@ internal ref struct GeoQuery
 
         if (_polygon is not null)
         {
-            _context.Reply.Error(Errors.Syntax); // it has no other centre and no other shape
+            _context.Reply.Error(Errors.Syntax); // a polygon excludes any other centre or shape
             return 0;
         }
 

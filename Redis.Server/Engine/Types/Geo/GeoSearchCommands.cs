@@ -41,7 +41,10 @@ internal static class GeoSearchCommands
     public static void GeoRadiusByMemberReadOnly(CommandContext context, CommandArgs args)
         => Run(context, args, GeoQueryKind.RadiusByMemberReadOnly);
 
-    /// <summary>The source, and the operands of the last STORE and the last STOREDIST: the later is written.</summary>
+    /// <summary>
+    /// Extracts the source key and the keys of the last STORE and the last STOREDIST. Only the later of those two is
+    /// written.
+    /// </summary>
     private static bool ParseKeys(CommandArgs args, int firstOption, List<KeyPosition> keys)
     {
         int store = 0, storeDistance = 0;

@@ -3,7 +3,7 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A circle or a rectangle around a point, in metres, or a polygon, that GEOSEARCH looks for members in.
+/// The search area of GEOSEARCH: a circle or rectangle around a point, measured in metres, or a polygon.
 /// </summary>
 internal readonly record struct GeoShape
 {
@@ -31,7 +31,7 @@ internal readonly record struct GeoShape
 
     private GeoPolygon? Polygon { get; init; }
 
-    /// <summary>How far the shape reaches from its centre.</summary>
+    /// <summary>The greatest distance from the centre to a point of the shape.</summary>
     private double Reach => _isCircle ? _width : Math.Sqrt((_width / 2 * (_width / 2)) + (_height / 2 * (_height / 2)));
 
     public static GeoShape Circle(GeoPoint centre, double radius) => new(centre, isCircle: true, radius, radius);
@@ -39,7 +39,9 @@ internal readonly record struct GeoShape
     public static GeoShape Rectangle(GeoPoint centre, double width, double height) =>
         new(centre, isCircle: false, width, height);
 
-    /// <summary>A polygon is searched as a part of the circle around its bounds.</summary>
+    /// <summary>
+    /// Creates the shape for a polygon. Candidates are searched in the circle that encloses its bounds.
+    /// </summary>
     public static GeoShape Of(GeoPolygon polygon)
     {
         GeoPoint centre = polygon.Centre();
@@ -76,8 +78,8 @@ internal readonly record struct GeoShape
     }
 
     /// <summary>
-    /// The cells whose members may lie in the shape: the centre's and its eight neighbours, those that cannot matter
-    /// left out, in the order in which Redis searches them (which shows in unsorted replies).
+    /// Returns the cells to search: the centre's cell and those of its eight neighbours that can overlap the shape.
+    /// They are in Redis's search order, which determines the order of unsorted replies.
     /// </summary>
     public CellList Cells()
     {
@@ -119,7 +121,7 @@ internal readonly record struct GeoShape
             && cell.Move(-1, 0).Box().West <= bounds.West;
 
     /// <summary>
-    /// How small cells may be so that nine of them cover a circle; wider ones are needed near the poles.
+    /// Estimates the finest geohash step at which nine cells cover a circle. Near the poles it is coarser.
     /// </summary>
     private static int EstimateStep(double radius, double latitude)
     {

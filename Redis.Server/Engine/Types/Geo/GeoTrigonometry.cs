@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The functions that distances are computed with. Members of earlier releases use the C library's, so this one does
-/// too until the group is upgraded.
+/// The trigonometric functions for distances. Earlier releases use the C library's, so this release does too until the
+/// group is upgraded; otherwise replicas could compute different results.
 /// </summary>
 internal readonly struct GeoTrigonometry(int groupVersion)
 {

@@ -7,7 +7,7 @@ namespace Redis.Server.Engine;
 internal static class FieldBlock
 {
     /// <summary>Wraps a handler so that it gets the options before the block.</summary>
-    /// <param name="handler">The command.</param>
+    /// <param name="handler">The command's handler.</param>
     /// <param name="wordsPerField">1, or 2 where each field has a value.</param>
     public static CommandHandler MovedToEnd(CommandHandler handler, int wordsPerField) => (context, args) =>
     {

@@ -10,7 +10,8 @@ internal static class HashAccess
     public const int ExpiriesPerWrite = 256;
 
     /// <summary>
-    /// The hash at <paramref name="key"/> for reading, null when absent. False after a WRONGTYPE reply.
+    /// Finds the hash at <paramref name="key"/> for reading; null if it is absent. Returns false after a WRONGTYPE
+    /// reply.
     /// </summary>
     public static bool TryRead(CommandContext context, ReadOnlySpan<byte> key, out HashValue? hash)
     {
@@ -21,7 +22,7 @@ internal static class HashAccess
         return true;
     }
 
-    /// <summary>As <see cref="TryRead"/>, for changing the key of a command in place.</summary>
+    /// <summary>Like <see cref="TryRead"/>, but finds the command's hash for modification in place.</summary>
     public static bool TryWrite(CommandContext context, CommandArgs args, out HashValue? hash)
     {
         ReadOnlySpan<byte> key = args[1];

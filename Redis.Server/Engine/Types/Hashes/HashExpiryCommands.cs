@@ -191,7 +191,8 @@ internal static class HashExpiryCommands
         : Condition.None;
 
     /// <summary>
-    /// "FIELDS numfields field …" from argument <paramref name="at"/> to the end; false after an error reply.
+    /// Validates "FIELDS numfields field …" from argument <paramref name="at"/> on. Returns false after replying with
+    /// an error.
     /// </summary>
     public static bool TryFields(CommandContext context, CommandArgs args, int at) =>
         TryFields(context, args, at, "ERR Number of fields must be a positive integer"u8);

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>HGETDEL, HGETEX and HSETEX of Redis 8: fields' values together with their deletion or expiry.</summary>
+/// <summary>HGETDEL, HGETEX and HSETEX of Redis 8, which read or set fields and also delete or expire them.</summary>
 internal static class HashFieldCommands
 {
     public static IReadOnlyList<Command> Rows { get; } =

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>HRANDFIELD and HSCAN: some fields of a hash.</summary>
+/// <summary>HRANDFIELD and HSCAN.</summary>
 internal static class HashIteration
 {
     public static void HRandField(CommandContext context, CommandArgs args)
@@ -97,7 +97,8 @@ internal static class HashIteration
                 ReplyField(context.Reply, new HashField(at.Field, at.Value), hasValues);
             return;
         }
-        // Older members walk every hash with field expiry, and so draw other fields in another order.
+        // Older members iterate over any hash with field expiry instead of sampling by index, which picks different
+        // fields. Do the same until the group is upgraded.
         bool drawsByIndex = hash.Packed == null
             && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
         if (drawsByIndex && size < hash.Count && size - count >= hash.Count / 8)
@@ -138,7 +139,7 @@ internal static class HashIteration
     /// <summary>Picks a random unexpired field.</summary>
     /// <param name="context">The command's context.</param>
     /// <param name="hash">A hash with at least one unexpired field.</param>
-    /// <param name="random">The source of draws.</param>
+    /// <param name="random">The random number generator.</param>
     /// <param name="firstLive">No field before this index is live; kept from draw to draw.</param>
     private static HashField RandomField(
         CommandContext context, HashValue hash, DeterministicRandom random, ref int firstLive)

@@ -64,7 +64,10 @@ internal sealed class HashRdbReader(DataOptions options)
         return UnpackHash(input, input.ReadString(), reader, expires);
     }
 
-    /// <summary>Adds field by field; <paramref name="expires"/>: each with its expiry, 0 for none.</summary>
+    /// <summary>
+    /// Builds a hash field by field. If <paramref name="expires"/> is true, each field is followed by its expiry, or 0
+    /// for none.
+    /// </summary>
     private HashValue UnpackHash(RdbInput input, byte[] bytes, PackedReader reader, bool expires)
     {
         HashValue hash = new();

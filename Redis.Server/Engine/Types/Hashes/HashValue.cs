@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// A hash: a listpack of alternating fields and values while it is small, and permanently a hash table after that. An
-/// expired field ("due") appears absent until a write or active expiry removes it.
+/// expired field appears absent until a write or active expiry removes it.
 /// </summary>
 internal sealed class HashValue : RedisObject
 {
@@ -31,23 +31,23 @@ internal sealed class HashValue : RedisObject
     public override long MemoryBytes => 56 + (_expiry?.MemoryBytes ?? 0)
         + (_table == null ? HeapSize.Array(_pack.Capacity) : _table.TableBytes + _elementBytes);
 
-    /// <summary>When fields expire; null when none does.</summary>
+    /// <summary>The expiry times of the fields; null if no field expires.</summary>
     public ExpiryTable? Expiry => _expiry;
 
     /// <summary>The listpack of a small hash, for RDB; null once it is a table.</summary>
     public ListPack? Packed => _table == null ? _pack : null;
 
-    /// <summary>A hash in a listpack that has been checked.</summary>
+    /// <summary>Creates a hash from a validated listpack.</summary>
     public static HashValue FromPack(ListPack pack) => new(pack);
 
-    /// <summary>Number of fields that are not due at <paramref name="now"/>.</summary>
+    /// <summary>Counts the fields that have not expired at <paramref name="now"/>.</summary>
     public int CountAt(long now) => _expiry == null ? Count : Count - _expiry.CountDue(now);
 
     public override long EarliestExpiry => _expiry?.Earliest ?? long.MaxValue;
 
     public override bool IsGoneAt(long now) => _expiry != null && CountAt(now) == 0;
 
-    /// <summary>The field's value, unless it is absent or due.</summary>
+    /// <summary>Gets a field's value. Returns false if the field is absent or expired.</summary>
     public bool TryGet(ReadOnlySpan<byte> field, long now, out PackedElement value)
     {
         value = default;
@@ -169,7 +169,7 @@ internal sealed class HashValue : RedisObject
     public HashCursor Walk(long now) =>
         _table == null ? new HashCursor(_pack, _expiry, now) : new HashCursor(_table, _expiry, now);
 
-    /// <summary>Field number <paramref name="index"/>, due or not, and its value.</summary>
+    /// <summary>Returns the field at an index, even if it has expired.</summary>
     public HashField FieldAt(int index)
     {
         if (_table != null)
@@ -188,7 +188,7 @@ internal sealed class HashValue : RedisObject
     /// <summary>One step of HSCAN with the cursors of release 0.1.0.</summary>
     public ulong ScanBuckets(ulong cursor, List<int> found) => _table!.ScanBuckets(cursor, found);
 
-    /// <summary>Whether the field is due at <paramref name="now"/>.</summary>
+    /// <summary>Whether the field has expired at <paramref name="now"/>.</summary>
     public bool IsDue(ReadOnlySpan<byte> field, long now) => _expiry != null && _expiry.IsDue(field, now);
 
     public override RedisObject Clone()

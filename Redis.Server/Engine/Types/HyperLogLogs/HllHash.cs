@@ -3,9 +3,7 @@ using System.Numerics;
 
 namespace Redis.Server.Engine;
 
-/// <summary>
-/// Where an element falls in a HyperLogLog: which register, and how long a run of zero bits it shows.
-/// </summary>
+/// <summary>Maps an element to a HyperLogLog register and to the length of the run of zero bits in its hash.</summary>
 internal static class HllHash
 {
     private const ulong Seed = 0xadc83b19;

@@ -108,7 +108,7 @@ internal static class HyperLogLog
         return HllSparse.IsComplete(registers);
     }
 
-    /// <summary>The estimate; false if the sparse registers are damaged.</summary>
+    /// <summary>Estimates the cardinality. Returns false if the sparse registers are corrupt.</summary>
     public static bool TryCount(ReadOnlySpan<byte> value, out ulong cardinality)
     {
         Span<int> histogram = stackalloc int[64];
@@ -128,7 +128,7 @@ internal static class HyperLogLog
         return !IsSparse(value) || HllSparse.IsComplete(registers);
     }
 
-    /// <summary>The estimate from registers of a byte each.</summary>
+    /// <summary>Estimates the cardinality from registers of one byte each.</summary>
     public static ulong Count(ReadOnlySpan<byte> maxima)
     {
         Span<int> histogram = stackalloc int[64];

@@ -177,7 +177,7 @@ internal static class HyperLogLogCommands
         }
     }
 
-    /// <summary>Redis tests its implementation here; this one is tested by the test suite.</summary>
+    /// <summary>PFSELFTEST always replies OK; the test suite covers the implementation instead.</summary>
     public static void PfSelfTest(CommandContext context, CommandArgs args) => context.Reply.Ok();
 
     private static bool TryStoreDense(CommandContext context, ReadOnlySpan<byte> key, int entry, ref Span<byte> bytes,
@@ -220,7 +220,8 @@ internal static class HyperLogLogCommands
     }
 
     /// <summary>
-    /// Raises <paramref name="maxima"/> to every register of every key named. False after an error reply.
+    /// Merges the registers of all named keys into <paramref name="maxima"/>. Returns false after replying with an
+    /// error.
     /// </summary>
     private static bool TryMerge(CommandContext context, CommandArgs args, Span<byte> maxima, out bool anyDense)
     {
@@ -241,7 +242,9 @@ internal static class HyperLogLogCommands
         return true;
     }
 
-    /// <summary>The bytes at a key, empty when absent. False after an error reply.</summary>
+    /// <summary>
+    /// Finds the HyperLogLog at a key; empty if it is absent. Returns false after replying with an error.
+    /// </summary>
     private static bool TryRead(CommandContext context, ReadOnlySpan<byte> key, out ReadOnlySpan<byte> bytes)
     {
         bytes = default;
@@ -249,7 +252,7 @@ internal static class HyperLogLogCommands
             return false;
         if (value.IsNone)
             return true;
-        // An integer has no buffer and is no HyperLogLog.
+        // An integer-encoded string has no buffer and cannot be a HyperLogLog.
         bytes = value.IsInteger ? default : value.Buffer[..value.Length];
         return IsValid(context, bytes);
     }
@@ -273,7 +276,7 @@ internal static class HyperLogLogCommands
 
         if (!IsValid(context, value.IsInteger ? default : value.Buffer[..value.Length]))
             return false;
-        // Like Redis, copies the string (encoding raw) before it checks further.
+        // As in Redis, convert the string to the raw encoding before validating it further.
         value = value.Resize(value.Length);
         context.Keyspace.Store(entry, value);
         return true;

@@ -18,7 +18,7 @@ internal ref struct HyperLogLogEditor
         _maxSparse = maxSparse;
     }
 
-    /// <summary>The bytes as they are now.</summary>
+    /// <summary>The current bytes of the HyperLogLog.</summary>
     public readonly Span<byte> Value => _value;
 
     /// <summary>The new array if the value had to be copied; otherwise null.</summary>

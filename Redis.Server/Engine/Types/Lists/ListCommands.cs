@@ -82,7 +82,7 @@ internal static class ListCommands
 
     private static void LIndex(CommandContext context, CommandArgs args)
     {
-        // Like Redis, checks the index only if there is a list.
+        // As in Redis, validate the index only if the list exists.
         if (!context.TryRead(args[1], out QuickList? list))
             return;
         if (list == null)

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Ranges of lists as replies.</summary>
+/// <summary>Resolves list ranges and writes them as replies.</summary>
 internal static class ListReplies
 {
     /// <summary>
@@ -18,8 +18,8 @@ internal static class ListReplies
     }
 
     /// <summary>
-    /// An array of <paramref name="count"/> elements from <paramref name="at"/> on, going away from
-    /// <paramref name="origin"/>.
+    /// Writes an array of <paramref name="count"/> elements, starting at <paramref name="at"/> and moving away from the
+    /// <paramref name="origin"/> end.
     /// </summary>
     public static void Range(RespWriter reply, QuickListCursor at, int count, ListEnd origin)
     {

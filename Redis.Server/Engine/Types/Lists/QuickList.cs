@@ -222,7 +222,7 @@ internal sealed class QuickList : RedisObject
         }
 
         Insert(at, text, isAfter: true, options);
-        Remove(new QuickListCursor(node, node.Count - 1, node.Pack.Last)); // a split left it there
+        Remove(new QuickListCursor(node, node.Count - 1, node.Pack.Last)); // the old element
     }
 
     /// <summary>Removes an element and returns the next one in the given direction.</summary>

@@ -26,7 +26,7 @@ internal sealed class QuickListNode
     /// </summary>
     public bool IsPlain { get; init; }
 
-    /// <summary>Bytes as Redis counts them.</summary>
+    /// <summary>The node's size in bytes, as Redis counts it.</summary>
     public long Size => IsPlain ? _pack[_pack.First].AsText(stackalloc byte[Numbers.MaxIntegerLength]).Length
         : _pack.Size;
 

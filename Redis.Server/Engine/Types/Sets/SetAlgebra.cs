@@ -148,8 +148,8 @@ internal static class SetAlgebra
             total += set?.Count ?? 0;
             present += set == null ? 0 : 1;
         }
-        // Like Redis, looks every member up in every set, or copies the first and removes the others' members,
-        // whichever is less work.
+        // As in Redis, choose the cheaper algorithm: look up each member in every other set, or copy the first set and
+        // remove the others' members.
         if ((long)first.Count * present / 2 <= total)
         {
             Array.Sort(sets, 1, sets.Length - 1,

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>SPOP and SRANDMEMBER: random members, the same on every node.</summary>
+/// <summary>SPOP and SRANDMEMBER. Every replica picks the same random members.</summary>
 internal static class SetRandom
 {
     // As in Redis, if the popped members outnumber the rest by this factor, the rest are copied to a new set.

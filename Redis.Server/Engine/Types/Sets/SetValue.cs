@@ -29,10 +29,10 @@ internal sealed class SetValue : RedisObject
     /// <summary>An empty set of integers.</summary>
     public static SetValue CreateIntegers() => new() { _integers = IntSet.Create() };
 
-    /// <summary>A set in the intset of an RDB payload, which has been checked.</summary>
+    /// <summary>Creates a set from a validated intset.</summary>
     public static SetValue FromIntegers(IntSet integers) => new() { _integers = integers };
 
-    /// <summary>A set of the members in a listpack, which has been checked.</summary>
+    /// <summary>Creates a set from a validated listpack.</summary>
     public static SetValue FromMembers(ListPack pack) => new() { _members = new MemberPack(pack), _isPacked = true };
 
     public override RedisType Type => RedisType.Set;
@@ -47,17 +47,15 @@ internal sealed class SetValue : RedisObject
         ? HeapSize.Array(_isPacked ? _members.Pack.Capacity : _integers.Capacity)
         : _table.TableBytes + _memberBytes);
 
-    /// <summary>The integers of a small set, for RDB; null once it is a table.</summary>
+    /// <summary>The intset, for writing RDB; null for any other encoding.</summary>
     public IntSet? Integers => HasIntegers ? _integers : null;
 
     private bool HasIntegers => _table == null && !_isPacked;
 
-    /// <summary>Whether the members are in a pack.</summary>
+    /// <summary>Whether the set has the listpack encoding.</summary>
     public bool IsPacked => _table == null && _isPacked;
 
-    /// <summary>
-    /// The member numbered <paramref name="index"/>. Numbers change when a member is added or removed.
-    /// </summary>
+    /// <summary>The member at an index. Indexes change when a member is added or removed.</summary>
     public PackedElement this[int index] =>
         _table != null ? PackedElement.OfBytes(_table.KeyArrayAt(index))
         : _isPacked ? _members[index]
@@ -68,7 +66,7 @@ internal sealed class SetValue : RedisObject
         : _isPacked ? _members.Contains(member)
         : Numbers.TryParseInteger(member, out long integer) && _integers.Contains(integer);
 
-    /// <summary>Whether the set has a member of another set.</summary>
+    /// <summary>Whether the set contains an element, typically one taken from another set.</summary>
     public bool Contains(PackedElement member)
     {
         if (HasIntegers && member.IsInteger)
@@ -77,7 +75,7 @@ internal sealed class SetValue : RedisObject
         return Contains(member.AsText(scratch));
     }
 
-    /// <summary>Adds a member; false when it is there.</summary>
+    /// <summary>Adds a member. Returns false if it already exists.</summary>
     public bool Add(ReadOnlySpan<byte> member, DataOptions options)
     {
         if (HasIntegers)
@@ -114,7 +112,7 @@ internal sealed class SetValue : RedisObject
             _members.Append(table.KeyAt(index));
     }
 
-    /// <summary>Adds a member of another set.</summary>
+    /// <summary>Adds an element taken from another set.</summary>
     public bool Add(PackedElement member, DataOptions options)
     {
         if (HasIntegers && member.IsInteger)
@@ -123,7 +121,7 @@ internal sealed class SetValue : RedisObject
         return Add(member.AsText(scratch), options);
     }
 
-    /// <summary>Removes a member; false when it is not there.</summary>
+    /// <summary>Removes a member. Returns false if it does not exist.</summary>
     public bool Remove(ReadOnlySpan<byte> member)
     {
         if (HasIntegers)
@@ -137,7 +135,7 @@ internal sealed class SetValue : RedisObject
         return true;
     }
 
-    /// <summary>Removes a member of another set.</summary>
+    /// <summary>Removes an element taken from another set.</summary>
     public bool Remove(PackedElement member)
     {
         if (HasIntegers && member.IsInteger)
@@ -146,7 +144,7 @@ internal sealed class SetValue : RedisObject
         return Remove(member.AsText(scratch));
     }
 
-    /// <summary>Removes the member numbered <paramref name="index"/>.</summary>
+    /// <summary>Removes the member at an index.</summary>
     public void RemoveAt(int index)
     {
         if (_table != null)

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>A range of members by their bytes, for sorted sets whose members all have one score.</summary>
+/// <summary>A lexicographic range, for sorted sets whose members all have the same score.</summary>
 internal readonly ref struct LexRange
 {
     public LexRange(LexBound start, LexBound end)

@@ -3,7 +3,8 @@ using System.Globalization;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// "min max" of the commands on sorted sets: scores ("1", "(1", "+inf") and members ("[a", "(a", "-", "+").
+/// Parses the min and max arguments of sorted set commands: scores ("1", "(1", "+inf") or members ("[a", "(a", "-",
+/// "+").
 /// </summary>
 internal static class RangeArguments
 {
@@ -37,7 +38,8 @@ internal static class RangeArguments
     }
 
     /// <summary>
-    /// Redis reads these with C's strtod: it skips leading spaces, an overflow is infinite, and an empty text is 0.
+    /// Parses a bound like C's strtod, as Redis does: leading spaces are skipped, an overflow yields infinity, and an
+    /// empty text is 0.
     /// </summary>
     private static bool TryScore(ReadOnlySpan<byte> text, out double score, out bool isExcluded)
     {

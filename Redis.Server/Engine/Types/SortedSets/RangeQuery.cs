@@ -33,7 +33,7 @@ internal ref struct RangeQuery
     public readonly bool IsReverse => _isReverse == true;
 
     /// <summary>Parses a command of the ZRANGE family.</summary>
-    /// <param name="context">Gets the error reply.</param>
+    /// <param name="context">The command's context, which receives any error reply.</param>
     /// <param name="args">The command.</param>
     /// <param name="key">The index of the source key among the arguments.</param>
     /// <param name="kind">The kind of range that the command's name implies.</param>

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Neighbouring ranks of a sorted set.</summary>
+/// <summary>A contiguous range of ranks in a sorted set.</summary>
 internal readonly record struct RankRange(int First, int Count)
 {
     public static RankRange Empty => default;

@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The order of a large sorted set: a B+ tree of (score, member) that knows how many entries are under each branch.
-/// Rank, seek by rank, and bounds by score or member are O(log n). It takes less memory than a skip list, and needs no
-/// random numbers.
+/// The ordered index of a large sorted set: a B+ tree of (score, member) whose branches store subtree counts. Rank,
+/// seek by rank, and bounds by score or member are O(log n). It uses less memory than a skip list and needs no random
+/// numbers.
 /// </summary>
 internal sealed class ScoreTree
 {
@@ -11,10 +11,12 @@ internal sealed class ScoreTree
 
     public int Count { get; private set; }
 
-    /// <summary>Estimated bytes of the tree, members not counted: a leaf is about two thirds full.</summary>
+    /// <summary>
+    /// The estimated size of the tree without the members' bytes, assuming that leaves are two-thirds full.
+    /// </summary>
     public long MemoryBytes => 160 + Count * 24L;
 
-    /// <summary>Adds an entry that is not there yet.</summary>
+    /// <summary>Adds an entry, which must not exist yet.</summary>
     public void Add(double score, byte[] member)
     {
         ScoreEntry entry = new(score, member);
@@ -24,7 +26,7 @@ internal sealed class ScoreTree
         Count++;
     }
 
-    /// <summary>Removes an entry; false when it is not there.</summary>
+    /// <summary>Removes an entry. Returns false if it does not exist.</summary>
     public bool Remove(double score, ReadOnlySpan<byte> member)
     {
         int rank = RankOf(score, member);
@@ -47,7 +49,7 @@ internal sealed class ScoreTree
         }
     }
 
-    /// <summary>How many entries are smaller, or -1 when (score, member) is not there.</summary>
+    /// <summary>Returns the number of smaller entries, or -1 if the entry does not exist.</summary>
     public int RankOf(double score, ReadOnlySpan<byte> member)
     {
         int rank = CountBelow(new EntryBound(score, member));

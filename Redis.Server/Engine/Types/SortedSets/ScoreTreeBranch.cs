@@ -130,7 +130,9 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         return index;
     }
 
-    /// <summary>The only child that <paramref name="bound"/> can lie in: the last one that begins before it.</summary>
+    /// <summary>
+    /// Returns the index of the child that contains <paramref name="bound"/>: the last one that begins before it.
+    /// </summary>
     private int IndexBelow<TBound>(TBound bound) where TBound : IScoreBound, allows ref struct
     {
         int low = 0;

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>A run of entries, linked to its neighbours.</summary>
+/// <summary>A leaf of a <see cref="ScoreTree"/>: sorted entries, linked to the neighbouring leaves.</summary>
 internal sealed class ScoreTreeLeaf : ScoreTreeNode
 {
     private const int MostEntries = 64;

@@ -13,7 +13,8 @@ internal abstract class ScoreTreeNode
     public int Count { get; protected set; }
 
     /// <summary>
-    /// A lower bound of everything here, above everything to the left; not defined for the leftmost branch of a level.
+    /// The separator key: a lower bound for this subtree that is greater than all entries to its left. It is undefined
+    /// for the leftmost branch of a level.
     /// </summary>
     public abstract ScoreEntry Lowest { get; set; }
 

@@ -139,7 +139,7 @@ internal static class SortedSetAdd
         return false;
     }
 
-    /// <summary>All scores are checked before any is used.</summary>
+    /// <summary>Validates all scores up front, so that an invalid one leaves the set unchanged.</summary>
     private static bool AreScores(CommandContext context, CommandArgs args, int first)
     {
         for (int index = first; index < args.Count; index += 2)

@@ -130,8 +130,8 @@ internal static class SortedSetAlgebra
                 return result;
             total += sources[index].Count;
         }
-        // Like Redis, looks every member up in every input, or copies the first and removes the others' members,
-        // whichever is less work.
+        // As in Redis, choose the cheaper algorithm: look up each member in every other input, or copy the first input
+        // and remove the others' members.
         bool isLookup = (long)sources[0].Count * sources.Length / 2 <= total;
         for (SortedSetSourceCursor at = sources[0].Walk(); at.MoveNext();)
         {

@@ -31,7 +31,7 @@ internal sealed class SortedSetAlgebraQuery
     public bool HasScores { get; private set; }
 
     /// <summary>
-    /// Whether a call names the aggregate COUNT, which is the sum of the weights of the sets that have a member.
+    /// Whether the command uses AGGREGATE COUNT, which sums the weights of the sets that contain a member.
     /// </summary>
     public static bool Counts(CommandArgs args)
     {
@@ -44,11 +44,12 @@ internal sealed class SortedSetAlgebraQuery
         return false;
     }
 
-    /// <summary>Most members to count; long.MaxValue without LIMIT.</summary>
+    /// <summary>The maximum number of members to count; long.MaxValue without LIMIT.</summary>
     public long Limit { get; private set; } = long.MaxValue;
 
     /// <summary>
-    /// Parses from the number of keys, at argument <paramref name="at"/>, on; null after an error reply.
+    /// Parses the arguments from numkeys, at index <paramref name="at"/>, on. Returns null after replying with an
+    /// error.
     /// </summary>
     public static SortedSetAlgebraQuery? Parse(CommandContext context, CommandArgs args, int at, AlgebraForm form,
         bool isDifference)

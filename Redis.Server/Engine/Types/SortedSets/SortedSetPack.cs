@@ -95,7 +95,10 @@ internal struct SortedSetPack
         return Math.Abs(score) <= MostWhole && score == (long)score;
     }
 
-    /// <summary>Whole numbers up to 2^62 as integers, which lose the sign of -0 as in Redis; others as text.</summary>
+    /// <summary>
+    /// Encodes a score. Whole numbers up to 2^62 become integers, so -0 loses its sign as in Redis; other scores become
+    /// text.
+    /// </summary>
     private static PackedElement WriteScore(double score, Span<byte> digits)
     {
         return IsStoredWhole(score)

@@ -1,7 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Members with and without scores as replies: with scores a flat array in RESP2, an array of pairs in RESP3.
+/// Writes sorted set members as replies. With scores, the reply is a flat array in RESP2 and an array of pairs in
+/// RESP3.
 /// </summary>
 internal static class SortedSetReplies
 {

@@ -27,7 +27,7 @@ internal sealed class SortedSetTable
     /// <summary>The members in the table's own order.</summary>
     public Dict<double> Members => _scores;
 
-    /// <summary>Length of the longest member; looks at all of them.</summary>
+    /// <summary>The length of the longest member, computed in O(n).</summary>
     public int LongestMember
     {
         get
@@ -52,7 +52,7 @@ internal sealed class SortedSetTable
         return exists;
     }
 
-    /// <summary>Adds a member or gives it another score; true when it is new.</summary>
+    /// <summary>Adds a member or updates its score. Returns whether it is new.</summary>
     public bool Set(ReadOnlySpan<byte> member, double score)
     {
         int index = _scores.GetOrAddIndex(member, out bool existed);

@@ -36,12 +36,12 @@ internal sealed class SortedSetValue : RedisObject
             : new SortedSetValue(ListPack.Create());
     }
 
-    /// <summary>A set in a listpack that has been checked.</summary>
+    /// <summary>Creates a sorted set from a validated listpack.</summary>
     public static SortedSetValue FromPack(ListPack pack) => new(pack);
 
     /// <summary>
-    /// A set with the contents of <paramref name="table"/>, in a listpack if they fit, as ZUNIONSTORE and the like
-    /// leave it.
+    /// Creates a sorted set from <paramref name="table"/>, converted to a listpack if it fits, as ZUNIONSTORE does in
+    /// Redis.
     /// </summary>
     public static SortedSetValue FromTable(SortedSetTable table, DataOptions options)
     {
@@ -66,7 +66,7 @@ internal sealed class SortedSetValue : RedisObject
     public bool Contains(ReadOnlySpan<byte> member) =>
         _table == null ? _pack.Find(member) != ListPack.None : _table.Members.Contains(member);
 
-    /// <summary>Adds a member or gives it another score; true when it is new.</summary>
+    /// <summary>Adds a member or updates its score. Returns whether it is new.</summary>
     public bool Set(ReadOnlySpan<byte> member, double score, DataOptions options)
     {
         if (_table != null)
@@ -111,7 +111,7 @@ internal sealed class SortedSetValue : RedisObject
             _pack.RemoveRange(range);
     }
 
-    /// <summary>How many members come before this one, or -1 when it is not there.</summary>
+    /// <summary>Returns a member's rank, or -1 if it does not exist.</summary>
     public int RankOf(ReadOnlySpan<byte> member)
     {
         if (_table != null)
@@ -145,7 +145,7 @@ internal sealed class SortedSetValue : RedisObject
     {
         if (_table == null)
             return FromPack(_pack.Pack.Clone());
-        // The table keeps its order too, because random members are chosen by it.
+        // Preserve the table's index order, because random members are chosen by index.
         SortedSetValue clone = new(new SortedSetTable());
         Dict<double> members = _table.Members;
         for (int index = 0; index < members.Count; index++)

@@ -69,7 +69,7 @@ internal sealed class IdTable<T>
     public bool IsAt(IdPlace place, StreamId id) =>
         !IsNone(place) && place.Index < _pages[place.Page].Count && _pages[place.Page].IdAt(place.Index) == id;
 
-    /// <summary>The first entry from <paramref name="id"/> on; none when all are before it.</summary>
+    /// <summary>Finds the first entry at or after <paramref name="id"/>; none if all are before it.</summary>
     public IdPlace Seek(StreamId id)
     {
         int page = LastPageFrom(id);
@@ -99,7 +99,7 @@ internal sealed class IdTable<T>
         return !IsNone(place) && IdAt(place) == id;
     }
 
-    /// <summary>Adds a value; false when the id has one.</summary>
+    /// <summary>Adds a value. Returns false if the id already exists.</summary>
     public bool TryAdd(StreamId id, in T value)
     {
         int page = LastPageFrom(id);
@@ -142,7 +142,7 @@ internal sealed class IdTable<T>
     private int LastPageFrom(StreamId id)
     {
         if (_end > _first && _pages[_end - 1].IdAt(0) <= id)
-            return _end - 1; // most come at the end
+            return _end - 1; // fast path: most ids are in the last page
         int low = _first;
         int high = _end - 1;
         while (low < high)
@@ -296,7 +296,7 @@ internal sealed class IdTable<T>
         {
             if (index == 0)
             {
-                Values[0] = default; // lets go of what it refers to
+                Values[0] = default; // release references for the garbage collector
                 _first++;
             }
             else

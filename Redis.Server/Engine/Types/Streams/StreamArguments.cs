@@ -5,7 +5,9 @@ internal static class StreamArguments
 {
     private static ReadOnlySpan<byte> InvalidId => "ERR Invalid stream ID specified as stream command argument"u8;
 
-    /// <summary>"ms-seq", or "ms" with this sequence. False after an error reply.</summary>
+    /// <summary>
+    /// Parses "ms-seq", or "ms" with the given default sequence. Returns false after replying with an error.
+    /// </summary>
     public static bool TryId(CommandContext context, ReadOnlySpan<byte> text, out StreamId id, ulong sequence = 0)
     {
         if (StreamId.TryParse(text, sequence, out id))

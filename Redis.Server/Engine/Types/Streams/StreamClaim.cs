@@ -18,7 +18,8 @@ internal struct StreamClaim
     public StreamId LastId { get; private set; }
 
     /// <summary>
-    /// Reads XCLAIM's arguments; its ids end before <paramref name="idsEnd"/>. False after an error reply.
+    /// Parses XCLAIM's arguments; <paramref name="idsEnd"/> is the index after the last id. Returns false after
+    /// replying with an error.
     /// </summary>
     public static bool TryParse(CommandContext context, CommandArgs args, out StreamClaim claim, out int idsEnd)
     {
@@ -42,8 +43,8 @@ internal struct StreamClaim
     }
 
     /// <summary>
-    /// Reads XAUTOCLAIM's arguments: where it begins, and how many entries it claims at most. False after an error
-    /// reply.
+    /// Parses XAUTOCLAIM's arguments, including the start id and the maximum count. Returns false after replying with
+    /// an error.
     /// </summary>
     public static bool TryParseScan(CommandContext context, CommandArgs args, out StreamClaim claim, out StreamId start,
         out long most)

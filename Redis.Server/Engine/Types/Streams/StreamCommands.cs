@@ -141,7 +141,10 @@ internal static class StreamCommands
         }
     }
 
-    /// <summary>ENTRIESADDED (-1: not given) and MAXDELETEDID (0-0: not given). False after an error reply.</summary>
+    /// <summary>
+    /// Parses ENTRIESADDED (-1 if omitted) and MAXDELETEDID (0-0 if omitted). Returns false after replying with an
+    /// error.
+    /// </summary>
     private static bool TrySetIdOptions(CommandContext context, CommandArgs args, StreamId last, out long added,
         out StreamId maxDeleted)
     {

@@ -10,7 +10,7 @@ internal ref struct StreamCursor
     private readonly StreamId _from;
     private readonly StreamId _to;
     private readonly bool _isReverse;
-    private readonly int _offsetBefore; // of the entry that is marked; 0: none is
+    private readonly int _offsetBefore; // the offset of the marked entry, or 0 without a mark
     private IdPlace _place;
     private bool _isLoaded;
 
@@ -125,7 +125,7 @@ internal ref struct StreamCursor
         if (Position == ListPack.None)
             return _pack.Next(_masterEnd);
         PassFields();
-        return _pack.Next(_next); // over the count of elements
+        return _pack.Next(_next); // skip the entry's trailing element count
     }
 
     private void PassFields()
@@ -192,7 +192,7 @@ internal ref struct StreamCursor
         }
 
         if (!isNearEnd)
-            Position = ListPack.None; // from the node's beginning
+            Position = ListPack.None; // scan from the start of the node instead
     }
 
     /// <summary>Reads an entry's header and returns whether the entry is live.</summary>

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Gives entries of one stream to a consumer of a group: XREADGROUP.</summary>
+/// <summary>Delivers the entries of one stream to a consumer of a group (XREADGROUP).</summary>
 internal static class StreamDelivery
 {
     /// <summary>
@@ -86,7 +86,7 @@ internal static class StreamDelivery
         ReplyDelivered(context.Reply, ref entry, Math.Max(0, context.Now - before.DeliveryTime), before.DeliveryCount);
     }
 
-    /// <summary>The entry with how long it has been pending, and how often it was delivered before.</summary>
+    /// <summary>Writes an entry with its idle time and its previous delivery count.</summary>
     private static void ReplyDelivered(RespWriter reply, ref StreamCursor at, long idle, long deliveries)
     {
         if (reply.IsMuted)

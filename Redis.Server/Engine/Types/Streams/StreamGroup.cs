@@ -81,7 +81,7 @@ internal sealed class StreamGroup : INamed
     /// <summary>The highest pending id. There must be a pending entry.</summary>
     public StreamId LastPendingId => _pending.IdAt(_pending.Last);
 
-    /// <summary>Bytes besides consumers and pending entries.</summary>
+    /// <summary>The group's memory, excluding consumers and pending entries.</summary>
     public long MemoryBytes => OwnBytes + HeapSize.Array(_name.Length);
 
     /// <summary>Returns an independent copy-on-write copy.</summary>
@@ -101,7 +101,9 @@ internal sealed class StreamGroup : INamed
 
     public StreamConsumer? FindConsumer(ReadOnlySpan<byte> name) => _consumers.Find(name);
 
-    /// <summary>A new consumer, seen at <paramref name="now"/>; null when there is one of this name.</summary>
+    /// <summary>
+    /// Adds a consumer with <paramref name="now"/> as its seen time. Returns null if the name is taken.
+    /// </summary>
     public StreamConsumer? AddConsumer(ReadOnlySpan<byte> name, long now)
     {
         if (_consumers.Find(name) is not null)
@@ -276,7 +278,7 @@ internal sealed class StreamGroup : INamed
     }
 
     /// <summary>
-    /// Walks pending entries. None may be added or removed meanwhile; one may get another consumer, time or count.
+    /// Enumerates pending entries. Meanwhile their owner, time and count may change, but none may be added or removed.
     /// </summary>
     internal struct PendingCursor
     {

@@ -134,8 +134,8 @@ internal static class StreamGroupCommands
     }
 
     /// <summary>
-    /// The group that XACK, XCLAIM and XAUTOCLAIM name, to be changed; null when there is none. False after a WRONGTYPE
-    /// reply.
+    /// Finds the group named by XACK, XCLAIM or XAUTOCLAIM for modification; null if it is absent. Returns false after
+    /// a WRONGTYPE reply.
     /// </summary>
     public static bool TryFindGroup(CommandContext context, CommandArgs args, out StreamValue? stream,
         out StreamGroup? group)
@@ -143,7 +143,7 @@ internal static class StreamGroupCommands
         group = null;
         if (!context.TryWrite(args[1], out stream))
             return false;
-        context.Keyspace.Answered(args[1], stream is not null); // Redis finds it as for a read
+        context.Keyspace.Answered(args[1], stream is not null); // Redis counts this lookup as a read
         group = stream?.FindGroup(args[2]);
         return true;
     }

@@ -46,12 +46,12 @@ internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : I
         return next != Min;
     }
 
-    /// <summary>The id before; false before 0-0.</summary>
+    /// <summary>Gets the previous id. Returns false at 0-0.</summary>
     public bool TryPrevious(out StreamId previous)
     {
         previous = Sequence > 0 ? this with { Sequence = Sequence - 1 }
             : new StreamId(unchecked(Milliseconds - 1), ulong.MaxValue);
-        return previous != Max; // which may be this very id, written over
+        return previous != Max; // test the result, because it may alias this id
     }
 
     /// <summary>Writes the id as text and returns its length.</summary>

@@ -35,7 +35,7 @@ internal struct StreamNode
 
     private readonly int DeletedEntries => (int)_pack.IntegerAt(_pack.Next(_pack.First));
 
-    /// <summary>A node that begins with this entry, in an empty listpack that may still grow.</summary>
+    /// <summary>Creates a node with its first entry in an empty listpack.</summary>
     public static StreamNode Begin(CommandArgs pairs, int edition, ListPack pack)
     {
         int fields = pairs.Count / 2;
@@ -78,7 +78,7 @@ internal struct StreamNode
         _edition = edition;
     }
 
-    /// <summary>Adds an entry at the end; its id is the node's own plus these numbers.</summary>
+    /// <summary>Appends an entry whose id is given as deltas from the node's id.</summary>
     public void Append(long milliseconds, long sequence, CommandArgs pairs)
     {
         int fields = pairs.Count / 2;
@@ -114,7 +114,7 @@ internal struct StreamNode
         _pack.Replace(_pack.Next(count), new PackedElement(DeletedEntries + marked));
     }
 
-    /// <summary>The id of the last entry, deleted or not, in a node of this id.</summary>
+    /// <summary>Returns the id of the last entry, deleted or not, given the node's id.</summary>
     public readonly StreamId LastIdFrom(StreamId master)
     {
         int position = _pack.Last;
@@ -123,7 +123,7 @@ internal struct StreamNode
         return IdAt(position, master);
     }
 
-    /// <summary>The id whose milliseconds are at this position.</summary>
+    /// <summary>Decodes the entry id whose milliseconds delta is at a position.</summary>
     public readonly StreamId IdAt(int position, StreamId master) => new(
         unchecked(master.Milliseconds + (ulong)_pack.IntegerAt(position)),
         unchecked(master.Sequence + (ulong)_pack.IntegerAt(_pack.Next(position))));

@@ -1,8 +1,7 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Entries that were delivered and not acknowledged: XPENDING shows them, XCLAIM and XAUTOCLAIM give them to another
-/// consumer.
+/// The commands for pending entries: XPENDING lists them, and XCLAIM and XAUTOCLAIM transfer them to another consumer.
 /// </summary>
 internal static class StreamPendingCommands
 {
@@ -134,7 +133,7 @@ internal static class StreamPendingCommands
             StreamCursor entry = stream!.Range(id, id);
             if (!entry.MoveNext())
             {
-                group.Acknowledge(id); // nobody can work on it any more
+                group.Acknowledge(id); // the entry was deleted, so drop it from the pending list
                 context.Effects?.Dropped(args[1], group, id);
                 continue;
             }
@@ -153,7 +152,7 @@ internal static class StreamPendingCommands
 
     private static void XAutoClaim(CommandContext context, CommandArgs args)
     {
-        context.Keyspace.Find(args[1]); // Redis looks for the key first, and tells when there is none
+        context.Keyspace.Find(args[1]); // like Redis, look up the key first, which may publish keymiss
         if (!StreamClaim.TryParseScan(context, args, out StreamClaim claim, out StreamId start, out long most)
             || !context.TryWrite(args[1], out StreamValue? stream))
         {

@@ -11,7 +11,7 @@ internal static class StreamRdb
     private const int IdLength = 16;
 
     /// <summary>
-    /// Writes the stream part by part, as the enumeration goes on: a large one is not written at once.
+    /// Writes the stream one part per enumeration step, so that a large stream does not block the apply thread.
     /// </summary>
     public static IEnumerable<bool> Write(StreamValue stream, RdbType type, RdbOutput output)
     {
@@ -122,14 +122,15 @@ internal static class StreamRdb
     }
 
     /// <summary>
-    /// Reads a stream of this type. Members of a group before <see cref="GroupVersion.Redis88"/> forget its producers.
+    /// Reads a stream of the given RDB type. Before <see cref="GroupVersion.Redis88"/>, its producer state is
+    /// discarded.
     /// </summary>
     public static StreamValue Read(RdbInput input, RdbType type, int groupVersion)
     {
         StreamValue stream = new();
         for (ulong left = input.ReadLength(); left > 0; left--)
             ReadNode(input, stream);
-        _ = input.ReadLength(); // the number of entries, which the nodes have told
+        _ = input.ReadLength(); // the entry count, already known from the nodes
         stream.LastId = ReadLengths(input);
         stream.FindFirst();
         stream.EntriesAdded = stream.Count;

@@ -15,16 +15,16 @@ internal readonly struct StreamReadArguments
     /// <summary>The index of the group's name, which the consumer's follows; 0 for XREAD.</summary>
     public int Group { get; private init; }
 
-    /// <summary>The most entries of each stream.</summary>
+    /// <summary>COUNT: the maximum number of entries per stream.</summary>
     public long Most { get; private init; }
 
-    /// <summary>BLOCK: waits when there is nothing.</summary>
+    /// <summary>BLOCK: whether the command blocks if there are no entries.</summary>
     public bool Waits { get; private init; }
 
-    /// <summary>When the wait ends, by cluster time.</summary>
+    /// <summary>The cluster time at which blocking times out.</summary>
     public long Deadline { get; private init; }
 
-    /// <summary>NOACK: what is delivered needs no acknowledgement.</summary>
+    /// <summary>NOACK: whether delivered entries need no acknowledgement.</summary>
     public bool IsAcknowledged { get; private init; }
 
     /// <summary>
@@ -34,7 +34,7 @@ internal readonly struct StreamReadArguments
 
     public long LeastIdle { get; private init; }
 
-    /// <summary>False after an error reply.</summary>
+    /// <summary>Parses the arguments. Returns false after replying with an error.</summary>
     public static bool TryParse(CommandContext context, CommandArgs args, bool isGroup, out StreamReadArguments read)
     {
         read = default;

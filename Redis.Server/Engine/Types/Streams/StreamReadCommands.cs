@@ -71,7 +71,7 @@ internal static class StreamReadCommands
                 if (stream is not null)
                 {
                     StreamCursor last = stream.ReverseRange(StreamId.Min, StreamId.Max);
-                    behind = last.MoveNext() ? last.Id : behind; // the last one that was not deleted
+                    behind = last.MoveNext() ? last.Id : behind; // the last live entry
                 }
 
                 _ = behind.TryPrevious(out StreamId previous);

@@ -3,10 +3,10 @@ namespace Redis.Server.Engine;
 /// <summary>How deleting an entry affects the groups in which it is pending.</summary>
 internal enum StreamReferences
 {
-    /// <summary>KEEPREF: it stays pending.</summary>
+    /// <summary>KEEPREF: the entry stays in the pending lists.</summary>
     Keep,
 
-    /// <summary>DELREF: it is pending no longer.</summary>
+    /// <summary>DELREF: the entry is removed from the pending lists.</summary>
     Delete,
 
     /// <summary>ACKED: only entries that all groups have read and acknowledged are deleted.</summary>
@@ -18,7 +18,7 @@ internal enum StreamReferences
 /// </summary>
 internal static class StreamDeletion
 {
-    /// <summary>KEEPREF, DELREF or ACKED. False for another word.</summary>
+    /// <summary>Parses KEEPREF, DELREF or ACKED. Returns false for any other word.</summary>
     public static bool TryParse(CommandArgs args, int index, out StreamReferences references)
     {
         references = args.Is(index, "delref"u8) ? StreamReferences.Delete

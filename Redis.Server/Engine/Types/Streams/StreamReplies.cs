@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Replies with ids and entries of streams.</summary>
+/// <summary>Writes stream ids and entries as replies.</summary>
 internal static class StreamReplies
 {
     public static void StreamId(this RespWriter reply, StreamId id)
@@ -9,7 +9,7 @@ internal static class StreamReplies
         reply.BulkString(text[..id.Format(text)]);
     }
 
-    /// <summary>The entry that the cursor is at: its id, and an array of its fields and values.</summary>
+    /// <summary>Writes the cursor's current entry: its id and an array of its fields and values.</summary>
     public static void Entry(this RespWriter reply, ref StreamCursor at)
     {
         if (reply.IsMuted)
@@ -53,12 +53,12 @@ internal static class StreamReplies
         reply.EndDeferred(place, '*', count);
     }
 
-    /// <summary>The error of commands that need a key with a group.</summary>
+    /// <summary>Writes the NOGROUP error for a missing key or group.</summary>
     public static void NoGroup(this RespWriter reply, ReadOnlySpan<byte> key, ReadOnlySpan<byte> group,
         ReadOnlySpan<byte> where = default) =>
         reply.Error([.. "NOGROUP No such key '"u8, .. key, .. "' or consumer group '"u8, .. group, .. "'"u8, .. where]);
 
-    /// <summary>The error of commands that found the key, but not the group.</summary>
+    /// <summary>Writes the NOGROUP error for an existing key that lacks the group.</summary>
     public static void NoGroupFor(this RespWriter reply, ReadOnlySpan<byte> key, ReadOnlySpan<byte> group) =>
         reply.Error([.. "NOGROUP No such consumer group '"u8, .. group, .. "' for key name '"u8, .. key, .. "'"u8]);
 }

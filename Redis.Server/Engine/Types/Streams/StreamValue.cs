@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A stream: entries in the order of their ids, packed into nodes as Redis packs them, so that a DUMP of the same
-/// history is the same bytes; and groups of consumers. Unlike other collections it stays when it becomes empty.
+/// A stream and its consumer groups. Entries are ordered by id and packed into nodes exactly as in Redis, so that the
+/// same history gives the same DUMP payload. Unlike other collections, a stream is not deleted when it becomes empty.
 /// </summary>
 internal sealed class StreamValue : RedisObject
 {
@@ -182,7 +182,7 @@ internal sealed class StreamValue : RedisObject
 
     public StreamGroup? FindGroup(ReadOnlySpan<byte> name) => _groups.Find(name);
 
-    /// <summary>A new group; null when there is one of this name.</summary>
+    /// <summary>Adds a group. Returns null if the name is taken.</summary>
     public StreamGroup? AddGroup(ReadOnlySpan<byte> name, StreamId lastDelivered, long entriesRead)
     {
         if (_groups.Find(name) is not null)
@@ -206,7 +206,7 @@ internal sealed class StreamValue : RedisObject
     public bool HasDeletedFrom(StreamId id) => _count > 0 && FirstId <= MaxDeletedId && id <= MaxDeletedId;
 
     /// <summary>
-    /// How many entries were added up to this id, as far as that can be told without counting; otherwise -1.
+    /// Returns the number of entries added up to this id, or -1 if it cannot be determined without a scan.
     /// </summary>
     public long EntriesReadAt(StreamId id)
     {
@@ -221,7 +221,7 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>
-    /// How many entries the group has still to read, as far as that can be told without counting; otherwise -1.
+    /// Returns the number of entries that the group has yet to read, or -1 if it cannot be determined without a scan.
     /// </summary>
     public long LagOf(StreamGroup group, int groupVersion = GroupVersion.Newest)
     {
@@ -238,7 +238,7 @@ internal sealed class StreamValue : RedisObject
         return read == StreamGroup.UnknownCount ? StreamGroup.UnknownCount : EntriesAdded - read;
     }
 
-    /// <summary>Adds a node as an RDB file has it; false when its id is there.</summary>
+    /// <summary>Adds a node loaded from an RDB file. Returns false if its id already exists.</summary>
     public bool TryLoadNode(StreamId id, ListPack pack)
     {
         StreamNode node = new(pack, _nodes.Edition);

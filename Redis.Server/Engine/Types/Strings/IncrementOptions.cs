@@ -28,7 +28,7 @@ internal ref struct IncrementOptions
 
     public readonly bool HasExpiry => _expiry.IsGiven;
 
-    /// <summary>The expiry is a point in time, which may have passed.</summary>
+    /// <summary>Whether the expiry is an absolute time, which may be in the past.</summary>
     public readonly bool IsAbsolute => _expiry.IsAbsolute;
 
     /// <summary>Parses the options. Returns false after replying with an error.</summary>

@@ -111,7 +111,7 @@ internal ref struct SetOptions
         bool isAbsolute = args.Is(i, "exat"u8) || args.Is(i, "pxat"u8);
         if (KeepExpiry || Persist || !(isSeconds || isAbsolute || args.Is(i, "px"u8)))
             return false;
-        // The same option twice is allowed, the last one counts.
+        // As in Redis, the same option may be repeated, and the last one wins.
         if (Expiry.IsGiven && (Expiry.IsSeconds != isSeconds || Expiry.IsAbsolute != isAbsolute))
             return false;
         Expiry = new ExpiryArgument
