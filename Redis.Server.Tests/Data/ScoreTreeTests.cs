@@ -76,9 +76,9 @@ internal sealed class ScoreTreeTests
         }
         foreach (double score in model.Select(entry => entry.Score).Distinct())
         {
-            Assert.That(tree.CountBelow(new ScoreBound(score, isBehind: false)),
+            Assert.That(tree.CountBelow(new ScoreBound(score, isAfter: false)),
                 Is.EqualTo(model.Count(entry => entry.Score < score)));
-            Assert.That(tree.CountBelow(new ScoreBound(score, isBehind: true)),
+            Assert.That(tree.CountBelow(new ScoreBound(score, isAfter: true)),
                 Is.EqualTo(model.Count(entry => entry.Score <= score)));
         }
     }

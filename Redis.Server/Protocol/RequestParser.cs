@@ -133,8 +133,8 @@ internal sealed class RequestParser
         ArgRange[] ranges = _ranges;
         int position = _position;
         int count = _count;
-        int most = Math.Min(_expected, ranges.Length);
-        while (count < most && position + 5 < input.Length && input[position] == '$')
+        int maxCount = Math.Min(_expected, ranges.Length);
+        while (count < maxCount && position + 5 < input.Length && input[position] == '$')
         {
             uint length = (uint)(input[position + 1] - '0');
             if (length > 9)

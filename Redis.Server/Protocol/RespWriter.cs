@@ -493,8 +493,8 @@ internal sealed class RespWriter : IDisposable
         if (MayGrowTo is { } mayGrowTo && Length > KeptSize && !mayGrowTo((long)Length + size))
             CutOff();
         bool isFull = _blocks is not null && _length > 0 && _length + (long)size > ReplyBlocks.BlockSize;
-        long most = _blocks is null ? Array.MaxLength : ReplyBlocks.BlockSize;
-        long doubled = isFull ? most : Math.Min(most, Math.Max(_buffer.Length * 2L, InitialSize));
+        long maxSize = _blocks is null ? Array.MaxLength : ReplyBlocks.BlockSize;
+        long doubled = isFull ? maxSize : Math.Min(maxSize, Math.Max(_buffer.Length * 2L, InitialSize));
         long needed = isFull ? size : Math.Min((long)_length + size, Array.MaxLength);
         byte[] larger;
         try

@@ -97,10 +97,10 @@ internal static class DatabaseCommands
 
     public static void Swap(CommandContext context, CommandArgs args)
     {
-        const long least = int.MinValue, most = int.MaxValue;
+        const long min = int.MinValue, max = int.MaxValue;
         if (!HasSeveral(context, "ERR SWAPDB is not allowed in cluster mode"u8)
-            || !context.TryInteger(args[1], least, most, out long first, "ERR invalid first DB index"u8)
-            || !context.TryInteger(args[2], least, most, out long second, "ERR invalid second DB index"u8)
+            || !context.TryInteger(args[1], min, max, out long first, "ERR invalid first DB index"u8)
+            || !context.TryInteger(args[2], min, max, out long second, "ERR invalid second DB index"u8)
             || !IsThere(context, first) || !IsThere(context, second))
         {
             return;

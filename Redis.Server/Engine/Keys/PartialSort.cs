@@ -11,8 +11,8 @@ namespace Redis.Server.Engine;
 /// </remarks>
 /// <param name="items">The elements to sort in place.</param>
 /// <param name="compare">The ordering.</param>
-/// <param name="settle">The same ordering with all ties broken.</param>
-internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare, Comparison<T> settle)
+/// <param name="compareTotal">The same ordering with all ties broken.</param>
+internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare, Comparison<T> compareTotal)
 {
     // Only adversarial input, on which quicksort is quadratic, needs this many rounds.
     private const int MostRounds = 200;
@@ -28,7 +28,7 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
         {
             if (++rounds > MostRounds)
             {
-                _items.Slice(start, length).Sort(settle);
+                _items.Slice(start, length).Sort(compareTotal);
                 return;
             }
 
@@ -57,7 +57,7 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
         Swap(start, Pivot(start, length));
         int end = start + length;
         int equalsBefore = start + 1, low = start + 1; // the ends of the equal and of the smaller elements
-        int equalsBehind = end - 1, high = end - 1;
+        int equalsAfter = end - 1, high = end - 1;
         while (true)
         {
             for (; low <= high && Compare(low, start) is <= 0 and int order; low++)
@@ -69,7 +69,7 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
             for (; low <= high && Compare(high, start) is >= 0 and int order; high--)
             {
                 if (order == 0)
-                    Swap(high, equalsBehind--);
+                    Swap(high, equalsAfter--);
             }
 
             if (low > high)
@@ -78,9 +78,9 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
             Swap(low++, high--);
         }
 
-        int smaller = low - equalsBefore, larger = equalsBehind - high;
+        int smaller = low - equalsBefore, larger = equalsAfter - high;
         SwapRanges(start, low, Math.Min(equalsBefore - start, smaller));
-        SwapRanges(low, end, Math.Min(larger, end - 1 - equalsBehind));
+        SwapRanges(low, end, Math.Min(larger, end - 1 - equalsAfter));
         return (smaller, larger);
     }
 

@@ -30,17 +30,17 @@ internal sealed class Databases
         get
         {
             Keyspace[] used = _used;
-            int place = Math.Min(number, used.Length - 1);
-            if (used[place].Number == number)
-                return used[place]; // fast path: databases are usually numbered without gaps
-            place = PlaceOf(number);
-            if (place < used.Length && used[place].Number == number)
-                return used[place];
+            int index = Math.Min(number, used.Length - 1);
+            if (used[index].Number == number)
+                return used[index]; // fast path: databases are usually numbered without gaps
+            index = PlaceOf(number);
+            if (index < used.Length && used[index].Number == number)
+                return used[index];
             Keyspace added = new(this, number);
-            _used = [.. used[..place], added, .. used[place..]];
-            for (int i = place; i < _used.Length; i++)
+            _used = [.. used[..index], added, .. used[index..]];
+            for (int i = index; i < _used.Length; i++)
                 _used[i].Place = i;
-            _dueTimes.Insert(place);
+            _dueTimes.Insert(index);
             Account(added);
             return added;
         }
@@ -205,10 +205,10 @@ internal sealed class Databases
     {
         if (EarliestExpiry >= Now)
             return;
-        while (budget > 0 && _dueTimes.FirstBefore(Now) is >= 0 and int place)
+        while (budget > 0 && _dueTimes.FirstBefore(Now) is >= 0 and int index)
         {
-            budget -= _used[place].ExpireDue(budget);
-            _dueTimes.Set(place, _used[place].EarliestExpiry);
+            budget -= _used[index].ExpireDue(budget);
+            _dueTimes.Set(index, _used[index].EarliestExpiry);
         }
     }
 
@@ -338,5 +338,5 @@ internal sealed class Databases
     private IReadOnlyList<IKeyspaceObserver> Listening =>
         Observer is KeyspaceObservers several ? several.Listening : Observer is { } one ? [one] : [];
 
-    private long Sum(Func<Keyspace, long> figure) => _used.Sum(figure);
+    private long Sum(Func<Keyspace, long> selector) => _used.Sum(selector);
 }

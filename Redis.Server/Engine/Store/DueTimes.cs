@@ -19,10 +19,10 @@ internal sealed class DueTimes
     {
         if (_count == FirstPlace)
             Grow();
-        ReadOnlySpan<long> behind = _soonest.AsSpan(FirstPlace + place, _count - place).ToArray();
+        ReadOnlySpan<long> shifted = _soonest.AsSpan(FirstPlace + place, _count - place).ToArray();
         _count++;
         Set(place, long.MaxValue);
-        foreach (long time in behind)
+        foreach (long time in shifted)
             Set(++place, time);
     }
 

@@ -68,7 +68,7 @@ internal sealed class ExpiryTable
     }
 
     /// <summary>Counts the names that have expired at <paramref name="now"/>.</summary>
-    public int CountDue(long now) => _order.CountBelow(new ScoreBound(now, isBehind: false));
+    public int CountDue(long now) => _order.CountBelow(new ScoreBound(now, isAfter: false));
 
     public ExpiryTable Clone()
     {

@@ -194,7 +194,7 @@ internal sealed class Keyspace
     /// <param name="isLazy">Whether a large value counts as freed in the background (UNLINK).</param>
     public bool Remove(ReadOnlySpan<byte> key, bool isLazy = false)
     {
-        const int mostFreedAtOnce = 64; // Redis's LAZYFREE_THRESHOLD
+        const int lazyFreeThreshold = 64; // Redis's LAZYFREE_THRESHOLD
         int entry = _keys.IndexOf(key);
         if (entry < 0)
             return false;
@@ -204,7 +204,7 @@ internal sealed class Keyspace
             return false;
         }
 
-        if (isLazy && _keys.ApartValueAt(entry).Object is { Pieces: > mostFreedAtOnce })
+        if (isLazy && _keys.ApartValueAt(entry).Object is { Pieces: > lazyFreeThreshold })
             _databases.CountLazilyFreed(1);
         RemoveEntry(entry);
         return true;
@@ -441,10 +441,10 @@ internal sealed class Keyspace
     /// <summary>Returns the seconds since the last access to a key that the caller has found.</summary>
     public int IdleSeconds(ReadOnlySpan<byte> key, long now)
     {
-        const int mostAhead = 24 * 60 * 60; // the access time may come from another node's faster clock
+        const int maxClockSkew = 24 * 60 * 60; // the access time may come from another node's faster clock
         ref KeyEntry entry = ref _keys.Find(key, out _);
         int idle = Unsafe.IsNullRef(ref entry) ? 0 : (Databases.SecondsOf(now) - entry.AccessSeconds) & 0xFFFFFF;
-        return idle > 0xFFFFFF - mostAhead ? 0 : idle;
+        return idle > 0xFFFFFF - maxClockSkew ? 0 : idle;
     }
 
     /// <summary>Sets the idle time of an existing key (RESTORE IDLETIME).</summary>

@@ -64,45 +64,45 @@ internal sealed class RecordArena
 
     /// <summary>Returns the block that contains a record, with its header and the offset of its value.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public byte[] Open(uint place, out RecordHeader header, out int valueStart)
+    public byte[] Open(uint address, out RecordHeader header, out int valueStart)
     {
-        byte[] block = Locate(place, out int offset);
+        byte[] block = Locate(address, out int offset);
         header = new RecordHeader(MemoryMarshal.Read<uint>(block.AsSpan(offset)));
         valueStart = offset + RecordHeader.Size + header.NameLength;
         return block;
     }
 
-    public RecordHeader HeaderAt(uint place)
+    public RecordHeader HeaderAt(uint address)
     {
-        byte[] block = Locate(place, out int offset);
+        byte[] block = Locate(address, out int offset);
         return new RecordHeader(MemoryMarshal.Read<uint>(block.AsSpan(offset)));
     }
 
-    public void SetHeader(uint place, RecordHeader header)
+    public void SetHeader(uint address, RecordHeader header)
     {
-        byte[] block = Locate(place, out int offset);
+        byte[] block = Locate(address, out int offset);
         MemoryMarshal.Write(block.AsSpan(offset), header.Bits);
     }
 
     /// <summary>The name in a record.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public ReadOnlySpan<byte> NameAt(uint place)
+    public ReadOnlySpan<byte> NameAt(uint address)
     {
-        byte[] block = Open(place, out RecordHeader header, out int end);
+        byte[] block = Open(address, out RecordHeader header, out int end);
         return block.AsSpan(end - header.NameLength, header.NameLength);
     }
 
     /// <summary>The value in a record.</summary>
-    public Span<byte> ValueAt(uint place)
+    public Span<byte> ValueAt(uint address)
     {
-        byte[] block = Open(place, out RecordHeader header, out int start);
+        byte[] block = Open(address, out RecordHeader header, out int start);
         return block.AsSpan(start, header.ValueLength);
     }
 
     /// <summary>Prefetches the start of a record.</summary>
-    public void PrefetchAt(uint place)
+    public void PrefetchAt(uint address)
     {
-        byte[] block = Locate(place, out int offset);
+        byte[] block = Locate(address, out int offset);
         Prefetch.Bytes(ref block[offset]);
     }
 
@@ -112,31 +112,31 @@ internal sealed class RecordArena
     /// </summary>
     public uint Add(RecordHeader header, ReadOnlySpan<byte> name)
     {
-        uint place = Allocate(header.Units);
-        if (place == Nowhere)
+        uint address = Allocate(header.Units);
+        if (address == Nowhere)
             return Nowhere;
-        SetHeader(place, header);
-        byte[] block = Locate(place, out int offset);
+        SetHeader(address, header);
+        byte[] block = Locate(address, out int offset);
         name.CopyTo(block.AsSpan(offset + RecordHeader.Size));
-        return place;
+        return address;
     }
 
     /// <summary>Frees a record. It stays readable until <see cref="Recycle"/>.</summary>
-    public void Free(uint place)
+    public void Free(uint address)
     {
-        UsedBytes -= HeaderAt(place).Units * Unit;
-        _freed.Add(place);
+        UsedBytes -= HeaderAt(address).Units * Unit;
+        _freed.Add(address);
     }
 
     /// <summary>Makes the freed records available for reuse. No references to them may remain.</summary>
     public void Recycle()
     {
-        foreach (uint place in _freed)
+        foreach (uint address in _freed)
         {
-            int units = HeaderAt(place).Units;
-            SetHeader(place, RecordHeader.OfFree(units));
-            if (!_isLeaving[place >> BlockBits])
-                Link(place, units);
+            int units = HeaderAt(address).Units;
+            SetHeader(address, RecordHeader.OfFree(units));
+            if (!_isLeaving[address >> BlockBits])
+                Link(address, units);
         }
 
         _freed.Clear();
@@ -169,15 +169,15 @@ internal sealed class RecordArena
     /// Finds the next live record to evacuate with <see cref="TryMove"/>, and releases emptied blocks. Returns false
     /// when the evacuation is complete.
     /// </summary>
-    public bool TryTakeLeaving(out uint place)
+    public bool TryTakeLeaving(out uint address)
     {
         while (_leaving.TryPeek(out int block))
         {
             uint end = (uint)_blocks[block]!.Length / Unit;
             while (_emptied < end)
             {
-                place = (uint)block << BlockBits | _emptied;
-                RecordHeader header = HeaderAt(place);
+                address = (uint)block << BlockBits | _emptied;
+                RecordHeader header = HeaderAt(address);
                 _emptied += (uint)header.Units;
                 if (header.Kind != RecordKind.Free)
                     return true;
@@ -191,7 +191,7 @@ internal sealed class RecordArena
             _emptied = 0;
         }
 
-        place = Nowhere;
+        address = Nowhere;
         return false;
     }
 
@@ -199,9 +199,9 @@ internal sealed class RecordArena
     /// Copies the record that <see cref="TryTakeLeaving"/> returned. Returns false if the arena is full; the same
     /// record is then returned again.
     /// </summary>
-    public bool TryMove(uint place, out uint copy)
+    public bool TryMove(uint address, out uint copy)
     {
-        int units = HeaderAt(place).Units;
+        int units = HeaderAt(address).Units;
         copy = Allocate(units);
         if (copy == Nowhere)
         {
@@ -210,45 +210,45 @@ internal sealed class RecordArena
         }
 
         UsedBytes -= units * Unit;
-        byte[] from = Locate(place, out int start), to = Locate(copy, out int target);
+        byte[] from = Locate(address, out int start), to = Locate(copy, out int target);
         from.AsSpan(start, units * Unit).CopyTo(to.AsSpan(target));
         return true;
     }
 
     /// <summary>Resolves an address to its block and byte offset.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private byte[] Locate(uint place, out int offset)
+    private byte[] Locate(uint address, out int offset)
     {
-        offset = (int)(place & (BlockUnits - 1)) * Unit;
-        return _blocks[place >> BlockBits]!;
+        offset = (int)(address & (BlockUnits - 1)) * Unit;
+        return _blocks[address >> BlockBits]!;
     }
 
     private uint Allocate(int units)
     {
-        uint place = _free[units];
-        if (place != Nowhere)
+        uint address = _free[units];
+        if (address != Nowhere)
         {
-            Unlink(place, units);
+            Unlink(address, units);
         }
-        else if (_next + units <= _end || TryOpenBlock(units, ref place))
+        else if (_next + units <= _end || TryOpenBlock(units, ref address))
         {
-            place = _next;
+            address = _next;
             _next += (uint)units;
         }
 
-        if (place != Nowhere)
+        if (address != Nowhere)
             UsedBytes += units * Unit;
-        return place;
+        return address;
     }
 
     /// <summary>
-    /// Opens a new block unless free space should be split instead. If it returns false, <paramref name="place"/> is
+    /// Opens a new block unless free space should be split instead. If it returns false, <paramref name="address"/> is
     /// the split allocation, or <see cref="Nowhere"/> if the arena is full.
     /// </summary>
-    private bool TryOpenBlock(int units, ref uint place)
+    private bool TryOpenBlock(int units, ref uint address)
     {
         bool isFull = _blockCount == _mostBlocks && _vacant.Count == 0;
-        if ((isFull || _freeUnits > _units / 8) && TrySplit(units, out place))
+        if ((isFull || _freeUnits > _units / 8) && TrySplit(units, out address))
             return false;
         if (isFull)
             return false;
@@ -289,7 +289,7 @@ internal sealed class RecordArena
     }
 
     /// <summary>Allocates from the smallest free range that is larger than the request.</summary>
-    private bool TrySplit(int units, out uint place)
+    private bool TrySplit(int units, out uint address)
     {
         int found = units + 1;
         int word = found / 64;
@@ -298,31 +298,31 @@ internal sealed class RecordArena
             bits = _hasFree[word];
         if (bits == 0)
         {
-            place = Nowhere;
+            address = Nowhere;
             return false;
         }
 
         found = (word * 64) + BitOperations.TrailingZeroCount(bits);
-        place = _free[found];
-        Unlink(place, found);
-        uint rest = place + (uint)units;
+        address = _free[found];
+        Unlink(address, found);
+        uint rest = address + (uint)units;
         SetHeader(rest, RecordHeader.OfFree(found - units));
         Link(rest, found - units);
         return true;
     }
 
-    private void Link(uint place, int units)
+    private void Link(uint address, int units)
     {
-        byte[] block = Locate(place, out int offset);
+        byte[] block = Locate(address, out int offset);
         MemoryMarshal.Write(block.AsSpan(offset + RecordHeader.Size), _free[units]);
-        _free[units] = place;
+        _free[units] = address;
         _hasFree[units / 64] |= 1UL << (units & 63);
         _freeUnits += units;
     }
 
-    private void Unlink(uint place, int units)
+    private void Unlink(uint address, int units)
     {
-        byte[] block = Locate(place, out int offset);
+        byte[] block = Locate(address, out int offset);
         _free[units] = MemoryMarshal.Read<uint>(block.AsSpan(offset + RecordHeader.Size));
         if (_free[units] == Nowhere)
             _hasFree[units / 64] &= ~(1UL << (units & 63));

@@ -36,9 +36,9 @@ internal sealed class SlotIndex(KeyTable keys)
     public int CountOf(int slot) => _counts[slot];
 
     /// <summary>Indexes some more of the existing keys.</summary>
-    public void Step(int most = StepSize)
+    public void Step(int maxKeys = StepSize)
     {
-        for (; most > 0 && _indexed < keys.Count; most--)
+        for (; maxKeys > 0 && _indexed < keys.Count; maxKeys--)
         {
             if (Prefetch.IsSupported && _indexed + PrefetchedAhead < keys.Count)
                 keys.PrefetchValue(_indexed + PrefetchedAhead);

@@ -12,9 +12,9 @@ internal static class CommandLine
     public static ServerOptions Parse(
         IReadOnlyList<ServerModule> modules, IReadOnlyList<string> arguments, TextReader standardInput)
     {
-        Refusals refusals = new();
-        ServerOptions options = Parse(modules, arguments, standardInput, refusals);
-        refusals.ThrowIfAny();
+        Refusals errors = new();
+        ServerOptions options = Parse(modules, arguments, standardInput, errors);
+        errors.ThrowIfAny();
         return options;
     }
 
@@ -24,7 +24,7 @@ internal static class CommandLine
     /// <exception cref="ConfigurationException">The arguments are malformed or a file cannot be read.</exception>
     public static ServerOptions Parse(
         IReadOnlyList<ServerModule> modules, IReadOnlyList<string> arguments, TextReader standardInput,
-        Refusals refusals)
+        Refusals errors)
     {
         ServerOptions options = new(modules);
         List<Directive> directives = [];
@@ -55,7 +55,7 @@ internal static class CommandLine
         if (fromStandardInput)
             directives.AddRange(reader.ReadText("standard input", standardInput.ReadToEnd()));
         directives.AddRange(Named([.. arguments.Take(last).Skip(first)]).SelectMany(reader.Resolve));
-        DirectiveLoader.Load(options, directives, refusals);
+        DirectiveLoader.Load(options, directives, errors);
         return options;
     }
 

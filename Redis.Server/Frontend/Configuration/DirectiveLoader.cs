@@ -8,13 +8,13 @@ internal static class DirectiveLoader
 
     /// <param name="options">Receives the values.</param>
     /// <param name="directives">The directives in the order in which they were read.</param>
-    /// <param name="refusals">Receives an error for each unknown or invalid directive.</param>
-    public static void Load(ServerOptions options, IEnumerable<Directive> directives, Refusals refusals)
+    /// <param name="errors">Receives an error for each unknown or invalid directive.</param>
+    public static void Load(ServerOptions options, IEnumerable<Directive> directives, Refusals errors)
     {
         List<(Option Option, Directive Line)> given = [];
         foreach (Directive line in directives)
         {
-            refusals.Try(() =>
+            errors.Try(() =>
             {
                 foreach (Directive directive in LoadedModule.WithOptions(line, options))
                     Take(options, directive, given);
@@ -23,17 +23,17 @@ internal static class DirectiveLoader
 
         foreach (Option option in options.Table.All)
         {
-            if (option.Objection is { } objection)
-                refusals.Add(given.FindLast(one => one.Option == option).Line.Refused(objection));
+            if (option.Objection is { } error)
+                errors.Add(given.FindLast(one => one.Option == option).Line.Refused(error));
         }
 
-        if (!refusals.AreNone)
+        if (!errors.AreNone)
             return; // skip the constraints: a rejected value could cause false conflicts
 
         foreach (OptionPair pair in options.Table.Pairs)
         {
-            if (pair.Objection() is { } objection)
-                refusals.Add(given.FindLast(one => pair.Has(one.Option)).Line.Refused(objection));
+            if (pair.Objection() is { } error)
+                errors.Add(given.FindLast(one => pair.Has(one.Option)).Line.Refused(error));
         }
     }
 

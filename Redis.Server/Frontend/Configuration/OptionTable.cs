@@ -174,8 +174,8 @@ internal sealed class OptionTable
     {
         foreach (OptionPair pair in Pairs)
         {
-            if (targets.Find(pair.Has) is { } changed && pair.Objection() is { } objection)
-                return Failed(changed.Name, objection);
+            if (targets.Find(pair.Has) is { } changed && pair.Objection() is { } error)
+                return Failed(changed.Name, error);
         }
         return null;
     }

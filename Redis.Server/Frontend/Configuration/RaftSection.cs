@@ -134,8 +134,8 @@ internal sealed class RaftSection(OptionTable table)
     public long LogMaxCacheSize => _logMaxCacheSize.Value;
 
     /// <summary>Lowers the default log cache size for a process with a small heap.</summary>
-    public void SuggestLogMaxCacheSize(long most) =>
-        _logMaxCacheSize.Suggest(Math.Min(most, _logMaxCacheSize.Default));
+    public void SuggestLogMaxCacheSize(long maxBytes) =>
+        _logMaxCacheSize.Suggest(Math.Min(maxBytes, _logMaxCacheSize.Default));
 
     private readonly YesNoOption _logFsync = table.Add(new YesNoOption(
         "raft.log-fsync", true, OptionFlags.None,

@@ -7,7 +7,7 @@ internal sealed class Refusals
 
     public bool AreNone => _found.Count == 0;
 
-    public void Add(ConfigurationException refusal) => _found.Add(refusal);
+    public void Add(ConfigurationException error) => _found.Add(error);
 
     /// <summary>Runs a validation step and records its error instead of propagating it.</summary>
     public void Try(Action check)
@@ -16,9 +16,9 @@ internal sealed class Refusals
         {
             check();
         }
-        catch (ConfigurationException refusal)
+        catch (ConfigurationException error)
         {
-            _found.Add(refusal);
+            _found.Add(error);
         }
     }
 

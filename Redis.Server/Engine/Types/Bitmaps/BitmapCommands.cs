@@ -92,15 +92,15 @@ internal static class BitmapCommands
             return;
         }
 
-        int ofZeros = wanted == 1 ? -1 : 0; // a missing key counts as endless zeros
+        int resultIfAbsent = wanted == 1 ? -1 : 0; // a missing key counts as endless zeros
         if (context.Reply.Speaks70
-            && !(context.TryReadString(args[1], out RedisValue first) && !ReplyEmpty(context, first, ofZeros)))
+            && !(context.TryReadString(args[1], out RedisValue first) && !ReplyEmpty(context, first, resultIfAbsent)))
         {
             return;
         }
 
         if (!TryRange(context, args, out long start, out long end)
-            || !context.TryReadString(args[1], out RedisValue value) || ReplyEmpty(context, value, ofZeros))
+            || !context.TryReadString(args[1], out RedisValue value) || ReplyEmpty(context, value, resultIfAbsent))
         {
             return;
         }

@@ -26,13 +26,13 @@ internal struct ListPack
 
     /// <summary>
     /// Wraps a listpack in a slice of a shared array. It moves to its own array when it outgrows
-    /// <paramref name="room"/>.
+    /// <paramref name="sliceLength"/>.
     /// </summary>
-    public ListPack(byte[] array, int start, int room)
+    public ListPack(byte[] array, int start, int sliceLength)
     {
         _array = array;
         _start = start;
-        _room = room;
+        _room = sliceLength;
     }
 
     /// <summary>Bytes in use, header and terminator included.</summary>
@@ -77,9 +77,9 @@ internal struct ListPack
     }
 
     /// <summary>Creates an empty listpack in a slice of a shared array.</summary>
-    public static ListPack CreateIn(byte[] array, int start, int room)
+    public static ListPack CreateIn(byte[] array, int start, int sliceLength)
     {
-        ListPack pack = new(array, start, room);
+        ListPack pack = new(array, start, sliceLength);
         pack.Clear();
         return pack;
     }

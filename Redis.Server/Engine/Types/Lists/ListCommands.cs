@@ -152,9 +152,9 @@ internal static class ListCommands
 
     private static void LRem(CommandContext context, CommandArgs args)
     {
-        if (!context.TryInteger(args[2], out long most))
+        if (!context.TryInteger(args[2], out long maxCount))
             return;
-        if (most == long.MinValue && context.Version >= GroupVersion.LeastCounts && !context.IsFromSource)
+        if (maxCount == long.MinValue && context.Version >= GroupVersion.LeastCounts && !context.IsFromSource)
         {
             context.Reply.Error(Errors.NotLeast);
             return;
@@ -167,8 +167,8 @@ internal static class ListCommands
             context.Reply.Integer(0);
             return;
         }
-        bool isForward = most >= 0;
-        ulong left = most == 0 ? ulong.MaxValue : isForward ? (ulong)most : 0 - (ulong)most;
+        bool isForward = maxCount >= 0;
+        ulong left = maxCount == 0 ? ulong.MaxValue : isForward ? (ulong)maxCount : 0 - (ulong)maxCount;
         PackedElement element = PackedElement.Of(args[3]);
         QuickListCursor at = list.At(isForward ? ListEnd.Head : ListEnd.Tail);
         long removed = 0;

@@ -30,9 +30,9 @@ internal readonly record struct ListSearch(long Rank, long? Count, long MaxLengt
             }
             else if (args.Is(index, "count"u8))
             {
-                if (!context.TryInteger(argument, 0, long.MaxValue, out long most, "ERR COUNT can't be negative"u8))
+                if (!context.TryInteger(argument, 0, long.MaxValue, out long maxCount, "ERR COUNT can't be negative"u8))
                     return false;
-                count = most;
+                count = maxCount;
             }
             else if (!args.Is(index, "maxlen"u8))
             {

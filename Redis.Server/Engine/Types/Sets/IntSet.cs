@@ -21,13 +21,13 @@ internal struct IntSet
 
     /// <summary>
     /// Wraps an intset in a slice of a shared array. It moves to its own array when it outgrows
-    /// <paramref name="room"/>.
+    /// <paramref name="sliceLength"/>.
     /// </summary>
-    public IntSet(byte[] array, int start, int room)
+    public IntSet(byte[] array, int start, int sliceLength)
     {
         _array = array;
         _start = start;
-        _room = room;
+        _room = sliceLength;
     }
 
     public readonly int Count => BinaryPrimitives.ReadInt32LittleEndian(Room[4..]);

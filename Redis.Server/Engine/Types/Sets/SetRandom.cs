@@ -104,12 +104,12 @@ internal static class SetRandom
     }
 
     /// <summary>Pops most members by rebuilding the set from the rest, which may turn it back into an intset.</summary>
-    private static void PopAllBut(CommandContext context, ReadOnlySpan<byte> key, SetValue set, int staying)
+    private static void PopAllBut(CommandContext context, ReadOnlySpan<byte> key, SetValue set, int remaining)
     {
         bool[] stays = new bool[set.Count];
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         SetValue? rest = null;
-        foreach (int index in Sample.Distinct(context.Random, staying, set.Count))
+        foreach (int index in Sample.Distinct(context.Random, remaining, set.Count))
         {
             stays[index] = true;
             rest ??= SetValue.CreateFor(set[index].AsText(scratch), context.Options);

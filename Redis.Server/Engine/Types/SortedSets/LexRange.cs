@@ -29,10 +29,10 @@ internal readonly ref struct LexBound : IScoreBound
 
     private LexBound(int infinity) => _infinity = infinity;
 
-    public LexBound(ReadOnlySpan<byte> member, bool isBehind)
+    public LexBound(ReadOnlySpan<byte> member, bool isAfter)
     {
         _member = member;
-        _isBehind = isBehind;
+        _isBehind = isAfter;
     }
 
     public static LexBound Lowest => new(-1);

@@ -76,10 +76,10 @@ internal static class RangeArguments
                 bound = LexBound.Highest;
                 return true;
             case (byte)'[':
-                bound = new LexBound(text[1..], isBehind: !isStart);
+                bound = new LexBound(text[1..], isAfter: !isStart);
                 return true;
             case (byte)'(':
-                bound = new LexBound(text[1..], isBehind: isStart);
+                bound = new LexBound(text[1..], isAfter: isStart);
                 return true;
             default:
                 return false;

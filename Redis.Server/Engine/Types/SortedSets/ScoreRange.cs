@@ -18,10 +18,10 @@ internal readonly struct ScoreBound : IScoreBound
     private readonly double _score;
     private readonly bool _isBehind;
 
-    public ScoreBound(double score, bool isBehind)
+    public ScoreBound(double score, bool isAfter)
     {
         _score = score;
-        _isBehind = isBehind;
+        _isBehind = isAfter;
     }
 
     public bool IsAbove(double score, scoped ReadOnlySpan<byte> member) =>

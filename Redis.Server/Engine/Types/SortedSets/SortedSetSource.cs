@@ -13,14 +13,14 @@ internal readonly record struct SortedSetSource(RedisObject? Value, double Weigh
     public bool TryGetScore(ReadOnlySpan<byte> member, out double score)
     {
         score = 1;
-        bool isThere = Value switch
+        bool exists = Value switch
         {
             SortedSetValue sorted => sorted.TryGetScore(member, out score),
             SetValue set => set.Contains(member),
             _ => false,
         };
         score = Counts ? 1 : score;
-        return isThere;
+        return exists;
     }
 
     /// <summary>The score times the weight; 0 for an infinite score times 0.</summary>

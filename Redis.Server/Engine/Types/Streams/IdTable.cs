@@ -329,9 +329,9 @@ internal sealed class IdTable<T>
             Count = index;
         }
 
-        public Page Copy(int edition)
+        public Page Copy(int generation)
         {
-            Page copy = new(_ids.Length) { Edition = edition };
+            Page copy = new(_ids.Length) { Edition = generation };
             copy.Append(this);
             return copy;
         }

@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>Writes elements in sequence into the space that <see cref="ListPack.Extend"/> returned.</summary>
-internal ref struct PackedWriter(Span<byte> room)
+internal ref struct PackedWriter(Span<byte> destination)
 {
-    private Span<byte> _room = room;
+    private Span<byte> _room = destination;
 
     public void Add(long integer)
     {

@@ -29,11 +29,11 @@ internal ref struct ProducerArguments
 
     /// <summary>
     /// Parses the option at <paramref name="index"/> and advances past it. Returns false for any other argument, or
-    /// after replying with an error (<paramref name="isRefused"/>).
+    /// after replying with an error (<paramref name="hasFailed"/>).
     /// </summary>
-    public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool isRefused)
+    public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool hasFailed)
     {
-        isRefused = false;
+        hasFailed = false;
         bool isAutomatic = args.Is(index, "idmpauto"u8);
         int operands = isAutomatic ? 1 : 2;
         if (context.Version < GroupVersion.Redis88 || !(isAutomatic || args.Is(index, "idmp"u8))
@@ -42,7 +42,7 @@ internal ref struct ProducerArguments
             return false;
         }
 
-        isRefused = true;
+        hasFailed = true;
         if (IsGiven)
         {
             context.Reply.Error("ERR syntax error, IDMP/IDMPAUTO specified multiple times"u8);
@@ -61,7 +61,7 @@ internal ref struct ProducerArguments
         }
 
         index += 1 + operands;
-        isRefused = false;
+        hasFailed = false;
         return true;
     }
 

@@ -23,13 +23,13 @@ internal static class StreamAdd
         int at = 2;
         while (at < args.Count && args[at] is not [(byte)'*'])
         {
-            if (options.TryRead(context, args, ref at, out bool isRefused)
-                || (!isRefused && addition.Producer.TryRead(context, args, ref at, out isRefused)))
+            if (options.TryRead(context, args, ref at, out bool hasFailed)
+                || (!hasFailed && addition.Producer.TryRead(context, args, ref at, out hasFailed)))
             {
                 continue;
             }
 
-            if (isRefused)
+            if (hasFailed)
                 return;
             if (!args.Is(at, "nomkstream"u8))
                 break;
@@ -115,17 +115,17 @@ internal static class StreamAdd
     private static bool IsThere(CommandContext context, StreamProducers? producers, ProducerArguments producer)
     {
         StreamId earlier = default;
-        bool isThere = producers is not null
+        bool exists = producers is not null
             && (producers.TryFind(producer.Name, producer.Id, context.Now, out earlier)
                 || (!producer.FormerId.IsEmpty
                     && producers.TryFind(producer.Name, producer.FormerId, context.Now, out earlier)));
-        if (isThere)
+        if (exists)
         {
             producers!.Duplicates++;
             context.Reply.StreamId(earlier);
         }
 
-        return isThere || context.IsFromSource;
+        return exists || context.IsFromSource;
     }
 
     private static bool TryId(CommandContext context, ReadOnlySpan<byte> text, out StreamId id, out Given given)

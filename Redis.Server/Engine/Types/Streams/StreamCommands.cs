@@ -40,7 +40,7 @@ internal static class StreamCommands
             return;
         }
 
-        long most = long.MaxValue;
+        long maxCount = long.MaxValue;
         for (int i = 4; i < args.Count; i += 2)
         {
             if (!args.Is(i, "count"u8) || i + 1 == args.Count)
@@ -49,7 +49,7 @@ internal static class StreamCommands
                 return;
             }
 
-            if (!context.TryInteger(args[i + 1], out most))
+            if (!context.TryInteger(args[i + 1], out maxCount))
                 return;
         }
 
@@ -57,10 +57,10 @@ internal static class StreamCommands
             return;
         if (stream is null)
             context.Reply.EmptyArray();
-        else if (most <= 0)
+        else if (maxCount <= 0)
             context.Reply.NullArray();
         else
-            context.Reply.Entries(start < end ? stream.Range(from, to) : stream.ReverseRange(from, to), most);
+            context.Reply.Entries(start < end ? stream.Range(from, to) : stream.ReverseRange(from, to), maxCount);
     }
 
     private static void XDel(CommandContext context, CommandArgs args)
@@ -87,9 +87,9 @@ internal static class StreamCommands
         StreamTrimArguments options = default;
         for (int i = 2; i < args.Count;)
         {
-            if (options.TryRead(context, args, ref i, out bool isRefused))
+            if (options.TryRead(context, args, ref i, out bool hasFailed))
                 continue;
-            if (!isRefused)
+            if (!hasFailed)
                 context.Reply.Error(Errors.Syntax);
             return;
         }

@@ -52,7 +52,7 @@ internal static class StreamConfigCommands
             return;
         }
 
-        long duration = 0, most = 0;
+        long duration = 0, maxSize = 0;
         for (int i = 2; i < args.Count; i += 2)
         {
             bool isDuration = args.Is(i, "idmp-duration"u8);
@@ -64,7 +64,7 @@ internal static class StreamConfigCommands
 
             if (!(isDuration
                 ? TryRead(context, args[i + 1], "IDMP-DURATION", StreamProducers.LongestDuration, "seconds", ref duration)
-                : TryRead(context, args[i + 1], "IDMP-MAXSIZE", StreamProducers.HighestMost, "entries", ref most)))
+                : TryRead(context, args[i + 1], "IDMP-MAXSIZE", StreamProducers.HighestMost, "entries", ref maxSize)))
             {
                 return;
             }
@@ -77,7 +77,7 @@ internal static class StreamConfigCommands
         }
 
         StreamProducers producers = stream.MakeProducers();
-        producers.Configure(duration > 0 ? duration : producers.Duration, most > 0 ? most : producers.Most);
+        producers.Configure(duration > 0 ? duration : producers.Duration, maxSize > 0 ? maxSize : producers.Most);
         context.Reply.Ok();
     }
 

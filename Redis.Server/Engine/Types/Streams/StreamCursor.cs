@@ -87,10 +87,10 @@ internal ref struct StreamCursor
                 continue;
             }
 
-            bool isThere = ReadEntry(flags);
+            bool exists = ReadEntry(flags);
             if (_isReverse ? Id < _from : Id > _to)
                 return false;
-            if (isThere && Id >= _from && Id <= _to)
+            if (exists && Id >= _from && Id <= _to)
                 return true;
         }
     }

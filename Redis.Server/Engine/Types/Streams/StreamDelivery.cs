@@ -119,13 +119,13 @@ internal static class StreamDelivery
     /// </summary>
     public static void Repeat(
         CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer,
-        StreamId behind, long most)
+        StreamId after, long most)
     {
         RespWriter reply = context.Reply;
         StreamReadCommands.BeginKey(reply, key);
         int place = reply.BeginDeferred();
         int count = 0;
-        if (behind.TryNext(out StreamId first))
+        if (after.TryNext(out StreamId first))
         {
             for (StreamGroup.PendingCursor at = group.PendingOf(consumer, first, StreamId.Max); count < most
                 && at.MoveNext(); count++)

@@ -75,8 +75,8 @@ internal static class StreamInfoCommands
         if (args.Count == 6 && !context.TryInteger(args[5], out count))
             return;
         RespWriter reply = context.Reply;
-        bool tellsMore = context.Speaks88;
-        reply.MapHeader((isFull ? 9 : 10) + (tellsMore ? 6 : 0));
+        bool includesNewFields = context.Speaks88;
+        reply.MapHeader((isFull ? 9 : 10) + (includesNewFields ? 6 : 0));
         reply.Number("length"u8, stream.Count);
         reply.Number("radix-tree-keys"u8, stream.NodeCount);
         reply.Number("radix-tree-nodes"u8, stream.NodeCount + 1);
@@ -84,11 +84,11 @@ internal static class StreamInfoCommands
         reply.Id("max-deleted-entry-id"u8, stream.MaxDeletedId);
         reply.Number("entries-added"u8, stream.EntriesAdded);
         reply.Id("recorded-first-entry-id"u8, stream.FirstId);
-        if (tellsMore)
+        if (includesNewFields)
             Producers(reply, stream.Producers ?? new StreamProducers(new MemoryTally()), context.TimeOfDay);
         if (isFull)
         {
-            Contents(context, stream, count < 0 ? DefaultCount : count == 0 ? long.MaxValue : count, tellsMore);
+            Contents(context, stream, count < 0 ? DefaultCount : count == 0 ? long.MaxValue : count, includesNewFields);
             return;
         }
 
@@ -110,25 +110,25 @@ internal static class StreamInfoCommands
     }
 
     /// <summary>
-    /// Writes the entries, groups and consumers of XINFO STREAM FULL, with at most <paramref name="most"/> items in
+    /// Writes the entries, groups and consumers of XINFO STREAM FULL, with at most <paramref name="maxCount"/> items in
     /// each list of entries.
     /// </summary>
-    private static void Contents(CommandContext context, StreamValue stream, long most, bool tellsMore)
+    private static void Contents(CommandContext context, StreamValue stream, long maxCount, bool includesNewFields)
     {
         RespWriter reply = context.Reply;
         reply.BulkString("entries"u8);
-        reply.Entries(stream.Range(StreamId.Min, StreamId.Max), most);
+        reply.Entries(stream.Range(StreamId.Min, StreamId.Max), maxCount);
         reply.BulkString("groups"u8);
         reply.ArrayHeader(stream.Groups.Count);
         foreach (StreamGroup group in stream.Groups)
         {
-            reply.MapHeader(tellsMore ? 8 : 7);
+            reply.MapHeader(includesNewFields ? 8 : 7);
             reply.Text("name"u8, group.Name);
             Progress(context, stream, group);
             reply.Number("pel-count"u8, group.PendingCount);
-            if (tellsMore)
+            if (includesNewFields)
                 reply.Number("nacked-count"u8, group.GivenBackCount);
-            Pending(reply, group.Pending(StreamId.Min, StreamId.Max), most, showsConsumer: true);
+            Pending(reply, group.Pending(StreamId.Min, StreamId.Max), maxCount, showsConsumer: true);
             reply.BulkString("consumers"u8);
             reply.ArrayHeader(group.Consumers.Count);
             foreach (StreamConsumer consumer in group.Consumers)
@@ -138,7 +138,7 @@ internal static class StreamInfoCommands
                 reply.Number("seen-time"u8, consumer.SeenTime);
                 reply.Number("active-time"u8, consumer.ActiveTime);
                 reply.Number("pel-count"u8, consumer.PendingCount);
-                Pending(reply, group.PendingOf(consumer, StreamId.Min, StreamId.Max), most, showsConsumer: false);
+                Pending(reply, group.PendingOf(consumer, StreamId.Min, StreamId.Max), maxCount, showsConsumer: false);
             }
         }
     }
@@ -152,12 +152,12 @@ internal static class StreamInfoCommands
         reply.Count("lag"u8, stream.LagOf(group, context.Version));
     }
 
-    private static void Pending(RespWriter reply, StreamGroup.PendingCursor at, long most, bool showsConsumer)
+    private static void Pending(RespWriter reply, StreamGroup.PendingCursor at, long maxCount, bool showsConsumer)
     {
         reply.BulkString("pending"u8);
         int place = reply.BeginDeferred();
         int count = 0;
-        for (; count < most && at.MoveNext(); count++)
+        for (; count < maxCount && at.MoveNext(); count++)
         {
             reply.ArrayHeader(showsConsumer ? 4 : 3);
             reply.StreamId(at.Current.Id);

@@ -20,10 +20,10 @@ internal struct StreamNode
     private ListPack _pack;
     private int _edition;
 
-    public StreamNode(ListPack pack, int edition)
+    public StreamNode(ListPack pack, int generation)
     {
         _pack = pack;
-        _edition = edition;
+        _edition = generation;
     }
 
     /// <summary>The listpack, for reading.</summary>
@@ -36,7 +36,7 @@ internal struct StreamNode
     private readonly int DeletedEntries => (int)_pack.IntegerAt(_pack.Next(_pack.First));
 
     /// <summary>Creates a node with its first entry in an empty listpack.</summary>
-    public static StreamNode Begin(CommandArgs pairs, int edition, ListPack pack)
+    public static StreamNode Begin(CommandArgs pairs, int generation, ListPack pack)
     {
         int fields = pairs.Count / 2;
         int size = ListPack.SizeOf(fields) + 3 * ListPack.SizeOf(0);
@@ -49,7 +49,7 @@ internal struct StreamNode
         for (int i = 0; i < pairs.Count; i += 2)
             master.Add(pairs[i]);
         master.Add(0);
-        return new StreamNode(pack, edition);
+        return new StreamNode(pack, generation);
     }
 
     /// <summary>Whether an entry of this size must start a new node.</summary>
@@ -62,20 +62,20 @@ internal struct StreamNode
     }
 
     /// <summary>Copies the listpack before a change if it may be shared with a copy of the table.</summary>
-    public void Own(int edition)
+    public void Own(int generation)
     {
-        if (!IsOwn(edition))
-            LeaveBlock(edition);
+        if (!IsOwn(generation))
+            LeaveBlock(generation);
     }
 
     /// <summary>Whether the listpack belongs to this copy-on-write generation and so is not shared.</summary>
-    public readonly bool IsOwn(int edition) => _edition == edition;
+    public readonly bool IsOwn(int generation) => _edition == generation;
 
     /// <summary>Moves the listpack to an array of its own.</summary>
-    public void LeaveBlock(int edition)
+    public void LeaveBlock(int generation)
     {
         _pack = _pack.Clone();
-        _edition = edition;
+        _edition = generation;
     }
 
     /// <summary>Appends an entry whose id is given as deltas from the node's id.</summary>

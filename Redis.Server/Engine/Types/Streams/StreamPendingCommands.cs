@@ -85,11 +85,11 @@ internal static class StreamPendingCommands
         }
     }
 
-    private static void List(CommandContext context, StreamGroup.PendingCursor at, long idle, long most)
+    private static void List(CommandContext context, StreamGroup.PendingCursor at, long idle, long maxCount)
     {
         int place = context.Reply.BeginDeferred();
         int count = 0;
-        while (count < most && at.MoveNext())
+        while (count < maxCount && at.MoveNext())
         {
             PendingEntry entry = at.Current;
             if (!entry.IsIdle(context.TimeOfDay, idle))
@@ -153,7 +153,7 @@ internal static class StreamPendingCommands
     private static void XAutoClaim(CommandContext context, CommandArgs args)
     {
         context.Keyspace.Find(args[1]); // like Redis, look up the key first, which may publish keymiss
-        if (!StreamClaim.TryParseScan(context, args, out StreamClaim claim, out StreamId start, out long most)
+        if (!StreamClaim.TryParseScan(context, args, out StreamClaim claim, out StreamId start, out long maxCount)
             || !context.TryWrite(args[1], out StreamValue? stream))
         {
             return;
@@ -169,8 +169,8 @@ internal static class StreamPendingCommands
         List<StreamId> claimed = [];
         List<StreamId> deleted = [];
         StreamGroup.PendingCursor at = group.Pending(start, StreamId.Max);
-        for (long looks = most * LooksAClaim; looks > 0 && claimed.Count + deleted.Count < most
-            && at.MoveNext(); looks--)
+        for (long attempts = maxCount * LooksAClaim; attempts > 0 && claimed.Count + deleted.Count < maxCount
+            && at.MoveNext(); attempts--)
         {
             StreamId id = at.Current.Id;
             if (stream!.Contains(id))

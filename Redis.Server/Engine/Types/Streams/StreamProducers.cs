@@ -59,11 +59,11 @@ internal sealed class StreamProducers
     public StreamProducers Share(MemoryTally tally) => new(this, tally);
 
     /// <summary>Sets the limits. As in Redis, changing them discards all ids.</summary>
-    public void Configure(long duration, long most)
+    public void Configure(long duration, long maxSize)
     {
-        if (duration == Duration && most == Most)
+        if (duration == Duration && maxSize == Most)
             return;
-        (Duration, Most) = (duration, most);
+        (Duration, Most) = (duration, maxSize);
         while (_sent.Count > 0)
             Forget(_sent.First);
     }
@@ -117,8 +117,8 @@ internal sealed class StreamProducers
     }
 
     /// <summary>Loads the settings and counters from a file.</summary>
-    public void Load(long duration, long most, long added, long duplicates) =>
-        (Duration, Most, Added, Duplicates) = (duration, most, added, duplicates);
+    public void Load(long duration, long maxSize, long added, long duplicates) =>
+        (Duration, Most, Added, Duplicates) = (duration, maxSize, added, duplicates);
 
     /// <summary>Stores an id without counting it. Returns false if the entry already has one.</summary>
     public bool TryLoad(StreamId entry, in Sent sent)

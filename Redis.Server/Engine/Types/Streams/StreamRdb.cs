@@ -42,12 +42,12 @@ internal static class StreamRdb
                 yield return true;
             }
 
-            List<StreamId> givenBack = group.GivenBack();
+            List<StreamId> released = group.GivenBack();
             bool hasPlace = type >= RdbType.StreamListPacks5;
             bool isAdded = !hasPlace && StreamSupplement.NeedsOwner(group);
             output.Length((ulong)(group.Consumers.Count + (isAdded ? 1 : 0)));
             if (isAdded)
-                WriteOwner(givenBack, output);
+                WriteOwner(released, output);
             foreach (StreamConsumer consumer in group.Consumers)
             {
                 output.String(consumer.Name);
@@ -55,7 +55,7 @@ internal static class StreamRdb
                 if (type >= RdbType.StreamListPacks3)
                     output.Int64LittleEndian(consumer.ActiveTime);
                 bool isOwner = !hasPlace && consumer.Name.IsEmpty;
-                output.Length((ulong)(consumer.PendingCount + (isOwner ? givenBack.Count : 0)));
+                output.Length((ulong)(consumer.PendingCount + (isOwner ? released.Count : 0)));
                 for (StreamGroup.PendingCursor at = group.PendingOf(consumer, StreamId.Min,
                     StreamId.Max); at.MoveNext();)
                 {
@@ -64,13 +64,13 @@ internal static class StreamRdb
                 }
 
                 if (isOwner)
-                    WriteRaw(output, givenBack);
+                    WriteRaw(output, released);
             }
 
             if (hasPlace)
             {
-                output.Length((ulong)givenBack.Count);
-                WriteRaw(output, givenBack);
+                output.Length((ulong)released.Count);
+                WriteRaw(output, released);
             }
         }
 
@@ -107,7 +107,7 @@ internal static class StreamRdb
     public static void ReadProducers(RdbInput input, StreamProducers producers)
     {
         long duration = (long)Math.Clamp(input.ReadLength(), 1, StreamProducers.LongestDuration);
-        long most = (long)Math.Clamp(input.ReadLength(), 1, StreamProducers.HighestMost);
+        long maxSize = (long)Math.Clamp(input.ReadLength(), 1, StreamProducers.HighestMost);
         for (ulong left = input.ReadLength(); left > 0; left--)
         {
             byte[] name = input.ReadString();
@@ -118,7 +118,7 @@ internal static class StreamRdb
             }
         }
 
-        producers.Load(duration, most, (long)input.ReadLength(), (long)input.ReadLength());
+        producers.Load(duration, maxSize, (long)input.ReadLength(), (long)input.ReadLength());
     }
 
     /// <summary>
@@ -157,12 +157,12 @@ internal static class StreamRdb
     /// Writes a nameless placeholder consumer for released entries, since Redis 7.0 requires every pending entry to
     /// have an owner.
     /// </summary>
-    private static void WriteOwner(List<StreamId> givenBack, RdbOutput output)
+    private static void WriteOwner(List<StreamId> released, RdbOutput output)
     {
         output.String(default);
         output.Int64LittleEndian(0);
-        output.Length((ulong)givenBack.Count);
-        WriteRaw(output, givenBack);
+        output.Length((ulong)released.Count);
+        WriteRaw(output, released);
     }
 
     private static void WriteRaw(RdbOutput output, List<StreamId> ids)

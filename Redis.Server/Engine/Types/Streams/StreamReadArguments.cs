@@ -145,13 +145,13 @@ internal readonly struct StreamReadArguments
     /// <summary>
     /// Rewrites the command with each $ resolved to an id, so that a rerun returns the entries added since it blocked.
     /// </summary>
-    public byte[] FrameToWait(CommandArgs args, ReadOnlySpan<StreamId> behind)
+    public byte[] FrameToWait(CommandArgs args, ReadOnlySpan<StreamId> after)
     {
         List<byte[]> words = [];
         for (int i = 0; i < args.Count; i++)
         {
             words.Add(Group == 0 && i >= FirstId && args[i] is [(byte)'$']
-                ? System.Text.Encoding.ASCII.GetBytes(behind[i - FirstId].ToString())
+                ? System.Text.Encoding.ASCII.GetBytes(after[i - FirstId].ToString())
                 : args[i].ToArray());
         }
 

@@ -25,11 +25,11 @@ internal static class StreamReadCommands
     {
         if (!StreamReadArguments.TryParse(context, args, isGroup: false, out StreamReadArguments read))
             return;
-        Span<StreamId> behind = read.KeyCount <= 16 ? stackalloc StreamId[16] : new StreamId[read.KeyCount];
+        Span<StreamId> after = read.KeyCount <= 16 ? stackalloc StreamId[16] : new StreamId[read.KeyCount];
         for (int i = 0; i < read.KeyCount; i++)
         {
             if (!context.TryRead(args[read.FirstKey + i], out StreamValue? stream)
-                || !TryBehind(context, args[read.FirstId + i], stream, out behind[i]))
+                || !TryBehind(context, args[read.FirstId + i], stream, out after[i]))
             {
                 return;
             }
@@ -41,9 +41,9 @@ internal static class StreamReadCommands
         for (int i = 0; i < read.KeyCount; i++)
         {
             context.TryRead(args[read.FirstKey + i], out StreamValue? stream);
-            if (stream is null || behind[i] >= stream.LastId)
+            if (stream is null || after[i] >= stream.LastId)
                 continue;
-            behind[i].TryNext(out StreamId first);
+            after[i].TryNext(out StreamId first);
             StreamCursor at = stream.Range(first, StreamId.Max);
             if (!at.MoveNext())
                 continue;
@@ -55,14 +55,14 @@ internal static class StreamReadCommands
         if (count > 0)
             EndKeys(reply, place, count);
         else
-            Wait(context, args, read, behind);
+            Wait(context, args, read, after);
     }
 
     /// <summary>Resolves the id after which XREAD starts. Returns false after replying with an error.</summary>
     private static bool TryBehind(CommandContext context, ReadOnlySpan<byte> text, StreamValue? stream,
-        out StreamId behind)
+        out StreamId after)
     {
-        behind = stream?.LastId ?? StreamId.Min;
+        after = stream?.LastId ?? StreamId.Min;
         switch (text)
         {
             case [(byte)'$']:
@@ -71,18 +71,18 @@ internal static class StreamReadCommands
                 if (stream is not null)
                 {
                     StreamCursor last = stream.ReverseRange(StreamId.Min, StreamId.Max);
-                    behind = last.MoveNext() ? last.Id : behind; // the last live entry
+                    after = last.MoveNext() ? last.Id : after; // the last live entry
                 }
 
-                _ = behind.TryPrevious(out StreamId previous);
-                behind = behind == StreamId.Min ? behind : previous;
+                _ = after.TryPrevious(out StreamId previous);
+                after = after == StreamId.Min ? after : previous;
                 return true;
             case [(byte)'>']:
                 context.Reply.Error(
                     "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option."u8);
                 return false;
             default:
-                return StreamArguments.TryId(context, text, out behind);
+                return StreamArguments.TryId(context, text, out after);
         }
     }
 
@@ -120,10 +120,10 @@ internal static class StreamReadCommands
                 group = stream!.FindGroup(args[read.Group]);
             }
 
-            TryHistory(context, args[read.FirstId + i], out StreamId behind, out bool isHistory);
+            TryHistory(context, args[read.FirstId + i], out StreamId after, out bool isHistory);
             StreamConsumer consumer = StreamDelivery.Consumer(context, key, group!, args[read.Group + 1]);
             if (isHistory)
-                StreamDelivery.Repeat(context, key, stream!, group!, consumer, behind, read.Most);
+                StreamDelivery.Repeat(context, key, stream!, group!, consumer, after, read.Most);
             else if (!StreamDelivery.TryDeliver(context, key, stream!, group!, consumer, read))
                 continue;
             count++;
@@ -139,15 +139,15 @@ internal static class StreamReadCommands
     /// Parses XREADGROUP's id: ">" for new entries, or an id to read the consumer's history after. Returns false after
     /// replying with an error.
     /// </summary>
-    private static bool TryHistory(CommandContext context, ReadOnlySpan<byte> text, out StreamId behind,
+    private static bool TryHistory(CommandContext context, ReadOnlySpan<byte> text, out StreamId after,
         out bool isHistory)
     {
-        behind = default;
+        after = default;
         isHistory = text is not [(byte)'>'];
         if (!isHistory)
             return true;
         if (text is not ([(byte)'$'] or [(byte)'+']))
-            return StreamArguments.TryId(context, text, out behind);
+            return StreamArguments.TryId(context, text, out after);
         context.Reply.Error([
             .. "ERR The "u8, .. text,
             .. " ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by "u8,
@@ -169,11 +169,11 @@ internal static class StreamReadCommands
 
     /// <summary>Blocks the command with its ids resolved, or replies with null if it must not block.</summary>
     private static void Wait(CommandContext context, CommandArgs args, in StreamReadArguments read,
-        ReadOnlySpan<StreamId> behind)
+        ReadOnlySpan<StreamId> after)
     {
         if (!read.Waits
             || !context.Waiting.TryWait(args, read.FirstKey, read.KeyCount, RedisType.Stream, read.Deadline,
-                frame: read.FrameToWait(args, behind)))
+                frame: read.FrameToWait(args, after)))
         {
             context.Reply.NullArray();
         }

@@ -30,17 +30,17 @@ internal static class StreamReplies
         }
     }
 
-    /// <summary>Writes an array of the cursor's next entries, at most <paramref name="most"/>.</summary>
-    public static void Entries(this RespWriter reply, StreamCursor at, long most)
+    /// <summary>Writes an array of the cursor's next entries, at most <paramref name="maxCount"/>.</summary>
+    public static void Entries(this RespWriter reply, StreamCursor at, long maxCount)
     {
         if (at.MoveNext())
-            reply.EntriesFrom(ref at, most);
+            reply.EntriesFrom(ref at, maxCount);
         else
             reply.EmptyArray();
     }
 
     /// <summary>As <see cref="Entries"/>, beginning with the entry that the cursor is at.</summary>
-    public static void EntriesFrom(this RespWriter reply, ref StreamCursor at, long most)
+    public static void EntriesFrom(this RespWriter reply, ref StreamCursor at, long maxCount)
     {
         int place = reply.BeginDeferred();
         int count = 0;
@@ -49,7 +49,7 @@ internal static class StreamReplies
             reply.Entry(ref at);
             count++;
         }
-        while (count < most && at.MoveNext());
+        while (count < maxCount && at.MoveNext());
         reply.EndDeferred(place, '*', count);
     }
 

@@ -19,11 +19,11 @@ internal struct StreamTrimArguments
 
     /// <summary>
     /// Parses the option at <paramref name="index"/> and advances past it. Returns false for any other argument, or
-    /// after replying with an error (<paramref name="isRefused"/>).
+    /// after replying with an error (<paramref name="hasFailed"/>).
     /// </summary>
-    public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool isRefused)
+    public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool hasFailed)
     {
-        isRefused = false;
+        hasFailed = false;
         if (!_hasReferences && context.Version >= GroupVersion.Redis88
             && StreamDeletion.TryParse(args, index, out _references))
         {
@@ -35,12 +35,12 @@ internal struct StreamTrimArguments
             return false;
         bool isLength = args.Is(index, "maxlen"u8);
         if (isLength || args.Is(index, "minid"u8))
-            isRefused = !TryReadRule(context, args, ref index, isLength);
+            hasFailed = !TryReadRule(context, args, ref index, isLength);
         else if (args.Is(index, "limit"u8))
-            isRefused = !TryReadLimit(context, args, ref index);
+            hasFailed = !TryReadLimit(context, args, ref index);
         else
             return false;
-        return !isRefused;
+        return !hasFailed;
     }
 
     /// <summary>

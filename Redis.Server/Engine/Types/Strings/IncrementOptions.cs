@@ -39,14 +39,14 @@ internal ref struct IncrementOptions
         {
             if (options.TryFlag(args, i))
                 continue;
-            bool isRefused = false;
-            if (i + 1 < args.Count && options.TryOperand(context, args, i, out isRefused))
+            bool hasFailed = false;
+            if (i + 1 < args.Count && options.TryOperand(context, args, i, out hasFailed))
             {
                 i++;
                 continue;
             }
 
-            if (!isRefused)
+            if (!hasFailed)
                 context.Reply.Error(Errors.Syntax);
             return false;
         }
@@ -85,11 +85,11 @@ internal ref struct IncrementOptions
         return !OnlyWithoutExpiry;
     }
 
-    private static bool AreInOrder(CommandContext context, bool areThey)
+    private static bool AreInOrder(CommandContext context, bool isOrdered)
     {
-        if (!areThey)
+        if (!isOrdered)
             context.Reply.Error("ERR LBOUND can't be greater than UBOUND"u8);
-        return areThey;
+        return isOrdered;
     }
 
     private static bool TryFloat(CommandContext context, ReadOnlySpan<byte> text, out LongDouble value,
@@ -112,16 +112,16 @@ internal ref struct IncrementOptions
         return false;
     }
 
-    private bool TryOperand(CommandContext context, CommandArgs args, int i, out bool isRefused)
+    private bool TryOperand(CommandContext context, CommandArgs args, int i, out bool hasFailed)
     {
-        isRefused = false;
+        hasFailed = false;
         ReadOnlySpan<byte> operand = args[i + 1];
         if (!_hasIncrement && (args.Is(i, "byint"u8) || args.Is(i, "byfloat"u8)))
         {
             _hasIncrement = true;
             IsFloat = args.Is(i, "byfloat"u8);
-            isRefused = !TryIncrement(context, operand);
-            return !isRefused;
+            hasFailed = !TryIncrement(context, operand);
+            return !hasFailed;
         }
 
         if (!_hasLowest && args.Is(i, "lbound"u8))

@@ -56,7 +56,7 @@ internal ref struct SetOptions
     }
 
     /// <summary>Whether NX or XX allows the write, given whether the key exists.</summary>
-    public readonly bool Allows(bool isThere) => IfAbsent ? !isThere : !IfPresent || isThere;
+    public readonly bool Allows(bool exists) => IfAbsent ? !exists : !IfPresent || exists;
 
     private bool TryParse(CommandArgs args, int first)
     {
