@@ -7,7 +7,6 @@ using Redis.Server.Modules.Backups;
 using Redis.Server.Modules.Monitoring;
 using Redis.Server.Modules.RedisReplication;
 using Redis.Server.Modules.Sentinel;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server;
 
@@ -89,7 +88,6 @@ internal sealed class Node : INode
             UserEntries = state.UserEntries,
             Host = _host,
             Databases = context.Databases,
-            Shards = context.Shards,
             Channels = context.Channels,
             SentinelTable = SentinelCommands.TableOf(commands),
             Scripts = context.Scripts,
@@ -113,6 +111,7 @@ internal sealed class Node : INode
         users.Deleted += user => _host.Application.Post(() => EndClientsOf(user, services));
         users.Changed += (user, _) => _host.Application.Post(() => EndSubscribersOf(user, services));
         _listener = new Listener(services);
+        _host.Ticked += services.SlotIndexer.Tick;
         _upkeep = new ClientUpkeep(
             services.Clients, services.SubscriptionStarts, services.Role, services.Sampler.Sample, options,
             services.Logger);
@@ -129,8 +128,8 @@ internal sealed class Node : INode
         };
         _metrics = new NodeMetrics(services);
         _figures = new PrometheusText();
-        Heard heard = new(_host.Consensus, _host.Application, _host.Self, _host.Mesh, _host.NodeClient, context.Shards,
-            _host.Meter.SlowLog, slow => NodeReport.Of(services, slow), options);
+        Heard heard = new(_host.Consensus, _host.Application, _host.Self, _host.Mesh, _host.NodeClient,
+            () => services.Topology, _host.Meter.SlowLog, slow => NodeReport.Of(services, slow), options);
         _endpoint = new MetricsEndpoint(
             _figures, new ClusterPage(heard), services.ProtectedMode, loggers.CreateLogger<MetricsEndpoint>());
         _modules = [.. options.Modules.Select(module => module.Attach(services)).OfType<IModuleService>()];
@@ -228,7 +227,6 @@ internal sealed class Node : INode
         _certificates.Start();
         _upkeep.Start();
         _backups.Start();
-        _host.Messengers.Start();
         if (_options.Diagnostics.MetricsPort > 0)
         {
             IReadOnlyList<string> own = _options.Diagnostics.MetricsBind;

@@ -84,7 +84,9 @@ internal static class Program
         WrittenTextReader input = StandardInput;
         ServerOptions options = CommandLine.Parse(ModuleList.All, args, input);
         HeapShare.Apply(options, HeapShare.Limit);
-        options.Raft.SuggestFollowerProxy(!options.Raft.Sharding);
+        foreach (ServerModule module in options.Modules)
+            module.OnOptionsLoaded(options);
+
         ChosenHost.Apply(options, Environment.GetEnvironmentVariable(ChosenHost.Variable));
         if (!Daemon.IsWanted(options))
             return new NodeProcess(options, CreateNode, stop).RunAsync();

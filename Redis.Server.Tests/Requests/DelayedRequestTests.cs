@@ -2,6 +2,7 @@ using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine;
 using Redis.Server.Frontend;
+using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Requests;

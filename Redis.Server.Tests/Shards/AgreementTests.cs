@@ -2,6 +2,7 @@ using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine;
 using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend;
 using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Shards;

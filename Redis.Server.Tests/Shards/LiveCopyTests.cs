@@ -1,6 +1,7 @@
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine;
+using Redis.Server.Frontend;
 using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Shards;

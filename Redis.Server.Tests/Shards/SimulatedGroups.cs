@@ -1,5 +1,6 @@
 using Raft.Core;
 using Redis.Server.Engine;
+using Redis.Server.Frontend;
 using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Shards;

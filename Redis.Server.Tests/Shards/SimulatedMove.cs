@@ -1,4 +1,5 @@
 using Raft.Core;
+using Redis.Server.Frontend;
 using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Shards;

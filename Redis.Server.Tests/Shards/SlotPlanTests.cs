@@ -1,6 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Engine;
-using Redis.Server.Modules.Sharding;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Shards;
 

@@ -1,6 +1,5 @@
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server;
 
@@ -9,8 +8,8 @@ namespace Redis.Server;
 /// it. Data that moved in is in no log: it is safe, and others may join, once it is in a snapshot.
 /// </summary>
 internal sealed class ClusterFounding(
-    Consensus consensus, Application application, NodeIdentity self, GroupUpgrade upgrade, SharedOptions sharedOptions,
-    ShardProposals proposals, ShardState shards, SnapshotTaking snapshots, ServerOptions options)
+    Consensus consensus, Application application, GroupUpgrade upgrade, SharedOptions sharedOptions,
+    Func<Task> assignSlots, SnapshotTaking snapshots, ServerOptions options)
 {
     /// <summary>
     /// Whether the log belongs to an INIT that may have been interrupted: it has no data, and no other member.
@@ -45,7 +44,7 @@ internal sealed class ClusterFounding(
 
         upgrade.Offer();
         sharedOptions.Offer(); // so that they are in effect for the first command of a client
-        await ShardFounding.RunAsync(self, proposals, shards, options.Raft).ConfigureAwait(false);
+        await assignSlots().ConfigureAwait(false);
         if (movesIn && await snapshots.RunAsync(files.Snapshots, keepsTail: false).ConfigureAwait(false) is { } failure)
             throw new StorageException($"The data that moved in could not be made the cluster's first snapshot: {failure}");
 

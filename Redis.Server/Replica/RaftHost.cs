@@ -3,7 +3,6 @@ using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Modules.RedisReplication;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server;
 
@@ -32,7 +31,6 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     private readonly DiskRoom _room;
     private readonly GroupUpgrade _upgrade;
     private readonly Following _following;
-    private readonly Redirections _redirections;
     private readonly SnapshotInstalling _installing;
     private int _retired;
 
@@ -57,12 +55,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         Application = new Application(engine, Meter, users, ReadTime, this);
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
-        ILogger proxyLogger = loggers.CreateRaftLogger<GroupProxy>();
-        Proxy = new GroupProxy(new ProxyDialer(dial, proxyLogger), Self.ForPeers, options, context.Shards,
-            Application, ProxyCounters, proxyLogger);
         Pause = new ElectionPause(options.Raft);
-        _redirections = new Redirections(Proxy, context.Shards, context.Table, options.Raft, Application,
-            () => Consensus!.LeaderAddress);
         _room = new DiskRoom(() => Snapshots!.MostLog, () => context.Databases.UsedMemory / 4 * 5, time, _logger);
         Consensus = new Consensus(
             Application,
@@ -71,7 +64,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             ProxyCounters,
             this,
             Admission,
-            new SlotRedirection(context.Shards, context.Table),
+            new SlotRedirection(() => Router?.Topology, context.Table),
             new WatchCheck(Application, context.Table),
             _room,
             new WriteAdmission(_room, context.Table, this),
@@ -84,11 +77,6 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         _upgrade = new GroupUpgrade(context, Consensus, Mesh);
         NodeClient = new NodeClient(options, dial);
         Transfer = new LeadershipTransfer(Consensus, Mesh, Self, options.Raft);
-        ShardProposals = new ShardProposals(Consensus, Self, context.Shards);
-        ILogger groupLogger = loggers.CreateRaftLogger<GroupMessengers>();
-        Messengers = new GroupMessengers(Application, Consensus, Self, ShardProposals, context.Shards, options.Raft,
-            group => new GroupMessenger(
-                group, Application, Self, NodeClient, ShardProposals, context.Shards, options.Raft, groupLogger));
         MemberAddresses = new MemberAddresses(Consensus, Mesh, Self, NodeClient, options, _logger);
         _bootstrapAddresses = new BootstrapAddresses(options.Raft);
         _dead = new DeadMembers(Consensus, Mesh, Self, options, _logger);
@@ -101,7 +89,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             Consensus, Application, Admission, Self, Pause, loading, context.Proposals, Fail, options);
         LogEvents = new LogEvents(Consensus, Application, Meter, Fail, options, _logger);
         ClusterFounding founding = new(
-            Consensus, Application, Self, _upgrade, SharedOptions, ShardProposals, context.Shards, Snapshots, options);
+            Consensus, Application, _upgrade, SharedOptions, () => Router?.OnFoundedAsync() ?? Task.CompletedTask,
+            Snapshots, options);
         States = new NodeStates(Consensus, Application, Admission, Self, loading, founding,
             new TwinCheck(Consensus, Mesh, Self, NodeClient, options), MemberAddresses, LogEvents, _room, _coreOptions,
             Fail, options, _logger);
@@ -152,17 +141,15 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     public LeadershipTransfer Transfer { get; }
 
-    public ShardProposals ShardProposals { get; }
+    /// <summary>Set by the module that connects this group to others, before the node starts.</summary>
+    public IShardRouter? Router { get; set; }
 
-    /// <summary>Relays requests to the other shard groups.</summary>
-    public GroupProxy Proxy { get; }
+    /// <summary>Opens a connection to another node.</summary>
+    public TransportDialer Dial => _dial;
 
     public ProxyCounters ProxyCounters { get; } = new();
 
     public ElectionPause Pause { get; }
-
-    /// <summary>Tells other groups what concerns them.</summary>
-    public GroupMessengers Messengers { get; }
 
     public Admission Admission { get; } = new();
 
@@ -220,7 +207,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     public Task RoomAsync()
     {
         Task room = Consensus.Intake.RoomAsync();
-        return room.IsCompleted ? Proxy.RoomAsync() : room;
+        return room.IsCompleted && Router is { } router ? router.WaitForCapacityAsync() : room;
     }
 
     /// <summary>
@@ -262,10 +249,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         States.Dispose();
         _installing.End();
         _clock?.Dispose();
-        Messengers.Dispose();
         Consensus.Dispose();
         Mesh.Dispose();
-        Proxy.Dispose();
         Application.Dispose();
         States.Files?.Close();
         if (_retired != 0)
@@ -344,9 +329,10 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     void IApplicationHost.Progressed() => Consensus.Progressed();
 
     bool IApplicationHost.TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> asked) =>
-        _redirections.TryFollow(stream, refusal, asked);
+        Router?.TryRedirect(stream, refusal, asked) == true;
 
-    bool IApplicationHost.TryHoldReply(RequestStream stream, RespWriter reply) => Messengers.TryHold(stream, reply);
+    bool IApplicationHost.TryHoldReply(RequestStream stream, RespWriter reply) =>
+        Router?.TryHoldReply(stream, reply) == true;
 
     void IApplicationHost.LiftBound(bool isLifted) => Consensus.Step(server =>
         server.Options = isLifted ? server.Options with { MaxUnappliedBytes = long.MaxValue } : _coreOptions.Current);
@@ -395,7 +381,6 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
         Consensus.Periodic();
         Consensus.TickIfDue();
-        Proxy.Tick();
         Application.GiveBackMemory();
         MemberAddresses.Look();
         _dead.Look();

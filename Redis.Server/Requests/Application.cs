@@ -1,7 +1,6 @@
 using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server;
 

@@ -1,6 +1,5 @@
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server;
 

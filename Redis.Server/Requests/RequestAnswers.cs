@@ -1,7 +1,6 @@
 using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server;
 
@@ -100,7 +99,7 @@ internal sealed class RequestAnswers
     /// may be answered here behind it.
     /// </summary>
     public bool IsAskedElsewhere(RequestStream stream, ReadOnlyMemory<byte> asked) =>
-        _runner.Context.Guard is { LastRefusal: { Length: > 0 } refusal } && stream.InFlight == 1
+        _runner.Context.Slots is { LastRefusal: { Length: > 0 } refusal } && stream.InFlight == 1
             && _host.TryRedirect(stream, refusal, asked);
 
     /// <summary>Answers the request whose turn it is; false when it does not have what it needs.</summary>

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tools;
 

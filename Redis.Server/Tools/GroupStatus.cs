@@ -1,6 +1,5 @@
 using System.Globalization;
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tools;
 

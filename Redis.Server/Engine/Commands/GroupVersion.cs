@@ -96,7 +96,7 @@ internal static class GroupVersion
     /// <summary>Learners. An older leader would promote them to voters.</summary>
     public const int Learners = 3;
 
-    /// <summary>Shard groups compare their views of the topology (<see cref="Shards.ShardAgreement"/>).</summary>
+    /// <summary>Shard groups compare their views of the topology.</summary>
     public const int ShardAgreement = 3;
 
     /// <summary>Every SCRIPT LOAD goes to the other groups, and SCRIPT FLUSH drops the scripts' versions.</summary>

@@ -5,6 +5,9 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal interface ISlotRules
 {
+    /// <summary>The error reply with which the last request was refused; empty if it was admitted.</summary>
+    byte[] LastRefusal { get; }
+
     /// <summary>Called before each entry or read.</summary>
     void Forget();
 
@@ -16,6 +19,9 @@ internal interface ISlotRules
 
     /// <summary>The error for a blocked command whose keys this group no longer serves, or null.</summary>
     string? RefusalOf(BlockedClient client);
+
+    /// <summary>The error for a subscription to shard channels that this group does not serve, or null.</summary>
+    string? RefusalOfChannels(IReadOnlyList<byte[]> channels);
 
     /// <summary>The error for a script's call on keys that this group does not serve, or null.</summary>
     string? RefusalInScript(Command command, CommandArgs args);

@@ -3,7 +3,6 @@ using Raft.Storage;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Modules.RedisReplication;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Frontend;
 
@@ -22,17 +21,21 @@ internal sealed class ClientServices
 
     public required Databases Databases { get; init; }
 
-    /// <summary>The groups that share the slots.</summary>
-    public required ShardState Shards { get; init; }
+    /// <summary>The groups that share the slots; null while this group is alone and has all slots. Any thread.</summary>
+    public ITopology? Topology => Host.Router?.Topology;
 
-    public SlotQuestions SlotQuestions => field ??= new SlotQuestions(Host.Application, Host.Consensus, Options.Raft);
+    /// <summary>
+    /// The mode that HELLO and INFO report. A single group is standalone, because it accepts requests with keys of
+    /// several slots. StackExchange.Redis avoids nodes whose mode differs from that of the others.
+    /// </summary>
+    public string Mode => Topology is null ? "standalone" : "cluster";
+
+    public SlotQuestions SlotQuestions =>
+        field ??= new SlotQuestions(Host.Application, Host.Consensus, () => Host.Router is { IsEnabled: true });
+
+    public SlotIndexer SlotIndexer => field ??= new SlotIndexer(this);
 
     public ReportedRole Role => field ??= new ReportedRole(this);
-
-    public KeyMigration Migration => field ??= new KeyMigration(
-        Host.Application, Host.NodeClient, Host.ShardProposals, Shards, Databases[0], GroupClocks, Options, Logger);
-
-    public GroupClocks GroupClocks => field ??= new GroupClocks(() => Host.NextEntryTime, Options.Raft, Logger);
 
     /// <summary>The keys that clients cache (CLIENT TRACKING).</summary>
     public required Invalidations Invalidations { get; init; }

@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Frontend;
 
@@ -206,7 +205,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     /// after a disconnection. Between several groups there are clients of the other kind alone.
     /// </summary>
     private bool IsMisled(ReadOnlySpan<byte> reply) => services.Options.SentinelPort > 0
-        && !services.Options.Raft.FollowerProxy && services.Shards.Table is null && reply.StartsWith("-MOVED "u8);
+        && !services.Options.Raft.FollowerProxy && services.Topology is null && reply.StartsWith("-MOVED "u8);
 
     private void LeaveIfIdle()
     {

@@ -1,5 +1,4 @@
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Frontend;
 
@@ -63,7 +62,7 @@ internal sealed class ReportedRole(ClientServices services)
     /// </summary>
     public bool HidesTopology(ClientSession session) => session.IsStackExchange
         && services.Options.Raft is { FollowerProxy: true, FollowerRole: not FollowerRole.Replica }
-        && !services.Options.Raft.Sharding && services.Shards.Table is null;
+        && services.Host.Router is not { IsEnabled: true } && services.Topology is null;
 
     /// <summary>Detects that this node has begun or ceased to serve writes. Called by one timer.</summary>
     public void OnTick()

@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Text;
 using Raft.Storage;
 using Redis.Server.Modules.RedisReplication;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Frontend;
 
@@ -140,8 +139,8 @@ internal static class ClusterCommands
             IApplyLoop application = client.Services.Host.Application;
             application.Post(() =>
             {
-                client.Services.Shards.ExtendIndex();
-                if (client.Services.Shards.IsIndexing)
+                client.Services.SlotIndexer.Step();
+                if (client.Services.SlotIndexer.IsIndexing)
                     Extend(client, answer);
                 else
                     application.Complete(client.Requests, answer);
@@ -149,8 +148,7 @@ internal static class ClusterCommands
         }, null);
     }
 
-    private static SlotIndex IndexOf(ClientConnection client) =>
-        client.Services.Shards.AskIndex(Platform.TickCount);
+    private static SlotIndex IndexOf(ClientConnection client) => client.Services.SlotIndexer.Use();
 
     private static bool IsRefused(ClientServices services, RespWriter reply)
     {
@@ -193,7 +191,7 @@ internal static class ClusterCommands
     }
 
     private static IReadOnlyList<ShardView> ShardsOf(ClientConnection client, GroupView group) =>
-        ShardView.Of(group, client.Services.Shards.Table, client.Services.Host.Mesh);
+        ShardView.Of(group, client.Services.Topology, client.Services.Host.Mesh);
 
     private static void Shards(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
@@ -254,7 +252,7 @@ internal static class ClusterCommands
             {
                 text.Append(Describe(client, node, shard, group));
                 if (node.Leads)
-                    AppendSlots(text, shard, IsSelf(node, group) ? client.Services.Shards.Table : null);
+                    AppendSlots(text, shard, IsSelf(node, group) ? client.Services.Topology : null);
 
                 text.Append('\n'); // no CR, which clients would take for a part of the slots
             }
@@ -300,7 +298,7 @@ internal static class ClusterCommands
     private static bool IsSelf(in NodeView node, GroupView group) => node.Id == group.NameOf(group.Self);
 
     /// <summary>The slots of a leader. The node that is asked also tells which ones are moving, and where.</summary>
-    private static void AppendSlots(StringBuilder text, ShardView shard, ShardTable? moves)
+    private static void AppendSlots(StringBuilder text, ShardView shard, ITopology? moves)
     {
         foreach (SlotRange range in shard.Shown)
         {
@@ -323,7 +321,7 @@ internal static class ClusterCommands
     private static void Info(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
         IReadOnlyList<ShardView> shards = ShardsOf(client, group);
-        int assigned = client.Services.Shards.Table?.Assigned ?? KeySlot.Count;
+        int assigned = client.Services.Topology?.Assigned ?? KeySlot.Count;
         string state = group.Leader is null || assigned < KeySlot.Count ? "fail" : "ok";
         string text = string.Create(CultureInfo.InvariantCulture,
             $"cluster_state:{state}\r\ncluster_slots_assigned:{assigned}\r\ncluster_slots_ok:{assigned}\r\ncluster_slots_pfail:0\r\n" +

@@ -25,14 +25,6 @@ internal static class RaftHelp
             ("GET <pattern>", "Return raft.* options, named without the prefix."),
             ("SET <name> <value>", "Set a raft.* option on this node."),
         ],
-        ["RAFT.SHARDGROUP"] =
-        [
-            ("GET", "Describe this group: its id, slots and nodes."),
-            ("LINK <host:port>", "Add the group of that node."),
-            ("ADD <group>", "Add a group, described as by GET."),
-            ("REPLACE <count> <group> [<group> ...]", "Replace the table of all groups."),
-            ("MIGRATE <slots>", "Move some keys of migrating slots to their new group."),
-        ],
         ["RAFT.DEBUG"] =
         [
             ("COMPACT [<async>]", "Take a snapshot and compact the log."),
@@ -48,7 +40,8 @@ internal static class RaftHelp
     };
 
     /// <summary>Replies with the help, in Redis's layout, if that is what the request asks for.</summary>
-    public static bool TryWrite(string command, CommandArgs args, RespWriter reply)
+    public static bool TryWrite(
+        string command, CommandArgs args, RespWriter reply, (string Syntax, string Summary)[]? subcommands = null)
     {
         if (args.Count != 2 || !args.Is(1, "help"u8))
             return false;
@@ -56,7 +49,7 @@ internal static class RaftHelp
         string[] lines =
         [
             $"{command} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-            .. Subcommands[command].SelectMany(one => (string[])[one.Syntax, $"    {one.Summary}"]),
+            .. (subcommands ?? Subcommands[command]).SelectMany(one => (string[])[one.Syntax, $"    {one.Summary}"]),
             "HELP",
             "    Print this help.",
         ];

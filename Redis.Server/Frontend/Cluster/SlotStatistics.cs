@@ -1,5 +1,3 @@
-using Redis.Server.Modules.Sharding;
-
 namespace Redis.Server.Frontend;
 
 /// <summary>

@@ -1,6 +1,5 @@
 using System.Text;
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Frontend;
 
@@ -267,8 +266,7 @@ internal static class ClientCommands
         reply.Integer(found is not null
             && (WaitCommands.End(found.Requests, reason)
                 || host.Application.Unblock(found.Requests, reason)
-                || host.Proxy.Tell(found.Requests,
-                    reason == UnblockReason.Error ? ProxyNote.Unblock : ProxyNote.TimeOut)));
+                || host.Router?.Unblock(found.Requests, reason) == true));
     }
 
     /// <summary>

@@ -80,7 +80,7 @@ internal static class ConnectionCommands
         {
             reply.Error(Errors.NotInt32);
         }
-        else if (number > 0 && client.Services.Shards.Table is not null)
+        else if (number > 0 && client.Services.Topology is not null)
         {
             reply.Error(Errors.NoSelectInCluster);
         }
@@ -98,7 +98,7 @@ internal static class ConnectionCommands
     private static byte[]? SelectAhead(ClientConnection client, CommandArgs args)
     {
         if (!Numbers.TryParseInteger(args[1], out long number) || !IsDatabase(client, number)
-            || (number > 0 && client.Services.Shards.Table is not null))
+            || (number > 0 && client.Services.Topology is not null))
         {
             return null; // the same error comes when its turn comes
         }
@@ -230,7 +230,7 @@ internal static class ConnectionCommands
         reply.BulkString("id"u8);
         reply.Integer(client.Session.Id);
         reply.BulkString("mode"u8);
-        reply.BulkString(isSentinel ? "sentinel" : client.Services.Shards.Mode);
+        reply.BulkString(isSentinel ? "sentinel" : client.Services.Mode);
         if (!isSentinel)
         {
             reply.BulkString("role"u8);

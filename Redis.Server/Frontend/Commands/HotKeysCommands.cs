@@ -23,7 +23,7 @@ internal static class HotKeysCommands
         {
             reply.Error("ERR hotkey tracking session already in progress"u8);
         }
-        else if (HotKeyOptions.Parse(args, client.Services.Shards.Mode == "cluster", reply) is { } options)
+        else if (HotKeyOptions.Parse(args, client.Services.Topology is not null, reply) is { } options)
         {
             client.Services.Meter.HotKeys = new HotKeySearch(options);
             reply.Ok();

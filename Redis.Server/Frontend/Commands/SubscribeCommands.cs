@@ -44,7 +44,7 @@ internal static class SubscribeCommands
         byte[][] names = new byte[args.Count - 1][];
         for (int i = 0; i < names.Length; i++)
             names[i] = args[i + 1].ToArray();
-        if (kind == SubscriptionKind.ShardChannel && client.Services.Shards.RefusalOf(names) is { } refusal)
+        if (kind == SubscriptionKind.ShardChannel && client.Services.Context.Slots?.RefusalOfChannels(names) is { } refusal)
         {
             reply.Error(refusal);
             return true;

@@ -34,7 +34,7 @@ internal static class TrackingCommands
         {
             reply.Error(objection);
         }
-        else if ((modes & TrackingModes.Broadcast) != 0 && client.Services.Shards.HasOthers
+        else if ((modes & TrackingModes.Broadcast) != 0 && client.Services.Topology is { Groups.Count: > 1 }
             && client.Services.Options.Raft.FollowerProxy)
         {
             reply.Error("ERR BCAST would miss the keys of other shard groups: track without BCAST, "u8

@@ -42,11 +42,6 @@ internal sealed class FailureSection(OptionTable table)
 
     public bool SnapshotDisableLoad => _snapshotDisableLoad.Value;
 
-    private readonly EnumOption<MigrationFailure> _migrationDebug = table.Add(new EnumOption<MigrationFailure>(
-        "raft.migration-debug", MigrationFailure.None, MigrationFailures, Hidden, "The step at which MIGRATE fails."));
-
-    public MigrationFailure MigrationDebug => _migrationDebug.Value;
-
     private readonly IntegerOption _keyLoadDelay = table.Add(new IntegerOption(
         "key-load-delay", 0, int.MinValue, int.MaxValue, "µs", Hidden,
         "Sleep after each key of a snapshot that is loaded; -N: 1 µs after N keys."));
@@ -60,12 +55,6 @@ internal sealed class FailureSection(OptionTable table)
 
     /// <summary>The delay per saved key, in microseconds.</summary>
     public double KeySaveDelay => MicrosecondsAKey(_keySaveDelay.Value);
-
-    private static (string, MigrationFailure)[] MigrationFailures =>
-    [
-        ("none", MigrationFailure.None), ("fail-connect", MigrationFailure.Connect),
-        ("fail-import", MigrationFailure.Import), ("fail-unlock", MigrationFailure.Unlock),
-    ];
 
     private static double MicrosecondsAKey(long value) => value < 0 ? -1.0 / value : value;
 }

@@ -212,36 +212,6 @@ internal sealed class RaftSection(OptionTable table)
 
     public bool TlsEnabled => _tlsEnabled.Value;
 
-    private readonly YesNoOption _sharding = table.Add(new YesNoOption(
-        "raft.sharding", false, OptionFlags.None,
-        "Share the hash slots with other clusters: allows RAFT.SHARDGROUP, and the groups tell each other what they know."));
-
-    public bool Sharding => _sharding.Value;
-
-    private readonly YesNoOption _externalSharding = table.Add(new YesNoOption(
-        "raft.external-sharding", false, Fixed,
-        "Another system tells the clusters which nodes the others have, so they do not ask each other."));
-
-    public bool ExternalSharding => _externalSharding.Value;
-
-    private readonly TextOption _slotConfig = table.Add(new TextOption(
-        "raft.slot-config", "0:16383", Fixed,
-        "The hash slots that a new cluster begins with, from the node that begins it; empty: none.", SlotRanges.Check,
-        "slot or start:end, comma list"));
-
-    public string SlotConfig => _slotConfig.Value;
-
-    private readonly IntegerOption _shardGroupUpdateInterval = table.Add(Milliseconds(
-        "raft.shardgroup-update-interval", 5000, "How often the leader asks other clusters what they know."));
-
-    public TimeSpan ShardGroupUpdateInterval => TimeSpan.FromMilliseconds(_shardGroupUpdateInterval.Value);
-
-    private readonly IntegerOption _scanSize = table.Add(new IntegerOption(
-        "raft.scan-size", 1000, 1, int.MaxValue, "keys", OptionFlags.None,
-        "Maximum number of keys that one RAFT.SCAN returns."));
-
-    public int ScanSize => (int)_scanSize.Value;
-
     public FailureSection Failures { get; } = new(table);
 
     private static (string, QuorumReads)[] QuorumReadNames =>

@@ -4,7 +4,6 @@ using System.Text;
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
 using Redis.Server.Modules.RedisReplication;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Frontend;
 
@@ -43,7 +42,7 @@ internal sealed class ClientConnection
     private bool _hasNoPlace;
     private PeerIntroduction? _peer;
     private ReplicaFeeding? _replica;
-    private bool _isRouted;
+    private IConnectionRoute? _route;
     private long _timedSince;
     private long _timedRequest;
 
@@ -100,15 +99,11 @@ internal sealed class ClientConnection
     /// <summary>The commands that it can call.</summary>
     public CommandTable Commands => Session.IsOnSentinelPort ? _services.SentinelTable : _services.Commands;
 
-    /// <summary>Where its requests go while there are several groups (raft.follower-proxy).</summary>
-    private ClientRoute Route =>
-        field ??= new ClientRoute(_services.Commands, _services.Shards, _services.Host.Proxy, this);
-
     /// <summary>Whether its latest request goes to another group.</summary>
-    public bool IsElsewhere => _isRouted && Route.Place is not null;
+    public bool IsElsewhere => _route is { IsRemote: true };
 
     /// <summary>Whether its latest request, WATCH or EXEC, is about another group than what it watches.</summary>
-    public bool IsCrossing => _isRouted && Requests.Watches is not null && Route.IsCrossing;
+    public bool IsCrossing => Requests.Watches is not null && _route is { IsCrossing: true };
 
     /// <summary>Set by ASKING: another group has sent the client here with its next request.</summary>
     public bool IsAsking { get; set; }
@@ -312,7 +307,7 @@ internal sealed class ClientConnection
             return bytes;
 
         IsAsking = false;
-        return _services.Shards.Table is null ? bytes : AskingPayload.Wrap(bytes.Span);
+        return _services.Topology is null ? bytes : AskingPayload.Wrap(bytes.Span);
     }
 
     /// <summary>A request was answered. Application's turn.</summary>
@@ -366,7 +361,7 @@ internal sealed class ClientConnection
             });
         }
 
-        _services.Host.Proxy.Tell(Requests, ProxyNote.End);
+        _services.Host.Router?.Unblock(Requests, UnblockReason.Disconnected);
     }
 
     private void Unwatch()
@@ -454,7 +449,7 @@ internal sealed class ClientConnection
     {
         IdentifyUser();
         _parser.IsAuthenticated = Session.IsAuthenticated || _services.Users.LetsAnyoneIn;
-        _isRouted = _services.Host.Proxy.IsOn && _services.Host.Admission.State == NodeState.Up;
+        _route = _services.Host.Router?.RouteOf(this);
         while (_staged.Count < _window.Batch)
         {
             // The rest of its pipeline would run with the deleted user's rights, and after LoseUser as the default user.
@@ -480,8 +475,8 @@ internal sealed class ClientConnection
                 return true;
             }
 
-            if (_isRouted && _parser.Count > 0 && !Route.TryEnter(_parser.Args(_parser.Frame(input.Span, consumed)),
-                isIdle: _staged.Count == 0 && Requests.InFlight == 0))
+            if (_route is not null && _parser.Count > 0 && !_route.TryEnter(
+                _parser.Args(_parser.Frame(input.Span, consumed)), isIdle: _staged.Count == 0 && Requests.InFlight == 0))
             {
                 _waitForTurn = true;
                 return false;
@@ -512,7 +507,7 @@ internal sealed class ClientConnection
                 if (_gate.Barrier.IsRequested)
                     return false;
 
-                _waitForTurn |= _isRouted && Route.GoesAlone;
+                _waitForTurn |= _route is { GoesAlone: true };
             }
 
             _input.Take(consumed);
@@ -531,8 +526,8 @@ internal sealed class ClientConnection
             Time(staged[^1]);
 
         Requests.LoginRefusal = Session.Node is null ? _services.Access.RefusalOf(Session.Login) : null;
-        if (_isRouted && Route.Place is { } leader)
-            _services.Host.Proxy.Submit(Requests, staged, leader);
+        if (_route is { IsRemote: true })
+            _route.Submit(staged);
         else
             _services.Host.Consensus.Submit(Requests, staged);
 

@@ -1,5 +1,3 @@
-using Redis.Server.Modules.Sharding;
-
 namespace Redis.Server.Frontend;
 
 /// <summary>The group as this node sees it at one moment.</summary>

@@ -16,6 +16,11 @@ internal abstract class ServerModule
     {
     }
 
+    /// <summary>Adjusts defaults that depend on the module's options, once the command line has been read.</summary>
+    public virtual void OnOptionsLoaded(ServerOptions options)
+    {
+    }
+
     /// <summary>
     /// Adds replicated state: entry kinds, snapshot parts, a guard, observers. Tools that read a data directory call
     /// this too, so it must not start anything.

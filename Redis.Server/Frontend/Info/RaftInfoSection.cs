@@ -4,12 +4,11 @@ using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Modules.RedisReplication;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>INFO raft, with RedisRaft's fields.</summary>
-internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, KeyMigration migration,
+internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, InfoRows rows,
     Func<Databases> databases, Func<string> accessWarning, ForeignClusters foreignClusters, Restoring restoring)
 {
     public void Write(StringBuilder text)
@@ -44,8 +43,7 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, KeyM
         Field(text, "clock_ahead_milliseconds", -host.Clocks.Correction);
         Field(text, "exec_throttled", host.Application.Throttled);
         Field(text, "num_sessions", databases().Watchers);
-        Field(text, "migrated_keys", migration.Moved);
-        Field(text, "migration_lock_max_microseconds", (long)migration.LongestLock.TotalMicroseconds);
+        rows.Write("raft_stats", text);
     }
 
     /// <summary>RedisRaft is a module, and a module's sections begin with its name.</summary>

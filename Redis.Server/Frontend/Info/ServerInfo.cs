@@ -23,12 +23,12 @@ internal sealed class ServerInfo
     public ServerInfo(ClientServices services)
     {
         _services = services;
-        RaftInfoSection raft = new(services.Host, services.Options, services.Migration, () => services.Databases,
+        RaftInfoSection raft = new(services.Host, services.Options, services.InfoRows, () => services.Databases,
             () => services.Access.Warning, services.ForeignClusters, services.Restoring);
         CommandStatistics statistics = services.Meter.Statistics;
         _sections =
         [
-            ("server", true, text => WriteServer(text, services.Shards.Mode, services.Options.Port)),
+            ("server", true, text => WriteServer(text, services.Mode, services.Options.Port)),
             ("clients", true, WriteClients),
             ("memory", true, text => MemoryInfo.Write(text, services)),
             ("persistence", true, WritePersistence),

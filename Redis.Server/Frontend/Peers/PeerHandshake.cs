@@ -28,6 +28,9 @@ internal static class PeerHandshake
 
     public const string ProxyWord = "PROXY";
 
+    /// <summary>The node id that both sides use in a handshake between shard groups.</summary>
+    public const int OtherGroup = 0;
+
     /// <summary>
     /// How a refusal begins that tells a node that the group goes on without it. On the wire: it never changes.
     /// </summary>

@@ -1,7 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Frontend;
 
@@ -36,7 +35,7 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
             : clusterId != host.Self.ClusterId
                 ? $"this node belongs to cluster {host.Self.ClusterId}, not to {clusterId}"
             : host.WasRemoved((int)from) ? $"{PeerHandshake.Removed["ERR ".Length..]}: it goes on without node {from}"
-            : to != host.Self.NodeId && from != GroupProxy.Stranger ? $"this node is {host.Self.NodeId}, not {to}"
+            : to != host.Self.NodeId && from != PeerHandshake.OtherGroup ? $"this node is {host.Self.NodeId}, not {to}"
             : args.Count > 6 && !args.Is(6, "proxy"u8)
                 ? $"connections for {Encoding.Latin1.GetString(args[6])} are not known here: run the same version on all nodes"
             : Missing(client);
@@ -98,8 +97,9 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
     {
         if (purpose == PeerPurpose.Proxy)
         {
-            return new PeerSession(transport, from, new ProxyInlet(transport, from, services), services.Logger)
-                .RunAsync(first);
+            return services.Host.Router is { } router
+                ? new PeerSession(transport, from, router.AcceptProxy(transport, from), services.Logger).RunAsync(first)
+                : Task.CompletedTask;
         }
 
         services.Host.Consensus.Connected(from, address);

@@ -1,5 +1,4 @@
 using Raft.Core;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Frontend;
 

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Runtime.CompilerServices;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Frontend;
 
@@ -141,17 +140,8 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// </summary>
     public LocalParts? LocalParts { get; set; }
 
-    /// <summary>The request that looks for its group, if there is one; later ones forget it. Application only.</summary>
-    public Pursuit? Pursuit { get; set; }
-
-    /// <summary>
-    /// The leader to which another group has sent the client's WATCH; null: it went where it belonged. Set by the
-    /// application before the WATCH is answered, reset by whoever stages the next one.
-    /// </summary>
-    public ProxyLink? WatchedAt { get; set; }
-
-    /// <summary>Whether the WATCH under way begins the watching. Set by whoever stages it.</summary>
-    public bool IsFirstWatch { get; set; }
+    /// <summary>Belongs to the <see cref="IShardRouter"/>.</summary>
+    public object? RouterState { get; set; }
 
     /// <summary>
     /// Names the user of the requests that are submitted next (<see cref="UserPayload"/>); null: their

@@ -4,14 +4,14 @@ namespace Redis.Server.Frontend;
 /// Lets questions about slots wait until this node has once been as far as its cluster. While a node that has started
 /// applies its log again, it would claim slots that other groups have.
 /// </summary>
-internal sealed class SlotQuestions(IApplyLoop application, IConsensus consensus, RaftSection options)
+internal sealed class SlotQuestions(IApplyLoop application, IConsensus consensus, Func<bool> isSharded)
 {
     private volatile bool _wasCaughtUp;
 
     /// <summary>Answers now, and returns true; or later.</summary>
     public bool Answer(ClientConnection client, RespWriter reply, Action<RespWriter> answer)
     {
-        if (_wasCaughtUp || !options.Sharding)
+        if (_wasCaughtUp || !isSharded())
         {
             answer(reply);
             return true;

@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Modules.Backups;
 

@@ -1,4 +1,3 @@
-using Redis.Server.Modules.Sharding;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
@@ -11,6 +10,8 @@ namespace Redis.Server.Modules.Backups;
 /// <param name="groups">All groups of a cluster.</param>
 internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> groups) : IDisposable
 {
+    private const string MigrationBusy = "ERR RedisRaft only supports one concurrent migration currently";
+
     // One group alone gives no key to anybody, and need not have raft.sharding.
     private readonly LeaderLink[] _leaders = groups is [{ IsMoving: false }]
         ? [] : [.. groups.Select(group => new LeaderLink(access, group.Addresses))];
@@ -42,7 +43,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         }
     }
 
-    /// <summary>A leader lets keys go on after <see cref="KeyMigration.HoldTime"/>, unless it is asked again.</summary>
+    /// <summary>A leader lets keys go on after two seconds, unless it is asked again.</summary>
     public void Prolong()
     {
         try
@@ -95,7 +96,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     private (string Mark, ShardGroup Group)? Ask(LeaderLink leader)
     {
         RespReply reply = leader.Call("RAFT.SHARDGROUP", "HOLD");
-        if (reply.IsError && reply.Text == KeyMigration.Busy)
+        if (reply.IsError && reply.Text == MigrationBusy)
         {
             Obstacle = $"{leader.Address} does not come to an end with the keys that it moves";
             return null;
@@ -104,7 +105,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         // Release 0.1.0 holds nothing, and tells its slots in the same form.
         bool holds = !reply.IsError;
         reply = holds ? reply : leader.Call("RAFT.SHARDGROUP", "STATE");
-        if (reply.IsError || reply.Items is not [var mark, var own, ..] || ShardInquiry.Read(own) is not { } group)
+        if (reply.IsError || reply.Items is not [var mark, var own, ..] || ShardGroup.Parse(own) is not { } group)
             throw new NodeRefusalException(leader.Address, reply.IsError ? reply.Text : $"{reply}");
 
         if (holds || group.Ranges.All(range => range.Role != SlotRole.Migrating))

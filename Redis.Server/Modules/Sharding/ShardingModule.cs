@@ -5,6 +5,12 @@ internal sealed class ShardingModule : ServerModule
 {
     public override IEnumerable<Command> Commands => ShardCommands.Rows;
 
+    public override void AddOptions(ServerOptions options) => _ = options.Sharding;
+
+    /// <summary>Clients of a sharded cluster expect redirections, as from Redis Cluster.</summary>
+    public override void OnOptionsLoaded(ServerOptions options) =>
+        options.Raft.SuggestFollowerProxy(!options.Sharding.IsEnabled);
+
     public override void AddState(CommandContext context)
     {
         ShardState shards = context.Shards;
@@ -14,5 +20,37 @@ internal sealed class ShardingModule : ServerModule
         context.SnapshotParts.Add(shards);
         context.SnapshotParts.Add(shards.Common);
         context.SnapshotParts.Add(shards.Announcements);
+    }
+
+    public override IModuleService Attach(ClientServices services)
+    {
+        ShardingService service = services.Sharding;
+        services.Host.Router = service;
+        services.InfoRows.Add("raft_stats", service.WriteInfo);
+        return service;
+    }
+}
+
+/// <summary>The module's parts of a node.</summary>
+internal static class ShardingParts
+{
+    extension(ServerOptions options)
+    {
+        public ShardingOptions Sharding => options.Parts.Get(static own => new ShardingOptions(own.Table));
+    }
+
+    extension(CommandContext context)
+    {
+        public ShardState Shards => context.Parts.Get(static own => new ShardState(own));
+    }
+
+    extension(ClientServices services)
+    {
+        public ShardingService Sharding => services.Parts.Get(static own => new ShardingService(own));
+    }
+
+    extension(RequestStream stream)
+    {
+        public RoutingState Routing => (RoutingState)(stream.RouterState ??= new RoutingState());
     }
 }

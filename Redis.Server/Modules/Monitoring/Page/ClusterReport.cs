@@ -1,6 +1,5 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Modules.Monitoring;
 
@@ -78,7 +77,7 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
     /// <summary>
     /// The groups that a node knows; without a table its own one has all slots.
     /// </summary>
-    public static IReadOnlyList<GroupReport> GroupsOf(ShardTable? table, string own, IReadOnlyList<string> ownNodes) =>
+    public static IReadOnlyList<GroupReport> GroupsOf(ITopology? table, string own, IReadOnlyList<string> ownNodes) =>
         table is null ? [new GroupReport(own, true, ownNodes, [new SlotReport(0, KeySlot.Count - 1, false)])]
         : [.. table.Groups.Select(group => new GroupReport(group.Id, group.Id == own,
             group.Id == own ? ownNodes : [.. group.Nodes.Select(node => node.Address)],

@@ -1,7 +1,6 @@
 using System.Text.Json;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Modules.Monitoring;
 
@@ -11,7 +10,7 @@ namespace Redis.Server.Modules.Monitoring;
 /// </summary>
 internal sealed class Heard(
     IConsensus consensus, IApplyLoop application, NodeIdentity self, PeerMesh mesh, NodeClient nodeClient,
-    ShardState shards, SlowLog slowLog, Func<IReadOnlyList<SlowLogEntry>, NodeReport> ownReport, ServerOptions options)
+    Func<ITopology?> topology, SlowLog slowLog, Func<IReadOnlyList<SlowLogEntry>, NodeReport> ownReport, ServerOptions options)
 {
     /// <summary>What is said of a member to which this node has no connection.</summary>
     public const string Gone = "does not answer";
@@ -52,7 +51,7 @@ internal sealed class Heard(
         MemberReport[] reports = await Task.WhenAll(members.OrderBy(member => member.Id).Select(AskAsync))
             .ConfigureAwait(false);
         return ClusterReport.Of(self.NodeId, self.ClusterId, reports, self.ClusterId.Length == 0 ? []
-            : ClusterReport.GroupsOf(shards.Table, self.ClusterId, [.. members.Select(member => member.Address)]));
+            : ClusterReport.GroupsOf(topology(), self.ClusterId, [.. members.Select(member => member.Address)]));
     }
 
     private async Task<MemberReport> AskAsync(Raft.Core.Member member)

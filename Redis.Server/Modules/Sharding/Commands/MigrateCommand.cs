@@ -38,7 +38,7 @@ internal static class MigrateCommand
         if (!ShardCommands.Leads(client, reply))
             return true;
 
-        KeyMigration migration = client.Services.Migration;
+        KeyMigration migration = client.Services.Sharding.Migration;
         if (!TryParse(args, out List<byte[]> keys, out (string, string)? login, out string? error))
         {
             reply.Error(error!);
@@ -47,13 +47,13 @@ internal static class MigrateCommand
         {
             reply.Error(KeyMigration.Busy);
         }
-        else if (Objection(client.Services.Shards, keys) is { } objection)
+        else if (Objection(client.Services.Sharding.State, keys) is { } objection)
         {
             migration.End();
             reply.Error(objection);
         }
         else if (!keys.Exists(key => !client.Services.Databases[0].Peek(key).IsNone
-            || client.Services.Shards.Moving.Includes(key)))
+            || client.Services.Sharding.State.Moving.Includes(key)))
         {
             migration.End();
             reply.BulkString("OK"u8);
@@ -73,11 +73,11 @@ internal static class MigrateCommand
         string? failure = "ERR internal error, see the server's log";
         try
         {
-            failure = await client.Services.Migration.RunAsync(portions, login).ConfigureAwait(false);
+            failure = await client.Services.Sharding.Migration.RunAsync(portions, login).ConfigureAwait(false);
         }
         finally
         {
-            client.Services.Migration.End();
+            client.Services.Sharding.Migration.End();
             ShardCommands.Answer(client, failure);
         }
     }

@@ -13,7 +13,7 @@ internal static class NewsCommand
     public static void Heard(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         string group = args.Count == 3 ? Encoding.Latin1.GetString(args[2]) : "";
-        ShardState state = client.Services.Shards;
+        ShardState state = client.Services.Sharding.State;
         if (!state.HasOthers)
         {
             reply.Error(ShardState.Alone);
@@ -27,9 +27,9 @@ internal static class NewsCommand
 
     public static void Known(ClientConnection client, RespWriter reply)
     {
-        ShardState state = client.Services.Shards;
+        ShardState state = client.Services.Sharding.State;
         if (client.Services.Host.GroupVersion >= GroupVersion.ShardAgreement && state.Table is { } table
-            && !client.Services.Options.Raft.ExternalSharding)
+            && !client.Services.Options.Sharding.IsExternal)
         {
             reply.BulkString(Knowledge.Write(table, state.Common));
         }
@@ -47,9 +47,9 @@ internal static class NewsCommand
             return true;
         }
 
-        if (client.Services.Shards.Table?.Find(group) is null)
+        if (client.Services.Sharding.State.Table?.Find(group) is null)
             reply.Error($"TRYAGAIN shard group {group} is not known here"); // a copy of one, say
-        else if (client.Services.Shards.Common.IsRedundant(args[2]))
+        else if (client.Services.Sharding.State.Common.IsRedundant(args[2]))
             reply.Ok();
         else
             return ShardCommands.Propose(client, new ShardWriter(args[2]));

@@ -24,8 +24,8 @@ internal static class ShardCommands
         async Task AnswerAsync()
         {
             long edition = 0;
-            string? error = await client.Services.Host.ShardProposals.RunAsync(entry,
-                _ => edition = client.Services.Shards.Edition).ConfigureAwait(false);
+            string? error = await client.Services.Sharding.Proposals.RunAsync(entry,
+                _ => edition = client.Services.Sharding.State.Edition).ConfigureAwait(false);
             Answer(client, error, reply => answer(edition, reply));
         }
     }

@@ -15,16 +15,25 @@ internal static class ShardGroupCommand
     private const int MostGroups = 16383;
     private const string LinkFailure = "ERR failed to connect to cluster for link, please check logs";
 
+    private static readonly (string, string)[] Help =
+    [
+        ("GET", "Describe this group: its id, slots and nodes."),
+        ("LINK <host:port>", "Add the group of that node."),
+        ("ADD <group>", "Add a group, described as by GET."),
+        ("REPLACE <count> <group> [<group> ...]", "Replace the table of all groups."),
+        ("MIGRATE <slots>", "Move some keys of migrating slots to their new group."),
+    ];
+
     public static Command Row { get; } = new LocalCommand(
         "raft.shardgroup", -2, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None,
         Run);
 
     private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (RaftHelp.TryWrite("RAFT.SHARDGROUP", args, reply))
+        if (RaftHelp.TryWrite("RAFT.SHARDGROUP", args, reply, Help))
             return true;
 
-        if (!client.Services.Options.Raft.Sharding)
+        if (!client.Services.Options.Sharding.IsEnabled)
         {
             reply.Error("ERR RedisRaft sharding not enabled"u8);
             return true;
@@ -54,10 +63,10 @@ internal static class ShardGroupCommand
                 return client.Services.SlotQuestions.Answer(client, reply, answer =>
                 {
                     answer.ArrayHeader(4);
-                    answer.Integer(client.Services.Shards.Edition);
+                    answer.Integer(client.Services.Sharding.State.Edition);
                     Get(client.Services, answer);
-                    answer.Integer(client.Services.Shards.Table?.Latest ?? 0);
-                    answer.Integer(client.Services.Shards.IsReturning ? 1 : 0);
+                    answer.Integer(client.Services.Sharding.State.Table?.Latest ?? 0);
+                    answer.Integer(client.Services.Sharding.State.IsReturning ? 1 : 0);
                 });
             case "TIME":
                 return client.Services.SlotQuestions.Answer(client, reply,
@@ -89,7 +98,7 @@ internal static class ShardGroupCommand
     private static void Get(ClientServices services, RespWriter reply)
     {
         GroupView group = services.Host.Group;
-        IReadOnlyList<SlotRange> ranges = ShardView.RangesOf(services.Shards.Table);
+        IReadOnlyList<SlotRange> ranges = ShardView.RangesOf(services.Sharding.State.Table);
         reply.ArrayHeader(3);
         reply.BulkString(group.ClusterId);
         reply.ArrayHeader(ranges.Count);
@@ -117,7 +126,7 @@ internal static class ShardGroupCommand
     private static bool Hold(ClientConnection client, RespWriter reply)
     {
         ClientServices services = client.Services;
-        KeyMigration migration = services.Migration;
+        KeyMigration migration = services.Sharding.Migration;
         IConsensus consensus = services.Host.Consensus;
         RaftChange asked = consensus.State;
         migration.Hold();
@@ -134,7 +143,7 @@ internal static class ShardGroupCommand
             {
                 answer.Raw(Admission.NoLeader);
             }
-            else if (services.Shards.IsReturning)
+            else if (services.Sharding.State.IsReturning)
             {
                 answer.Error(ShardState.Returning);
             }
@@ -144,9 +153,9 @@ internal static class ShardGroupCommand
             }
             else
             {
-                bool mayLose = ShardView.RangesOf(services.Shards.Table).Any(range => range.Role == SlotRole.Migrating);
+                bool mayLose = ShardView.RangesOf(services.Sharding.State.Table).Any(range => range.Role == SlotRole.Migrating);
                 answer.ArrayHeader(2);
-                answer.BulkString($"{services.Shards.Edition}{(mayLose ? $"/{asked.Term}/{migration.Begun}" : "")}");
+                answer.BulkString($"{services.Sharding.State.Edition}{(mayLose ? $"/{asked.Term}/{migration.Begun}" : "")}");
                 Get(services, answer);
             }
         }
@@ -169,7 +178,7 @@ internal static class ShardGroupCommand
     /// </summary>
     private static void TellNodes(ClientServices services, RespWriter reply)
     {
-        ShardGroup own = services.Shards.Table?.Own ?? new ShardGroup(services.Host.Self.ClusterId, [], []);
+        ShardGroup own = services.Sharding.State.Table?.Own ?? new ShardGroup(services.Host.Self.ClusterId, [], []);
         ShardNewsReply.Write(own.Version != EntryId.None
             ? own : own with { Nodes = services.Host.Group.Nodes }, reply);
     }
@@ -254,7 +263,7 @@ internal static class ShardGroupCommand
     private static async Task LinkAsync(ClientConnection client, string address)
     {
         RaftHost host = client.Services.Host;
-        ShardState state = client.Services.Shards;
+        ShardState state = client.Services.Sharding.State;
         ShardInquiry inquiry = new(host.NodeClient, client.Services.Options.Raft);
         string? failure;
         try
@@ -282,6 +291,6 @@ internal static class ShardGroupCommand
 
         ShardCommands.Answer(client, failure is null ? null : $"{LinkFailure}: {failure}");
 
-        Task<string?> ProposeAsync(ShardWriter entry) => host.ShardProposals.RunAsync(entry);
+        Task<string?> ProposeAsync(ShardWriter entry) => client.Services.Sharding.Proposals.RunAsync(entry);
     }
 }

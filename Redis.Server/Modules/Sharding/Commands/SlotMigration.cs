@@ -10,7 +10,7 @@ internal static class SlotMigration
 
     public static bool Run(ClientConnection client, List<string> words, RespWriter reply)
     {
-        KeyMigration migration = client.Services.Migration;
+        KeyMigration migration = client.Services.Sharding.Migration;
         if (words.Count != 3)
         {
             reply.Error("ERR wrong number of arguments for 'raft.shardgroup' command"u8);
@@ -62,10 +62,10 @@ internal static class SlotMigration
     /// <summary>No key is left: the other group learns what clients may ask it once more.</summary>
     private static async Task<string?> TellAnswersAsync(ClientServices services, List<(int First, int Last)> ranges)
     {
-        List<(int First, int Last)> leaving = Leaving(services.Shards.Table, ranges);
-        return leaving.Count > 0 && services.Shards.Table?.Owner(leaving[0].First, SlotRole.Importing) is { } target
+        List<(int First, int Last)> leaving = Leaving(services.Sharding.State.Table, ranges);
+        return leaving.Count > 0 && services.Sharding.State.Table?.Owner(leaving[0].First, SlotRole.Importing) is { } target
             ? await new AnswerMigration(services.Host.Application, services.Host.NodeClient, services.Databases.Answers,
-                services.GroupClocks, services.Options).RunAsync(target, leaving).ConfigureAwait(false)
+                services.Sharding.Clocks, services.Options).RunAsync(target, leaving).ConfigureAwait(false)
             : null;
     }
 
@@ -91,11 +91,11 @@ internal static class SlotMigration
         // On the application's turn. Not whole: the index of slots is still being made.
         (List<KeyPortion>, string?, bool) Look()
         {
-            List<(int First, int Last)> leaving = Leaving(services.Shards.Table, ranges);
+            List<(int First, int Last)> leaving = Leaving(services.Sharding.State.Table, ranges);
             if (leaving.Count == 0)
                 return ([], NotMigrating, true);
 
-            SlotScan scan = new(services.Shards, services.Databases[0], leaving, services.Options.Raft.ScanSize);
+            SlotScan scan = new(services.Sharding.State, services.Databases[0], leaving, services.Options.Sharding.ScanSize);
             long next = scan.Next(0);
             return (migration.Portions(scan.Found), null, next == 0 || scan.Found.Count > 0);
         }

@@ -35,8 +35,8 @@ internal static class SlotScanCommand
         {
             if (isCurrent)
             {
-                SlotScan scan = new(client.Services.Shards, client.Services.Databases[0], ranges,
-                    client.Services.Options.Raft.ScanSize);
+                SlotScan scan = new(client.Services.Sharding.State, client.Services.Databases[0], ranges,
+                    client.Services.Options.Sharding.ScanSize);
                 Write(answer, scan.Next(cursor), scan.Found);
             }
             else

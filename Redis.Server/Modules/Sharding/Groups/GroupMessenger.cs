@@ -25,6 +25,7 @@ internal sealed class GroupMessenger : IDisposable
     private readonly ShardProposals _proposals;
     private readonly ShardState _state;
     private readonly RaftSection _options;
+    private readonly ShardingOptions _sharding;
     private readonly ILogger _logger;
     private readonly GroupSearch _search;
     private readonly CancellationTokenSource _stop = new();
@@ -43,7 +44,7 @@ internal sealed class GroupMessenger : IDisposable
 
     public GroupMessenger(
         string group, IApplyLoop application, NodeIdentity self, NodeClient nodeClient, ShardProposals proposals,
-        ShardState state, RaftSection options, ILogger logger)
+        ShardState state, ServerOptions options, ILogger logger)
     {
         Group = group;
         _application = application;
@@ -51,9 +52,9 @@ internal sealed class GroupMessenger : IDisposable
         _nodeClient = nodeClient;
         _proposals = proposals;
         _state = state;
-        _options = options;
+        (_options, _sharding) = (options.Raft, options.Sharding);
         _logger = logger;
-        _search = new GroupSearch(nodeClient, options);
+        _search = new GroupSearch(nodeClient, _options);
         _theirs = Knowledge.None(group);
         _ = RunAsync();
     }
@@ -120,7 +121,7 @@ internal sealed class GroupMessenger : IDisposable
         long comparedAt = long.MinValue / 2;
         while (!_stop.IsCancellationRequested)
         {
-            TimeSpan interval = _state.IsReturning ? ReturnInterval : _options.ShardGroupUpdateInterval;
+            TimeSpan interval = _state.IsReturning ? ReturnInterval : _sharding.UpdateInterval;
             if (Environment.TickCount64 - comparedAt >= (long)interval.TotalMilliseconds)
             {
                 await CompareAsync(client).ConfigureAwait(false);
@@ -226,7 +227,7 @@ internal sealed class GroupMessenger : IDisposable
     /// <summary>Asks what the other group knows. One of the release before says only where it is.</summary>
     private async Task CompareAsync(RespClient client)
     {
-        if (_options.ExternalSharding)
+        if (_sharding.IsExternal)
         {
             _isOlder = true; // an operator tells the groups of each other
             return;

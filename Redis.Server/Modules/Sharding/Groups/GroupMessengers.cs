@@ -19,7 +19,7 @@ internal sealed class GroupMessengers : IDisposable
     private readonly NodeIdentity _self;
     private readonly ShardProposals _proposals;
     private readonly ShardState _state;
-    private readonly RaftSection _options;
+    private readonly ServerOptions _options;
     private readonly Func<string, GroupMessenger> _create;
     private readonly CancellationTokenSource _stop = new();
     private readonly Lock _lock = new();
@@ -28,7 +28,7 @@ internal sealed class GroupMessengers : IDisposable
 
     public GroupMessengers(
         IApplyLoop application, IConsensus consensus, NodeIdentity self, ShardProposals proposals, ShardState state,
-        RaftSection options, Func<string, GroupMessenger> create)
+        ServerOptions options, Func<string, GroupMessenger> create)
     {
         _application = application;
         _consensus = consensus;
@@ -70,20 +70,14 @@ internal sealed class GroupMessengers : IDisposable
         while (!_stop.IsCancellationRequested)
         {
             Adjust();
-            if (_state.HasIdleIndex(Platform.TickCount))
-                _application.Post(_state.DropIdleIndex);
-
             if (_state.Table is { } table)
             {
                 _application.Post(() => _state.Announcements.Forget(_application.ClusterTime));
-                if (_state.IsIndexing)
-                    _application.Post(_state.ExtendIndex);
-
                 if (_messengers.Length > 0 && _noting.IsCompleted)
                     _noting = NoteNodesAsync(table.Own);
             }
 
-            await Platform.Delay(_options.Sharding || _state.IsIndexing ? LookInterval : IdleInterval, _stop.Token)
+            await Platform.Delay(_options.Sharding.IsEnabled ? LookInterval : IdleInterval, _stop.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -92,7 +86,7 @@ internal sealed class GroupMessengers : IDisposable
     private async Task NoteNodesAsync(ShardGroup own)
     {
         List<ShardNode> nodes = GroupView.Of(_consensus, _self).Nodes;
-        if (_options.Sharding && !_options.ExternalSharding && nodes.Count > 0
+        if (_options.Sharding.IsEnabled && !_options.Sharding.IsExternal && nodes.Count > 0
             && (own.Version == EntryId.None || !nodes.SequenceEqual(own.Nodes)))
         {
             await _proposals.RunAsync(new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes)

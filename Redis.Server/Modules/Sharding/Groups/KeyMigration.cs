@@ -58,7 +58,7 @@ internal sealed class KeyMigration(
     /// <summary>For how long clients could not change a key, at the most.</summary>
     public TimeSpan LongestLock => TimeSpan.FromTicks(Volatile.Read(ref _longestLock));
 
-    private MigrationFailure Wanted => options.Raft.Failures.MigrationDebug;
+    private MigrationFailure Wanted => options.Sharding.MigrationDebug;
 
     /// <summary>Whether this caller may begin; only one at a time may. Application's turn.</summary>
     public bool TryBegin()

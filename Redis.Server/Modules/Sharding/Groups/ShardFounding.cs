@@ -11,7 +11,7 @@ internal static class ShardFounding
 {
     /// <exception cref="StorageException">The entry could not be made.</exception>
     public static async Task RunAsync(
-        NodeIdentity self, ShardProposals proposals, ShardState state, RaftSection options)
+        NodeIdentity self, ShardProposals proposals, ShardState state, ShardingOptions options)
     {
         ShardWriter entry;
         if (state.Table is { } known)

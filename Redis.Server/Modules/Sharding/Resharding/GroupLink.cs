@@ -146,7 +146,7 @@ internal sealed class GroupLink : IDisposable
         Edition = long.Parse(reply.Items[0].Text, CultureInfo.InvariantCulture);
         Latest = reply.Items.Count > 2 ? long.Parse(reply.Items[2].Text, CultureInfo.InvariantCulture) : 0;
         IsReturning = reply.Items is [_, _, _, { Text: "1" }, ..];
-        Group = ShardInquiry.Read(reply.Items[1])
+        Group = ShardGroup.Parse(reply.Items[1])
             ?? throw new IOException($"{_leader.Address} does not answer with a shard group: {reply}");
         _leader.Addresses = [.. Group.Nodes.Select(node => node.Address)];
     }

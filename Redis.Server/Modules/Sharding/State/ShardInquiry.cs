@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
@@ -14,7 +12,7 @@ internal sealed class ShardInquiry(NodeClient nodeClient, RaftSection options)
     public async Task<ShardGroup> AskAsync(string address)
     {
         RespReply reply = await AskAsync([address], "GET").ConfigureAwait(false);
-        return Read(reply) ?? throw new IOException($"{address} does not answer with a shard group: {reply}");
+        return ShardGroup.Parse(reply) ?? throw new IOException($"{address} does not answer with a shard group: {reply}");
     }
 
     /// <summary>What the group of a node knows; null: it has an older release, or knows no other group.</summary>
@@ -52,32 +50,6 @@ internal sealed class ShardInquiry(NodeClient nodeClient, RaftSection options)
         return null;
     }
 
-    /// <summary>What RAFT.SHARDGROUP GET answers; null: it is something else.</summary>
-    /// <exception cref="IOException">There is no number where one should be.</exception>
-    public static ShardGroup? Read(RespReply reply)
-    {
-        if (reply.Items is not [{ Text: { Length: ShardGroup.IdLength } id }, var ranges, var nodes])
-            return null;
-
-        List<SlotRange> slots = [];
-        foreach (RespReply range in ranges.Items)
-        {
-            if (range.Items is not [var first, var last, var role])
-                return null;
-
-            SlotRange slot = new(Number(first.Text), Number(last.Text), (SlotRole)Number(role.Text), 0);
-            if (!slot.IsValid)
-                return null;
-
-            slots.Add(slot);
-        }
-
-        return nodes.Items.All(node => node.Items.Count == 2)
-            ? new ShardGroup(id, slots,
-                [.. nodes.Items.Select(node => new ShardNode(node.Items[0].Text, node.Items[1].Text))])
-            : null;
-    }
-
     private async Task<RespReply> AskAsync(IEnumerable<string> addresses, string question)
     {
         (RespClient client, RespReply reply) = await _search
@@ -85,9 +57,4 @@ internal sealed class ShardInquiry(NodeClient nodeClient, RaftSection options)
         client.Dispose();
         return reply;
     }
-
-    private static int Number(string text) =>
-        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int number)
-        ? number
-        : throw new IOException($"'{text}' is not a slot number");
 }

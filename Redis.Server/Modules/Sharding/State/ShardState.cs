@@ -21,8 +21,6 @@ internal sealed class ShardState : ISnapshotPart
         "CLUSTERDOWN This shard group was restored, and waits to hear from another one who has which slots";
 
     private const string Field = "raft-shards";
-    private const int IndexingStep = 20_000;
-    private const long IndexKeptFor = 60_000;
     private const string NotLeaving = "ERR keys are not migratable";
 
     private readonly CommandContext _context;
@@ -31,7 +29,6 @@ internal sealed class ShardState : ISnapshotPart
     private volatile ShardTable? _table;
     private volatile bool _isReturning;
     private long _edition;
-    private long _askedAt;
 
     public ShardState(CommandContext context)
     {
@@ -46,12 +43,6 @@ internal sealed class ShardState : ISnapshotPart
 
     /// <summary>The groups; null: this one alone has all slots. Any thread.</summary>
     public ShardTable? Table => _table;
-
-    /// <summary>
-    /// What kind of server this is to clients. A single group is no cluster to them: it takes requests with keys of
-    /// several slots. StackExchange.Redis avoids nodes that say something else than the others. Any thread.
-    /// </summary>
-    public string Mode => _table is null ? "standalone" : "cluster";
 
     /// <summary>
     /// A number that grows with each change of who has which slots; 0: there was none. Whoever changes them says which
@@ -118,20 +109,6 @@ internal sealed class ShardState : ISnapshotPart
             Announcements.Add(channel, message);
     }
 
-    /// <summary>Why shard channels cannot be subscribed to in this group; null: they can.</summary>
-    public string? RefusalOf(IReadOnlyList<byte[]> channels)
-    {
-        if (_table is not { } table)
-            return null;
-
-        int slot = KeySlot.Of(channels[0]);
-        return channels.Any(channel => KeySlot.Of(channel) != slot)
-                ? "CROSSSLOT Keys in request don't hash to the same slot"
-            : table.PlaceOf(slot) is not (SlotPlace.Elsewhere or SlotPlace.Arriving) ? null
-            : table.Serving(slot)?.Address is { } address ? $"MOVED {slot} {HostPort.Plain(address)}"
-            : "CLUSTERDOWN Hash slot is not served";
-    }
-
     /// <summary>Another leader: whoever moved keys cannot go on with it.</summary>
     public void BeginTerm() => Moving.Release(null, isInDoubt: true);
 
@@ -171,30 +148,6 @@ internal sealed class ShardState : ISnapshotPart
         Moving.Release(null, isInDoubt: true);
         KeepMovingWithin(table);
     }
-
-    /// <summary>
-    /// The keys of each slot, for who asks about them. A group alone keeps no such index otherwise: it takes memory a key.
-    /// </summary>
-    /// <param name="now">Milliseconds that never jump.</param>
-    public SlotIndex AskIndex(long now)
-    {
-        Volatile.Write(ref _askedAt, now);
-        Keyspace.IndexSlots(true);
-        return Keyspace.Slots!;
-    }
-
-    /// <summary>Whether nobody has needed the index for long. Any thread.</summary>
-    public bool HasIdleIndex(long now) =>
-        _table is null && Keyspace.Slots is not null && now - Volatile.Read(ref _askedAt) > IndexKeptFor;
-
-    /// <summary>Gives its memory back.</summary>
-    public void DropIdleIndex() => Keyspace.IndexSlots(_table is not null);
-
-    /// <summary>Whether the index of slots does not have all keys yet. Any thread.</summary>
-    public bool IsIndexing => Keyspace.Slots is { IsComplete: false };
-
-    /// <summary>Goes on with it, for about two milliseconds.</summary>
-    public void ExtendIndex() => Keyspace.Slots?.Step(IndexingStep);
 
     /// <summary>
     /// Begins to copy a large value to another group, as of the last entry; null: it cannot be divided, or is none.

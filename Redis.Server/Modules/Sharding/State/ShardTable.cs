@@ -24,7 +24,7 @@ internal enum SlotPlace : byte
 }
 
 /// <summary>The groups and their slots at one moment. Never changes: another state is another table.</summary>
-internal sealed class ShardTable
+internal sealed class ShardTable : ITopology
 {
     private const string Objection = "ERR Unable to validate shard groups: ";
 
@@ -174,6 +174,8 @@ internal sealed class ShardTable
     /// </summary>
     public long VersionOf(int slot) => _owners.Versions[slot] is not 0 and long version ? version
         : PlaceOf(slot) is SlotPlace.Here or SlotPlace.Leaving ? 1 : 0;
+
+    public bool Serves(int slot) => PlaceOf(slot) is SlotPlace.Here or SlotPlace.Leaving;
 
     public SlotPlace PlaceOf(int slot)
     {

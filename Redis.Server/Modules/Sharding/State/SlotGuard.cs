@@ -9,6 +9,8 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlotRules
 {
+    public const string CrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";
+
     private const string TryAgain = "TRYAGAIN";
     private const int None = -1;
 
@@ -111,6 +113,16 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         return null;
     }
 
+    public string? RefusalOfChannels(IReadOnlyList<byte[]> channels)
+    {
+        int slot = KeySlot.Of(channels[0]);
+        return channels.Any(channel => KeySlot.Of(channel) != slot) ? CrossSlot
+            : state.Table is { } table && !table.Serves(slot) ? Redirection(table, slot) : null;
+    }
+
+    private static string Redirection(ShardTable table, int slot) => table.Serving(slot) is { Address: { } address }
+        ? $"MOVED {slot} {Plain(address)}" : "CLUSTERDOWN Hash slot is not served";
+
     private void Begin(bool isAsking)
     {
         (_slot, _present, _absent) = (None, 0, 0);
@@ -158,7 +170,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private string? Refusal()
     {
         if (_isCrossing)
-            return "CROSSSLOT Keys in request don't hash to the same slot";
+            return CrossSlot;
 
         if (_slot == None)
         {
@@ -174,8 +186,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             SlotPlace.Here => null,
             SlotPlace.Arriving when _isAsking => null,
             SlotPlace.Leaving => RefusalOfLeaving(),
-            _ => Table.Serving(_slot) is { Address: { } address }
-                ? $"MOVED {_slot} {Plain(address)}" : "CLUSTERDOWN Hash slot is not served",
+            _ => Redirection(Table, _slot),
         };
     }
 

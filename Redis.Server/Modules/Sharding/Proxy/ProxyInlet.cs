@@ -1,8 +1,7 @@
 using System.Runtime.InteropServices;
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// The leader's end of a proxy connection: takes the requests of another node's clients as if those were connected
@@ -10,7 +9,7 @@ namespace Redis.Server.Frontend;
 /// the moment. When the connection ends, so do its sessions.
 /// </summary>
 /// <param name="transport">The connection.</param>
-/// <param name="from">The other node; <see cref="GroupProxy.Stranger"/>: one of another group.</param>
+/// <param name="from">The other node; <see cref="PeerHandshake.OtherGroup"/>: one of another group.</param>
 /// <param name="services">This node.</param>
 internal sealed class ProxyInlet(Transport transport, int from, ClientServices services) : IPeerReceiver
 {
@@ -19,7 +18,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         "-ERR the leader does not take WAIT from a follower of release 0.2.0: send it to the leader\r\n"u8.ToArray();
 
     private readonly StrangersRequests? _strange =
-        from == GroupProxy.Stranger ? new StrangersRequests(services.Commands, () => services.IsOutOfMemory) : null;
+        from == PeerHandshake.OtherGroup ? new StrangersRequests(services.Commands, () => services.IsOutOfMemory) : null;
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, ProxiedClient> _clients = [];
     private readonly Dictionary<long, RemoteLogin> _strangers = [];

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Parses the hash slot ranges of raft.slot-config, such as "0:8191,9000". An empty text means no slots.

@@ -1,6 +1,7 @@
+using System.Globalization;
 using Raft.Core;
 
-namespace Redis.Server.Modules.Sharding;
+namespace Redis.Server.Frontend;
 
 /// <summary>What a group does with some slots. The numbers stand in requests, in the log and in snapshots.</summary>
 internal enum SlotRole : byte
@@ -78,6 +79,37 @@ internal sealed record ShardGroup(string Id, IReadOnlyList<SlotRange> Ranges, IR
     /// <summary>Where clients are sent; null where no node is known.</summary>
     public string? Address => Nodes.Count > 0 ? Nodes[0].Address : null;
 
+    /// <summary>What RAFT.SHARDGROUP GET answers; null: it is something else.</summary>
+    /// <exception cref="IOException">There is no number where one should be.</exception>
+    public static ShardGroup? Parse(RespReply reply)
+    {
+        if (reply.Items is not [{ Text: { Length: ShardGroup.IdLength } id }, var ranges, var nodes])
+            return null;
+
+        List<SlotRange> slots = [];
+        foreach (RespReply range in ranges.Items)
+        {
+            if (range.Items is not [var first, var last, var role])
+                return null;
+
+            SlotRange slot = new(Number(first.Text), Number(last.Text), (SlotRole)Number(role.Text), 0);
+            if (!slot.IsValid)
+                return null;
+
+            slots.Add(slot);
+        }
+
+        return nodes.Items.All(node => node.Items.Count == 2)
+            ? new ShardGroup(id, slots,
+                [.. nodes.Items.Select(node => new ShardNode(node.Items[0].Text, node.Items[1].Text))])
+            : null;
+    }
+
     public SlotRange RangeOf(int slot, SlotRole role) =>
         Ranges.FirstOrDefault(range => range.Role == role && range.Includes(slot));
+
+    private static int Number(string text) =>
+        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int number)
+        ? number
+        : throw new IOException($"'{text}' is not a slot number");
 }

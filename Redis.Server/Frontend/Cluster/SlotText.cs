@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Redis.Server.Modules.Sharding;
+namespace Redis.Server.Frontend;
 
 /// <summary>Slots as CLUSTER NODES writes them: 0-8191, 9000.</summary>
 internal static class SlotText

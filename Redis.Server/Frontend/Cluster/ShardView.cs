@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Redis.Server.Modules.Sharding;
+namespace Redis.Server.Frontend;
 
 /// <summary>A node as CLUSTER shows it.</summary>
 /// <param name="Id">40 characters.</param>
@@ -30,10 +30,10 @@ internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IRe
     public IEnumerable<SlotRange> Shown => Ranges.Where(range => range.Role != SlotRole.Importing);
 
     /// <summary>The own group's slots.</summary>
-    public static IReadOnlyList<SlotRange> RangesOf(ShardTable? table) => table?.Own.Ranges ?? All;
+    public static IReadOnlyList<SlotRange> RangesOf(ITopology? table) => table?.Own.Ranges ?? All;
 
     /// <summary>All groups in the order of their ids.</summary>
-    public static IReadOnlyList<ShardView> Of(GroupView group, ShardTable? table, PeerMesh mesh)
+    public static IReadOnlyList<ShardView> Of(GroupView group, ITopology? table, PeerMesh mesh)
     {
         ShardView own = new(
             group.ClusterId, RangesOf(table), [.. group.LeaderFirst.Select(member => Of(group, member, mesh))],

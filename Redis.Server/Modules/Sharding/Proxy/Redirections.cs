@@ -26,12 +26,12 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         long number = stream.Taken + 1;
         long now = Environment.TickCount64;
         if (!proxy.IsOn || stream.Client.IsProxied || stream.IsMuted || !SlotRefusal.IsOne(refusal)
-            || !stream.TryPeek(out InFlightRequest head) || (IsWatch(head) && !stream.IsFirstWatch))
+            || !stream.TryPeek(out InFlightRequest head) || (IsWatch(head) && !stream.Routing.IsFirstWatch))
         {
             return false; // what is watched has to be in one place
         }
 
-        Pursuit pursuit = stream.Pursuit is { } known && known.Number == number ? known
+        Pursuit pursuit = stream.Routing.Pursuit is { } known && known.Number == number ? known
             : new Pursuit(number, now + (long)options.ProxyResponseTimeout.TotalMilliseconds);
         string? address = SlotRefusal.AddressIn(refusal);
         pursuit.Hops = address is null ? 0 : pursuit.Hops + 1;
@@ -39,7 +39,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (now >= pursuit.Until && !isQuick)
             return false;
 
-        stream.Pursuit = pursuit;
+        stream.Routing.Pursuit = pursuit;
         bool isAsk = SlotRefusal.IsAsk(refusal);
         ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(asked.Span);
         AskingPayload.Take(ref plain);
@@ -86,7 +86,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         bool watches = IsWatch(head);
         if (watches)
         {
-            stream.WatchedAt = link;
+            stream.Routing.WatchedAt = link;
             stream.Watches = new WatchSet(); // the one that was sent elsewhere before counts as changed
             stream.Watches.OnWatchSent();
         }

@@ -11,9 +11,6 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity, ServerOptions options,
     ShardState shards, IApplyLoop application, ProxyCounters counters, ILogger logger) : IProxyLinkOwner, IDisposable
 {
-    /// <summary>The node id in handshakes between groups, for both sides.</summary>
-    public const int Stranger = 0;
-
     // Clients are not read from while more bytes than this wait to be sent to a group.
     private const int MaxWaitingBytes = 32 * 1024 * 1024;
 
@@ -163,9 +160,9 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
 
     private ProxyLink Open(string groupId, string address)
     {
-        Raft.Core.Member leader = new(Stranger, IsVoter: true, address);
+        Raft.Core.Member leader = new(PeerHandshake.OtherGroup, IsVoter: true, address);
         ProxyLink link = new(leader,
-            dialer.DialAsync(() => identity() with { ClusterId = groupId, NodeId = Stranger }, leader), application,
+            dialer.DialAsync(() => identity() with { ClusterId = groupId, NodeId = PeerHandshake.OtherGroup }, leader), application,
             counters, this, logger);
         _links = [.. _links, link];
         return link;

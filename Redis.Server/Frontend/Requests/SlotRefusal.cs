@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Redis.Server.Modules.Sharding;
+namespace Redis.Server.Frontend;
 
 /// <summary>Replies that say of a request: nothing has happened, ask elsewhere or a little later.</summary>
 internal static class SlotRefusal

@@ -1,6 +1,6 @@
 using Redis.Server.Engine.Scripting;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Requests of another group's clients: their node has judged them by its own memory, and this one's counts.

@@ -1,13 +1,13 @@
 using System.Text;
 using Raft.Storage;
 
-namespace Redis.Server.Modules.Sharding;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// What a follower answers: MOVED with the slot of the request's first key and who has it, so that a client corrects
 /// the right line of its map. Without a key it is slot 0. Under the consensus lock.
 /// </summary>
-internal sealed class SlotRedirection(ShardState state, CommandTable table)
+internal sealed class SlotRedirection(Func<ITopology?> topology, CommandTable table)
 {
     private const string Moved = "-MOVED 0 ";
 
@@ -19,13 +19,14 @@ internal sealed class SlotRedirection(ShardState state, CommandTable table)
             return refusal;
 
         ReadOnlySpan<byte> payload = request.Bytes.Span;
-        bool isAsking = state.Table is not null && new Envelope(payload).IsAsking;
+        ITopology? groups = topology();
+        bool isAsking = groups is not null && new Envelope(payload).IsAsking;
         if (_commands.FirstSlot(payload) is not { } slot)
             return refusal;
 
         string leader = Encoding.ASCII.GetString(refusal)[Moved.Length..^2];
-        bool isHere = isAsking || state.Table?.PlaceOf(slot) is null or SlotPlace.Here or SlotPlace.Leaving;
-        string address = isHere || state.Table!.Serving(slot)?.Address is not { } other ? leader
+        bool isHere = isAsking || groups is null || groups.Serves(slot);
+        string address = isHere || groups!.Serving(slot)?.Address is not { } other ? leader
             : HostPort.Plain(other);
         return Encoding.ASCII.GetBytes($"-{(isAsking ? "ASK" : "MOVED")} {slot} {address}\r\n");
     }

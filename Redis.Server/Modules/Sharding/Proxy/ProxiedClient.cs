@@ -1,8 +1,7 @@
 using System.Diagnostics;
 using Raft.Storage;
-using Redis.Server.Modules.Sharding;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// A client that is connected to another node, as the leader sees it: one session of a proxy connection. Each reply

@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Redis.Server.Modules.Sharding;
+namespace Redis.Server.Frontend;
 
 /// <summary>A request that waits for its turn to be asked again: the length of its refusal (4 bytes), that, the payload.</summary>
 internal static class RefusedRequest

@@ -1,6 +1,4 @@
-using Redis.Server.Modules.Sharding;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// raft.follower-proxy with several groups: where a client's requests go. They are under way to one group at a time,
@@ -8,6 +6,7 @@ namespace Redis.Server.Frontend;
 /// Network thread only.
 /// </summary>
 internal sealed class ClientRoute(CommandTable commands, ShardState shards, GroupProxy groups, ClientConnection client)
+    : IConnectionRoute
 {
     private readonly PayloadCommands _commands = new(commands);
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
@@ -16,6 +15,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
     /// <summary>The leader of another group that has the requests; null: this node's own group has them.</summary>
     public ProxyLink? Place { get; private set; }
+
+    public bool IsRemote => Place is not null;
 
     /// <summary>Nothing may follow the latest request until it is answered: its slot is being moved.</summary>
     public bool GoesAlone { get; private set; }
@@ -35,7 +36,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         if (command is null or LocalCommand || (client.Transaction.IsOpen && !isExec))
             return true;
 
-        if (!isIdle && client.Requests.Pursuit is { } pursuit && pursuit.Number > client.Requests.Taken)
+        if (!isIdle && client.Requests.Routing.Pursuit is { } pursuit && pursuit.Number > client.Requests.Taken)
             return false;
 
         if (shards.Table is not { } table)
@@ -52,13 +53,13 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         ProxyLink? place = group == table.Own ? null : groups.LinkTo(group);
         bool asks = false;
         bool watches = command.Has(CommandTraits.Watches);
-        client.Requests.IsFirstWatch = watches && client.Requests.Watches is null;
+        client.Requests.Routing.IsFirstWatch = watches && client.Requests.Watches is null;
         if ((isExec || watches) && client.Requests.Watches is not null)
         {
             // Both as of now. A slot that has moved since the WATCH is no fault of the client's: EXEC is aborted where
             // it goes, because nobody watches there.
             IsCrossing = slot is not null && group != GroupOf(_watched, table);
-            if (isExec && client.Requests.WatchedAt is { } watchedAt)
+            if (isExec && client.Requests.Routing.WatchedAt is { } watchedAt)
             {
                 place = watchedAt; // another group has sent the WATCH there
                 asks = isMoving;
@@ -68,7 +69,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         {
             IsCrossing = false;
             _watched = slot;
-            client.Requests.WatchedAt = null;
+            client.Requests.Routing.WatchedAt = null;
         }
 
         if (!isIdle && (isMoving || place != Place || table != _table))
@@ -78,6 +79,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         client.IsAsking |= asks;
         return true;
     }
+
+    public void Submit(Span<StagedRequest> staged) => groups.Submit(client.Requests, staged, Place!);
 
     private static ShardGroup GroupOf(int? slot, ShardTable table) =>
         (slot is { } known ? table.Serving(known) : null) ?? table.Own;

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Redis.Server.Modules.Sharding;
+namespace Redis.Server.Frontend;
 
 /// <summary>Slots that go from one group to another together. Groups are numbers.</summary>
 /// <param name="From">Who has them; <see cref="SlotPlan.Nobody"/>: they are new, and have no keys.</param>

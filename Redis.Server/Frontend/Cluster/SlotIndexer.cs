@@ -1,0 +1,43 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Builds the index of keys by slot in short steps. The index costs memory for every key, so a group that is alone
+/// builds it only on demand, and drops it after a minute without use.
+/// </summary>
+internal sealed class SlotIndexer(ClientServices services)
+{
+    // About two milliseconds of work.
+    private const int KeysPerStep = 20_000;
+    private const long IdleMilliseconds = 60_000;
+
+    private long _usedAt;
+
+    /// <summary>Whether an index exists and is incomplete. Any thread.</summary>
+    public bool IsIndexing => Keyspace.Slots is { IsComplete: false };
+
+    private Keyspace Keyspace => services.Databases[0];
+
+    /// <summary>Returns the index, which may be incomplete. Apply thread.</summary>
+    public SlotIndex Use()
+    {
+        Volatile.Write(ref _usedAt, Platform.TickCount);
+        Keyspace.IndexSlots(true);
+        return Keyspace.Slots!;
+    }
+
+    /// <summary>Indexes more keys. Apply thread.</summary>
+    public void Step() => Keyspace.Slots?.Step(KeysPerStep);
+
+    public void Tick()
+    {
+        if (Keyspace.Slots is null)
+            return;
+
+        if (services.Topology is null && Platform.TickCount - Volatile.Read(ref _usedAt) > IdleMilliseconds)
+            services.Host.Application.Post(() => Keyspace.IndexSlots(services.Topology is not null));
+        else if (services.Topology is not null && IsIndexing)
+            services.Host.Application.Post(Step);
+    }
+}

@@ -1,0 +1,64 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// The hook through which a module connects this Raft group to others that share the hash slots. Without one, this
+/// group serves all slots.
+/// </summary>
+internal interface IShardRouter
+{
+    /// <summary>Whether the node is configured to share slots, even if it knows no other group yet. Any thread.</summary>
+    bool IsEnabled { get; }
+
+    /// <summary>The groups and their slots; null while this group is alone and has all slots. Any thread.</summary>
+    ITopology? Topology { get; }
+
+    /// <summary>Called on the first member of a new cluster, once its first entry is committed.</summary>
+    Task OnFoundedAsync();
+
+    /// <summary>The route for a connection's next requests; null if they all go to this group. Network thread.</summary>
+    IConnectionRoute? RouteOf(ClientConnection client);
+
+    /// <summary>Backpressure: completes when the connections to other groups can take more requests. Any thread.</summary>
+    Task WaitForCapacityAsync();
+
+    /// <summary>
+    /// Sends the request at the head of a stream to another group, or again later. Returns false if the refusal is the
+    /// final reply. Apply thread.
+    /// </summary>
+    bool TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload);
+
+    /// <summary>
+    /// Defers the reply to the entry just applied until the other groups have its change. Returns false if there is
+    /// nothing to wait for. Apply thread.
+    /// </summary>
+    bool TryHoldReply(RequestStream stream, RespWriter reply);
+
+    /// <summary>Ends a client's blocking command at another group; false if it has none. Any thread.</summary>
+    bool Unblock(RequestStream stream, UnblockReason reason);
+
+    /// <summary>Serves a connection on which another node relays its clients' requests.</summary>
+    IPeerReceiver AcceptProxy(Transport transport, int from);
+}
+
+/// <summary>Decides which group receives a connection's requests. Network thread.</summary>
+internal interface IConnectionRoute
+{
+    /// <summary>Whether the latest request goes to another group.</summary>
+    bool IsRemote { get; }
+
+    /// <summary>Whether the latest request must be answered before the next one is staged.</summary>
+    bool GoesAlone { get; }
+
+    /// <summary>Whether the latest WATCH or EXEC concerns another group than the keys already watched.</summary>
+    bool IsCrossing { get; }
+
+    /// <summary>Routes a request. Returns false if it must wait until all earlier requests are answered.</summary>
+    /// <param name="args">The request.</param>
+    /// <param name="isIdle">Whether no request is staged or in flight.</param>
+    bool TryEnter(CommandArgs args, bool isIdle);
+
+    /// <summary>Sends staged requests to the other group, while <see cref="IsRemote"/> is true.</summary>
+    void Submit(Span<StagedRequest> staged);
+}

@@ -1,0 +1,84 @@
+using System.Globalization;
+using System.Text;
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>Composes the module's per-node objects, and connects them to the node's hooks.</summary>
+internal sealed class ShardingService : IShardRouter, IModuleService
+{
+    private readonly ClientServices _services;
+    private readonly GroupProxy _proxy;
+    private readonly Redirections _redirections;
+
+    public ShardingService(ClientServices services)
+    {
+        _services = services;
+        var host = services.Host;
+        ILogger logger = services.Loggers.CreateRaftLogger<ShardingService>();
+        State = services.Context.Shards;
+        Proposals = new ShardProposals(host.Consensus, host.Self, State);
+        Clocks = new GroupClocks(() => host.NextEntryTime, services.Options.Raft, services.Logger);
+        Migration = new KeyMigration(host.Application, host.NodeClient, Proposals, State, services.Databases[0], Clocks,
+            services.Options, services.Logger);
+        _proxy = new GroupProxy(new ProxyDialer(host.Dial, logger), host.Self.ForPeers, services.Options, State,
+            host.Application, host.ProxyCounters, logger);
+        _redirections = new Redirections(_proxy, State, services.Context.Table, services.Options.Raft, host.Application,
+            () => host.Consensus.LeaderAddress);
+        Messengers = new GroupMessengers(host.Application, host.Consensus, host.Self, Proposals, State, services.Options,
+            group => new GroupMessenger(
+                group, host.Application, host.Self, host.NodeClient, Proposals, State, services.Options, logger));
+    }
+
+    public ShardState State { get; }
+
+    public ShardProposals Proposals { get; }
+
+    public GroupClocks Clocks { get; }
+
+    public KeyMigration Migration { get; }
+
+    public GroupMessengers Messengers { get; }
+
+    public bool IsEnabled => _services.Options.Sharding.IsEnabled;
+
+    public ITopology? Topology => State.Table;
+
+    public void Start() => Messengers.Start();
+
+    public void Tick() => _proxy.Tick();
+
+    public Task OnFoundedAsync() =>
+        ShardFounding.RunAsync(_services.Host.Self, Proposals, State, _services.Options.Sharding);
+
+    public IConnectionRoute? RouteOf(ClientConnection client) =>
+        _proxy.IsOn && _services.Host.Admission.State == NodeState.Up
+            ? client.Requests.Routing.Route ??= new ClientRoute(_services.Commands, State, _proxy, client) : null;
+
+    public Task WaitForCapacityAsync() => _proxy.RoomAsync();
+
+    public bool TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload) =>
+        _redirections.TryFollow(stream, refusal, payload);
+
+    public bool TryHoldReply(RequestStream stream, RespWriter reply) => Messengers.TryHold(stream, reply);
+
+    public bool Unblock(RequestStream stream, UnblockReason reason) => _proxy.Tell(stream, reason switch
+    {
+        UnblockReason.Disconnected => ProxyNote.End,
+        UnblockReason.Error => ProxyNote.Unblock,
+        _ => ProxyNote.TimeOut,
+    });
+
+    public IPeerReceiver AcceptProxy(Transport transport, int from) => new ProxyInlet(transport, from, _services);
+
+    public void WriteInfo(StringBuilder text) => text.Append(CultureInfo.InvariantCulture,
+        $"raft_migrated_keys:{Migration.Moved}\r\n"
+        + $"raft_migration_lock_max_microseconds:{(long)Migration.LongestLock.TotalMicroseconds}\r\n");
+
+    public void Dispose()
+    {
+        Messengers.Dispose();
+        _proxy.Dispose();
+    }
+}
