@@ -20,7 +20,8 @@ internal sealed class LibraryCompiler(string source, string project, string dest
 
     private string Folder => Path.Combine(source, project);
 
-    private string FileName => $"{project}.dll";
+    // Redis.Server/Engine builds Redis.Server.Engine.dll.
+    private string FileName => $"{project.Replace('/', '.')}.dll";
 
     /// <summary>Builds it; what was said, if that fails, or null.</summary>
     public string? Compile()

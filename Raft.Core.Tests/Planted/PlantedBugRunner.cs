@@ -22,9 +22,7 @@ internal sealed class PlantedBugRunner
     private readonly LibraryCompiler _storage = new(Path.Combine(Work, "source"), "Raft.Storage",
         Path.Combine(Work, "tests"));
 
-    private readonly LibraryCompiler _storageOfServer = new(Path.Combine(Work, "source"), "Raft.Storage", ServerFolder);
-
-    private readonly LibraryCompiler _server = new(Path.Combine(Work, "source"), "Redis.Server", ServerFolder);
+    private readonly Dictionary<string, LibraryCompiler> _serverProjects = [];
 
     private readonly List<string> _table = [];
 
@@ -125,8 +123,21 @@ internal sealed class PlantedBugRunner
         foreach (string folder in Directory.EnumerateDirectories(built, "*", SearchOption.AllDirectories).Append(built))
             CopyFolder(folder, Path.Combine(ServerFolder, Path.GetRelativePath(built, folder)));
 
-        return Compile(bug, [_storageOfServer, _server]);
+        // Only the projects with a change are compiled; the others' assemblies come from the regular build.
+        IEnumerable<string> projects = bug.Changes.Select(change => ProjectOf(change.File)).DefaultIfEmpty("Redis.Server");
+        return Compile(bug, [.. projects.Distinct().Select(ServerCompilerOf)]);
     }
+
+    /// <summary>The innermost folder above a source file that has a project file.</summary>
+    private static string ProjectOf(string path)
+    {
+        string folder = path[..path.LastIndexOf('/')];
+        return Directory.GetFiles(Path.Combine(SourceTree.Root, folder), "*.csproj").Length > 0 ? folder : ProjectOf(folder);
+    }
+
+    private LibraryCompiler ServerCompilerOf(string project) =>
+        _serverProjects.TryGetValue(project, out LibraryCompiler? known) ? known
+        : _serverProjects[project] = new LibraryCompiler(Path.Combine(Work, "source"), project, ServerFolder);
 
     /// <summary>A minute of generated schedules, then the tests that run in process, then all that are not long.</summary>
     private static string? HuntInServer()
