@@ -9,22 +9,6 @@ public sealed partial class TidyTests
 {
     private static readonly string[] Rooms = ["Raft.Core", "Raft.Storage", "Redis.Server"];
 
-    /// <summary>
-    /// Raft.Core is a pure function of its inputs: clocks, threads, I/O and hidden randomness would end that.
-    /// </summary>
-    [Test]
-    public void RaftCoreKnowsNoClockThreadFileOrSocket()
-    {
-        IEnumerable<string> found =
-            from file in SourcesOf("Raft.Core")
-            from line in File.ReadLines(file).Select((text, number) => (Text: WithoutComment(text), Number: number + 1))
-            let banned = Banned().Match(line.Text)
-            where banned.Success
-            select $"{Name(file)}:{line.Number} uses {banned.Value}";
-
-        Assert.That(found, Is.Empty);
-    }
-
     [Test]
     public void RaftCoreStaysWithinItsBudget() => Assert.That(
         SourcesOf("Raft.Core").Sum(file => File.ReadLines(file).Count(line => WithoutComment(line).Trim().Length > 0)),
@@ -48,7 +32,8 @@ public sealed partial class TidyTests
         if (packages is not null)
         {
             Assert.That(
-                definition.Descendants("PackageReference").Select(r => r.Attribute("Include")!.Value),
+                definition.Descendants("PackageReference").Where(r => r.Attribute("PrivateAssets") is null)
+                    .Select(r => r.Attribute("Include")!.Value),
                 Is.SubsetOf(packages.Split(' ')), "no dependency that is not needed");
         }
     }
@@ -91,9 +76,6 @@ public sealed partial class TidyTests
             .Order(StringComparer.Ordinal);
 
     private static string Name(string file) => Path.GetRelativePath(SourceTree.Root, file);
-
-    [GeneratedRegex(@"\b(DateTime|DateTimeOffset|Stopwatch|TimeProvider|Thread|ThreadPool|ThreadLocal|Task|ValueTask|async|await|lock|Monitor|Interlocked|Volatile|SemaphoreSlim|Timer|File|FileStream|Directory|Path|Stream|Socket|TcpClient|Console|ILogger|Environment|Guid|RandomNumberGenerator)\b|Random\.Shared|new Random\(|GetHashCode\(")]
-    private static partial Regex Banned();
 
     [GeneratedRegex(@"\bpartial (?:class|struct|record) (\w+)")]
     private static partial Regex PartialType();

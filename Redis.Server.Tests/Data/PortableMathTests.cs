@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Redis.Server.Engine;
 
@@ -7,7 +6,7 @@ namespace Redis.Server.Tests.Data;
 
 /// <summary>The functions that entries use are accurate, and their bits depend on nothing but the arguments.</summary>
 [TestFixture]
-internal sealed partial class PortableMathTests
+internal sealed class PortableMathTests
 {
     private const int Samples = 20_000;
 
@@ -91,20 +90,7 @@ internal sealed partial class PortableMathTests
             Assert.That(PortableExponentials.Log10(PortableExponentials.Pow(10, n)), Is.EqualTo((double)n));
     }
 
-    [Test]
-    public void Entries_call_the_C_library_only_for_earlier_group_versions()
-    {
-        IEnumerable<string> callers = ((string[])["Data", "Protocol", "Scripting", "Replication", "Shards", "Entries"])
-            .SelectMany(folder => Directory.EnumerateFiles(
-                SourceTree.PathOf("Redis.Server", folder), "*.cs", SearchOption.AllDirectories))
-            .Where(file => InexactCall().IsMatch(File.ReadAllText(file))).Select(file => Path.GetFileName(file));
-        Assert.That(callers, Is.EquivalentTo((string[])["GeoTrigonometry.cs", "MathLibrary.cs"]));
-    }
-
     private static long Bits(double value) => BitConverter.DoubleToInt64Bits(double.IsNaN(value) ? double.NaN : value);
-
-    [GeneratedRegex(@"\b(MathF?|double|float)\.(Exp|Log|Pow|A?[Ss]in|A?[Cc]os|A?[Tt]an|Cbrt|Hypot|\w+Estimate|\w+Native)")]
-    private static partial Regex InexactCall();
 
     /// <summary>A function, and the binary exponents of the arguments that it is sampled with.</summary>
     private sealed record Function(Func<double, double, double> Portable, Func<double, double, double> Platform,

@@ -68,7 +68,7 @@ internal struct Digest : IEquatable<Digest>
 
     public override readonly bool Equals(object? obj) => obj is Digest other && Equals(other);
 
-    public override readonly int GetHashCode() => HashCode.Combine(_a, _b);
+    public override readonly int GetHashCode() => _a.GetHashCode();
 
     /// <summary>Formats the digest as 40 hexadecimal digits, the length of a Redis digest.</summary>
     public override readonly string ToString() => $"{_a:x16}{_b:x16}{(uint)(_a ^ _b):x8}";
