@@ -255,175 +255,19 @@ Task("ApiCompatibility")
 });
 
 Task("PackageCheck")
-    .Description("Runs the programs of docs/examples and the server from the packages alone; needs no network.")
-    .IsDependentOn("Pack")
-    .Does(() =>
-{
-    var check = MakeAbsolute(artifacts + Directory("package-check")).FullPath;
-    CleanDirectory(check);
-    string At(params string[] names) => System.IO.Path.Combine([check, .. names]);
-    void Write(string name, string text) => System.IO.File.WriteAllText(At(name), text);
-    // Nothing of this repository but the packages: neither its settings nor what was restored before.
-    Write("Directory.Build.props", "<Project />");
-    Write("Directory.Packages.props", "<Project />");
-    var built = MakeAbsolute(artifacts + Directory("packages")).FullPath;
-    // As docs/embedding.md has it; only that other people's packages come from here, not from a feed.
-    Call(".", "dotnet", $"pack Raft.Storage --no-build --configuration {configuration} --output {built} -p:IsRelease=true -p:NuGetConfig={At("nuget.config")}");
-    Write("nuget.config", System.IO.File.ReadAllText(At("nuget.config"))
-        .Replace("<packageSources>", "<packageSources><clear /><add key=\"needed\" value=\"needed\" />"));
-    CreateDirectory(At("needed"));
-    foreach (var package in PackagesNeededBy("Raft.Storage")) CopyFileToDirectory(package, At("needed"));
-    var version = XmlPeek("Directory.Build.props", "/Project/PropertyGroup/VersionPrefix");
-    TryEmbedding(check, version);
-
-    var clone = System.IO.Directory.CreateTempSubdirectory("clone-").FullName;
-    foreach (var packages in new[] { built, PackClone(clone) }.OfType<string>())
+    .Description("Runs only the tests that use the packages alone: the programs of docs/examples, and the server as a tool.")
+    .IsDependentOn("Build")
+    .Does(() => DotNetTest(solution, new DotNetTestSettings
     {
-        var elsewhere = System.IO.Directory.CreateTempSubdirectory("tool-").FullName;
-        System.IO.File.WriteAllText(System.IO.Path.Combine(elsewhere, "NuGet.config"), Sources(packages));
-        CopyDirectory(At("needed"), System.IO.Path.Combine(elsewhere, "needed"));
-        TryTool(elsewhere, version);
-        System.IO.Directory.Delete(elsewhere, recursive: true);
-    }
-
-    DeleteDirectory(clone, new DeleteDirectorySettings { Recursive = true, Force = true }); // Git's files are read-only
-});
-
-// These packages, and those of other people beside the file.
-string Sources(string packages) => $"<configuration><packageSources><clear /><add key=\"built\" value=\"{packages}\" />"
-    + "<add key=\"needed\" value=\"needed\" /></packageSources></configuration>";
-
-// The tool's package as docs/quick-start.md makes it from a clone by a Git URL; null where there is nothing to clone.
-string PackClone(string directory)
-{
-    if (StartProcess("git", "rev-parse --git-dir") != 0)
-    {
-        Warning("This is no Git repository: the tool's package is not made from a clone of it.");
-        return null;
-    }
-
-    Call(directory, "git", $"clone --quiet file://{MakeAbsolute(Directory(".")).FullPath} .");
-    Call(directory, "dotnet", "pack Redis.Server --output packages");
-    return System.IO.Path.Combine(directory, "packages");
-}
+        Configuration = configuration,
+        NoBuild = true,
+        Filter = "FullyQualifiedName~LibraryPackageTests|FullyQualifiedName~ToolPackageTests",
+    }));
 
 void Call(DirectoryPath directory, string program, string arguments)
 {
     var exit = StartProcess(program, new ProcessSettings { Arguments = arguments, WorkingDirectory = directory });
     if (exit != 0) throw new CakeException($"{program} {arguments} ended with {exit}.");
-}
-
-// The files of other people's packages that a project's package depends on, as the build restored them.
-IEnumerable<FilePath> PackagesNeededBy(string project)
-{
-    using var assets = System.Text.Json.JsonDocument.Parse(System.IO.File.ReadAllText($"{project}/obj/project.assets.json"));
-    return assets.RootElement.GetProperty("libraries").EnumerateObject()
-        .Where(library => library.Value.GetProperty("type").GetString() == "package")
-        .SelectMany(library => GetFiles($"{NuGetPackages()}/{library.Value.GetProperty("path").GetString()}/*.nupkg")).ToArray();
-}
-
-// The programs of three nodes as their reader makes them, and the other programs around them.
-void TryEmbedding(string directory, string version)
-{
-    const string examples = "docs/examples";
-    string At(params string[] names) => System.IO.Path.Combine([directory, .. names]);
-    foreach (var (name, template, program) in new[] { ("counter", "console", "NetworkCounter"), ("configuration", "web", "ConfigurationService") })
-    {
-        Run(directory, "dotnet", $"new {template} -o {name} --no-restore");
-        Run(At(name), "dotnet", $"add package Raft.Storage --version {version}");
-        CopyFile($"{examples}/{program}.cs", At(name, "Program.cs"));
-        Run(At(name), "dotnet", "build --output built");
-    }
-
-    Run(directory, "dotnet", "new console -o others --no-restore");
-    Run(At("others"), "dotnet", $"add package Raft.Storage --version {version}");
-    foreach (var name in new[] { "CounterNode", "DurableCounter", "InProcessTransport", "ReplicatedCounter" })
-        CopyFileToDirectory($"{examples}/{name}.cs", At("others"));
-    CopyFiles("Raft.Core.Tests/Embedding/*Processes.cs", At("others"));
-    System.IO.File.WriteAllText(At("others", "Program.cs"), """
-        if (Embedding.ReplicatedCounter.Run(Console.Out) != 55) return 1;
-        for (int start = 1; start <= 2; start++)
-        {
-            using Embedding.DurableCounter counter = new("data");
-            counter.Add(start);
-            Console.WriteLine($"the durable counter is at {counter.Value}");
-            if (counter.Value != (start == 1 ? 1 : 3)) return 2;
-        }
-
-        Embedding.CounterProcesses.Check("dotnet", [args[0]], args[2..5], ".");
-        Console.WriteLine("the counter on three nodes lost nothing with one of them");
-        await Embedding.ConfigurationProcesses.CheckAsync("dotnet", [args[1]], args[5..], ".");
-        Console.WriteLine("who watched the configuration saw every change");
-        return 0;
-        """);
-    Run(At("others"), "dotnet", $"run -- {At("counter", "built", "counter.dll")} {At("configuration", "built", "configuration.dll")} {string.Join(' ', FreePorts(9).Select(port => $"127.0.0.1:{port}"))}");
-}
-
-int[] FreePorts(int count)
-{
-    var probes = Enumerable.Range(0, count).Select(_ => new System.Net.Sockets.TcpListener(System.Net.IPAddress.Loopback, 0)).ToArray();
-    foreach (var probe in probes) probe.Start();
-    var ports = probes.Select(probe => ((System.Net.IPEndPoint)probe.LocalEndpoint).Port).Order().ToArray();
-    foreach (var probe in probes) probe.Stop();
-    return ports;
-}
-
-// With packages of its own: what was restored before could be of an earlier build.
-System.Diagnostics.Process Start(string directory, string program, string arguments) => System.Diagnostics.Process.Start(
-    new System.Diagnostics.ProcessStartInfo(program, arguments)
-    {
-        WorkingDirectory = directory,
-        Environment = { ["NUGET_PACKAGES"] = System.IO.Path.Combine(directory, "restored") },
-    });
-
-void Run(string directory, string program, string arguments)
-{
-    using var process = Start(directory, program, arguments);
-    process.WaitForExit();
-    if (process.ExitCode != 0) throw new CakeException($"{program} {arguments} ended with {process.ExitCode}.");
-}
-
-// The server as a tool, installed and without ("dnx" is "dotnet tool exec"). The directory's NuGet.config knows our
-// packages only.
-void TryTool(string directory, string version)
-{
-    Run(directory, "dotnet", $"tool install redis-raft-server --version {version} --tool-path tools");
-    Run(directory, System.IO.Path.Combine(directory, "tools", "redis-raft-server"), "--version");
-
-    var port = FreePorts(1).Single();
-    var arguments = $"local-cluster --nodes 1 --port {port}";
-    using var cluster = Start(directory, "dotnet", $"tool exec redis-raft-server@{version} --yes -- {arguments}");
-    try
-    {
-        // A script needs the native library that the package has for each platform.
-        var script = "EVAL \"return redis.call('INCR', KEYS[1])\" 1 key";
-        for (var end = DateTime.UtcNow.AddMinutes(1); !Ask(port, script).StartsWith(':');)
-        {
-            if (DateTime.UtcNow > end) throw new CakeException("The cluster of the package's server does not answer.");
-            System.Threading.Thread.Sleep(100);
-        }
-    }
-    finally
-    {
-        cluster.Kill(entireProcessTree: true);
-        cluster.WaitForExit();
-    }
-}
-
-// The first line of the reply to an inline command; empty while nobody listens.
-string Ask(int port, string command)
-{
-    try
-    {
-        using var client = new System.Net.Sockets.TcpClient("127.0.0.1", port);
-        using var stream = client.GetStream();
-        stream.Write(System.Text.Encoding.ASCII.GetBytes($"{command}\r\n"));
-        return new System.IO.StreamReader(stream).ReadLine() ?? "";
-    }
-    catch (System.Exception exception) when (exception is System.Net.Sockets.SocketException or System.IO.IOException)
-    {
-        return "";
-    }
 }
 
 // ELF's e_machine, Mach-O's cputype, the machine of a PE header.
@@ -467,7 +311,7 @@ void PublishServers(IEnumerable<string> names)
         CleanDirectory(build);
         var output = artifacts + Directory("publish") + Directory(platform);
         CleanDirectory(output);
-        DeleteFiles("*/obj/publish.lock.json"); // NuGet refuses an old one in a project that no longer uses lock files
+        DeleteFiles("**/obj/publish.lock.json"); // NuGet refuses an old one in a project that no longer uses lock files
         // The lock files describe the portable build; a published platform adds its runtime, which is not recorded.
         DotNetPublish("Redis.Server/Redis.Server.csproj", new DotNetPublishSettings
         {
@@ -572,7 +416,7 @@ Task("Wine")
 {
     // As a folder, because Wine 8 cannot map assemblies out of a single file. Lua is embedded as in the single file.
     var output = MakeAbsolute(artifacts + Directory("wine"));
-    DeleteFiles("*/obj/publish.lock.json"); // as in PublishServers
+    DeleteFiles("**/obj/publish.lock.json"); // as in PublishServers
     DotNetPublish("Redis.Server/Redis.Server.csproj", new DotNetPublishSettings
     {
         Configuration = configuration,
@@ -600,11 +444,10 @@ Task("FormatCheck")
     .Does(() => DotNetFormat(solution, new DotNetFormatSettings { VerifyNoChanges = true }));
 
 Task("Ci")
-    .Description("What a change has to pass: FormatCheck, Test, ApiCompatibility, PackageCheck, PublishCheck. .ci/run does it on a fresh machine.")
+    .Description("What a change has to pass: FormatCheck, Test, ApiCompatibility, PublishCheck. .ci/run does it on a fresh machine.")
     .IsDependentOn("FormatCheck")
     .IsDependentOn("Test")
     .IsDependentOn("ApiCompatibility")
-    .IsDependentOn("PackageCheck")
     .IsDependentOn("PublishCheck");
 
 TaskSetup(context => Information($"{context.Task.Name}: {context.Task.Description}"));

@@ -1,0 +1,70 @@
+using System.Diagnostics;
+using System.Net.Sockets;
+using NUnit.Framework;
+using Raft.Core.Tests.Packages;
+
+namespace Redis.Server.Tests.Operations;
+
+/// <summary>The server as a .NET tool, from a feed that has nothing but its package.</summary>
+[Category("Long")]
+[NonParallelizable]
+public sealed class ToolPackageTests
+{
+    [Test]
+    public async Task The_package_of_this_build_installs_and_serves()
+    {
+        using DotNetCli cli = new();
+        await DotNetCli.RunInSourcesAsync(SourceTree.Root, "dotnet", "pack", "Redis.Server", "--no-build",
+            "-c", DotNetCli.Configuration, "-o", cli["packages"]);
+        await InstallAndServeAsync(cli);
+    }
+
+    /// <summary>As docs/quick-start.md makes it.</summary>
+    [Test]
+    public async Task The_package_of_a_fresh_clone_installs_and_serves()
+    {
+        if (!Path.Exists(SourceTree.PathOf(".git")))
+            Assert.Ignore("The sources are not a Git repository, so they cannot be cloned.");
+
+        using DotNetCli cli = new();
+        await cli.RunAsync(".", "git", "clone", "--quiet", new Uri(SourceTree.Root).AbsoluteUri, "clone");
+        await DotNetCli.RunInSourcesAsync(cli["clone"], "dotnet", "pack", "Redis.Server", "--output", cli["packages"]);
+        await InstallAndServeAsync(cli);
+    }
+
+    private static async Task InstallAndServeAsync(DotNetCli cli)
+    {
+        await File.WriteAllTextAsync(cli["NuGet.config"],
+            """<configuration><packageSources><clear /><add key="built" value="packages" /></packageSources></configuration>""");
+        await cli.RunAsync(".", "dotnet", "tool", "install", "redis-raft-server", "--tool-path", "tools");
+        Assert.That(await cli.RunAsync(".", cli["tools", "redis-raft-server"], "--version"), Does.StartWith("Redis on Raft"));
+
+        // "dnx" is "dotnet tool exec".
+        int port = FreePorts.Next(1);
+        using Process cluster = cli.Start(".", "dotnet", "tool", "exec", "redis-raft-server", "--yes", "--",
+            "local-cluster", "--nodes", "1", "--port", $"{port}");
+        try
+        {
+            await Eventually.TrueAsync("the reply of a script", () => RunsScriptAsync(port));
+        }
+        finally
+        {
+            cluster.Kill(entireProcessTree: true);
+            await cluster.WaitForExitAsync();
+        }
+    }
+
+    /// <summary>Scripts need the native library that the package has for each platform.</summary>
+    private static async Task<bool> RunsScriptAsync(int port)
+    {
+        try
+        {
+            using TestClient client = await TestClient.ConnectAsync(port);
+            return await client.AskAsync("EVAL", "redis.call('SET', KEYS[1], 'v') return 'done'", "1", "key") == "$done";
+        }
+        catch (Exception exception) when (exception is SocketException or IOException)
+        {
+            return false;
+        }
+    }
+}
