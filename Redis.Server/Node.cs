@@ -76,7 +76,7 @@ internal sealed class Node : INode
         _backups = new ScheduledBackups(_host.Consensus, _host.Admission, _host.Self, () => _host.Time,
             context.BackupTimes, options, loggers.CreateLogger<ScheduledBackups>());
         _restoreLog = new RestoreLog(context.Restoring, () => _host.Time, loggers.CreateLogger<RestoreLog>()).Attach();
-        _replicas = new Replicas(_host.Consensus, _host.Self, _host.NodeClient, _host.SnapshotOrders, context.ReplicaFeed,
+        _replicas = new Replicas(_host.Consensus, _host.Self, _host.NodeClient, _host.Snapshots, context.ReplicaFeed,
             options, loggers.CreateLogger<Replicas>());
         CommandTable commands = RenamedCommands.Of(state.Table, options.Security.RenamedCommands);
         ClientServices services = new()

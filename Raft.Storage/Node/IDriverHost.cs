@@ -7,13 +7,10 @@ namespace Raft.Storage;
 /// consensus, where nothing else is said.
 /// </summary>
 /// <typeparam name="TWaiter">Who waits for an entry or a read. Its default is nobody.</typeparam>
-internal interface IDriverHost<TWaiter>
+internal interface IDriverHost<TWaiter> : IReplicaHost
 {
     /// <summary>What entries are stamped with: milliseconds since the Unix epoch. Any thread.</summary>
     long Time { get; }
-
-    /// <summary>The last entry that the state machine has finished. Any thread.</summary>
-    long Applied { get; }
 
     /// <summary>How long a proposal or a read waits without progress, or for the next leader.</summary>
     TimeSpan Patience { get; }
@@ -22,7 +19,7 @@ internal interface IDriverHost<TWaiter>
     /// Whether somebody goes on waiting when the leader is lost: all members must know entries that name who asked
     /// (<see cref="EntryNames"/>).
     /// </summary>
-    bool OutlivesLeader(in TWaiter waiter);
+    bool OutlivesLeader(in TWaiter waiter) => true;
 
     /// <summary>
     /// Whether a proposal that could not be sent at once is no longer wanted. Asked only while no leader can commit it.
@@ -51,27 +48,48 @@ internal interface IDriverHost<TWaiter>
     /// <summary>
     /// Somebody waits for another entry than before: what this member appended as a leader may be lost.
     /// </summary>
-    void GoesOn(in TWaiter waiter);
-
-    /// <summary>A snapshot that has come whole has to become the state.</summary>
-    void Install(RaftSnapshot snapshot);
+    void GoesOn(in TWaiter waiter)
+    {
+    }
 
     /// <summary>Role, term or leader changed.</summary>
-    void Changed(in RaftChange change);
+    void Changed(in RaftChange change)
+    {
+    }
 
     /// <summary>This member has begun to lead. What is proposed here stands before all that waited.</summary>
-    void Won(RaftServer server);
+    void Won(RaftServer server)
+    {
+    }
 
     /// <summary>An input has ended.</summary>
-    void Taken(RaftServer server);
-
-    /// <summary>Takes a frame that only programs of its kind know; false when it is not known here either.</summary>
-    /// <exception cref="FormatException">It is damaged.</exception>
-    bool TryTake(RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch);
+    void Taken(RaftServer server)
+    {
+    }
 
     /// <summary>The lock is free again: what was noted may be done.</summary>
-    void Deliver();
+    void Deliver()
+    {
+    }
+}
 
-    /// <summary>Nothing that Raft says from here on could be trusted.</summary>
-    void Fail(Exception exception);
+/// <summary>What a <see cref="RaftDriver{TWaiter}"/> needs from the replica that it is a part of.</summary>
+internal interface IDriverOwner
+{
+    /// <summary>The last entry that the state machine has applied.</summary>
+    long AppliedIndex { get; }
+
+    /// <summary>Called within a step when a snapshot from the leader is complete, and has to become the state.</summary>
+    void OnSnapshotReceived(SnapshotId id);
+
+    /// <summary>Called after a step, outside the lock, when its messages have been sent.</summary>
+    void OnFlushed();
+}
+
+/// <summary>Implemented by a host whose members exchange frames of their own.</summary>
+internal interface IFrameHandler
+{
+    /// <summary>Handles a frame within a step. False if the frame is not one of the host's.</summary>
+    /// <exception cref="FormatException">It is damaged.</exception>
+    bool TryTake(RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch);
 }

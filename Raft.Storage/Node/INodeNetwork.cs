@@ -7,10 +7,6 @@ namespace Raft.Storage;
 /// </summary>
 internal interface INodeNetwork : IPeerLinks, IDisposable
 {
-    /// <summary>Whether all members know names in entries (<see cref="EntryNames"/>); as far as this one has met
-    /// them.</summary>
-    bool KnowNames { get; }
-
     /// <summary>The protocol version of a node that this one has dialled; 0 while there is no connection.</summary>
     int ProtocolOf(int nodeId);
 

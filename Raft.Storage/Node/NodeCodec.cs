@@ -119,11 +119,6 @@ internal static class NodeCodec
             PeerCodec.Begin(span, a.kind).Put((byte)a.Reply).Put(a.Number).Put(a.text).End());
     }
 
-    /// <summary>A follower passes a proposal on.</summary>
-    public static void WriteProposal(IFrameQueue queue, long number, byte[] payload) =>
-        queue.Append(PeerCodec.HeaderSize + 8 + payload.Length, (number, payload), static (span, in p) =>
-            PeerCodec.Begin(span, PeerFrame.Proposal).Put(p.number).Put(p.payload).End());
-
     /// <summary>Whether the leader took it, and as which entry.</summary>
     public static void WriteTaken(IFrameQueue queue, long number, ProposeResult result, EntryId id) =>
         queue.Append(PeerCodec.HeaderSize + 8 + 1 + 16, (number, result, id), static (span, in t) =>

@@ -3,15 +3,12 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>What a <see cref="NodeMember"/> is a member with.</summary>
-internal sealed record NodeParts(MemberFiles Files, IStateMachineTurn StateMachine);
-
 /// <summary>
-/// The part of a <see cref="RaftNode{TResult}"/> that belongs to a cluster: hands what Raft decides to the state
-/// machine, and what other nodes send to Raft (<see cref="RaftDriver{TWaiter}"/>). It has no thread, clock or socket of
-/// its own.
+/// The host of a <see cref="RaftNode{TResult}"/>'s replica. It turns what Raft decides into work for the state machine
+/// and answers to requests, and handles the frames that only these nodes exchange.
 /// </summary>
-internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>, INodeHost, IDisposable
+internal sealed class NodeMember
+    : IDriverHost<Request>, IProposalRules<Request>, IFrameHandler, INodeHost, IDisposable
 {
     // "Raft.Storage: who asked", in 16 bytes that no program writes by chance.
     private static readonly byte[] NameMark =
@@ -20,53 +17,49 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
     private readonly RaftNodeOptions _options;
     private readonly ILogger _logger;
     private readonly RaftDriver<Request> _driver;
-    private readonly PlainProposals _plain;
+    private readonly ApplyLoop<StateMachineWork> _loop;
     private readonly NodeGate _gate;
     private readonly INodeNetwork _network;
-    private readonly PeerClocks _clocks;
     private readonly ClusterProtocol _protocol;
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private volatile NodeParts? _state;
+    private volatile bool _isMember;
     private volatile bool _isOver;
-    private bool _hasSeenNames;
-    private long _lookedAt;
 
-    /// <param name="options">Of the node.</param>
-    /// <param name="connect">Gives it a network.</param>
+    /// <param name="options">The node's settings.</param>
+    /// <param name="connect">Creates its network.</param>
+    /// <param name="loop">Runs its state machine.</param>
+    /// <param name="snapshots">Writes and reads its snapshots.</param>
     /// <param name="logger">For the operator.</param>
     public NodeMember(
-        RaftNodeOptions options, Func<INodeHost, RaftTracing, INodeNetwork> connect, ILogger logger)
+        RaftNodeOptions options, Func<INodeHost, RaftTracing, INodeNetwork> connect, ApplyLoop<StateMachineWork> loop,
+        ISnapshotFormat snapshots, ILogger logger)
     {
         _options = options;
         _logger = logger;
-        TimeProvider time = options.TimeProvider;
-        Room = new DiskRoom(
-            () => options.MostLogAfter(_state?.Files.Snapshots.Id.Size ?? 0), static () => long.MaxValue, time, logger);
-        Turns = new SaveTurns(() => Identity.NodeId, options.Raft.HeartbeatInterval, time);
-        _clocks = new PeerClocks(() => time.GetUtcNow().ToUnixTimeMilliseconds(), time.Milliseconds);
+        _loop = loop;
         RaftTracing tracing = new(
             () => logger.IsEnabled(LogLevel.Trace) ? RaftTrace.All : RaftTrace.Off, logger);
         _network = connect(this, tracing);
-        _driver = new RaftDriver<Request>(this, this, new DriverParts(
-            _network, new MemberSigns(_clocks, Room, Turns), new PayloadPacker(isPooled: false), new EntryNames(NameMark),
-            time, tracing, logger));
-        _plain = new PlainProposals(_network);
+        ReplicaOptions settings = new()
+        {
+            ProposalHeader = new EntryNames(NameMark),
+            ConfigureLog = options.ConfigureLog,
+            TimeProvider = options.TimeProvider,
+            Random = options.Random,
+            Logger = logger,
+            Tracing = tracing,
+            SnapshotInterval = options.IntervalAfter,
+            SnapshotSpacing = options.Raft.HeartbeatInterval,
+            HousekeepingInterval = TimeSpan.FromMilliseconds(100),
+        };
+        Replica = new RaftReplica<Request>(settings, this, this, loop, snapshots, _network);
+        Replica.Housekeeping += KeepHouse;
+        _driver = Replica.Driver;
         _protocol = new ClusterProtocol(options.Version, _network, logger);
         _gate = new NodeGate(_driver.Steps, () => Identity, _protocol, options.ClusterName);
-        Watchdog = new StateMachineWatchdog(options.Timeout, logger);
     }
 
-    /// <summary>The next election may be earlier than planned: <see cref="UntilTick"/> is to be asked again.</summary>
-    public Action CampaignMoved { get; set; } = static () => { };
-
-    /// <summary>On this node's disk.</summary>
-    public DiskRoom Room { get; }
-
-    /// <summary>When this node may save a snapshot.</summary>
-    public SaveTurns Turns { get; }
-
-    /// <summary>Notices a state machine that hangs.</summary>
-    public StateMachineWatchdog Watchdog { get; }
+    public RaftReplica<Request> Replica { get; }
 
     public ProtocolRange Protocol => _protocol.Range;
 
@@ -88,7 +81,8 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         ? _driver.State with { Role = RaftRole.Follower, Leader = 0, Reason = "has stopped" } : _driver.State;
 
     public (string ClusterId, int NodeId) Identity =>
-        _state is { Files.Identity: { } identity } ? (identity.ClusterId, identity.NodeId) : ("", 0);
+        _isMember && Replica.Files is { Identity: { } identity }
+            ? (identity.ClusterId, identity.NodeId) : ("", 0);
 
     /// <summary>
     /// Whether a new cluster still waits for some of its first members: what is answered before could be lost with one
@@ -105,40 +99,30 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
     }
 
     /// <summary>The wall clock that entries are stamped with, in milliseconds since the Unix epoch.</summary>
-    public long Time => _clocks.Agreed;
+    public long Time => Replica.Clocks.Agreed;
 
     /// <summary>Whether this node wants to be removed.</summary>
     public bool IsLeaving { get; set; }
 
-    /// <summary>Puts a server in place: from here on this node is a member, or about to become one.</summary>
-    public void Start(NodeParts state, RaftSnapshot? snapshot)
+    /// <summary>Restores the state and starts Raft. From here on the node is a member, or about to become one.</summary>
+    public void Start()
     {
-        RaftRestart restart = state.Files.Restart(snapshot);
-        RaftLog log = state.Files.Log!;
-        lock (_driver.Steps.Lock)
+        _protocol.Start(Replica.Files!);
+        Replica.OpenLog();
+        RaftSnapshot? snapshot = Replica.Snapshots.LoadLatest();
+        RaftOptions options = _options.Raft with
         {
-            if (_isOver)
-                return;
-
-            _protocol.Start(state.Files);
-            _state = state;
-            log.Synced = _driver.Steps.LogSynced;
-            log.Failed = LogFailed;
-            RaftOptions options = _options.Raft with
-            {
-                MaxEntryBytes = _options.Raft.MaxEntryBytes + _driver.NameSize + TokenEntry.HeaderSize,
-            };
-            _driver.Start(state.Files, callbacks =>
-                new RaftServer(Identity.NodeId, options, log, callbacks, _options.Random, restart));
-        }
+            MaxEntryBytes = _options.Raft.MaxEntryBytes + _driver.NameSize + TokenEntry.HeaderSize,
+        };
+        _isMember = true; // only now may others connect, but before Raft dials them
+        Replica.Start(options, snapshot);
     }
 
     /// <inheritdoc cref="RaftSteps.Step"/>
     public void Step(Action<RaftServer> input) => _driver.Steps.Step(input);
 
     /// <inheritdoc cref="RaftSteps.Read"/>
-    public T Look<T>(Func<RaftServer, T> look, T otherwise) =>
-        _driver.Steps.Read((server, _) => look(server), otherwise);
+    public T Look<T>(Func<RaftServer, T> look, T otherwise) => Replica.Read(look, otherwise);
 
     /// <summary>
     /// Proposes through the current or the next leader. An accepted request is answered later. Called within a step,
@@ -165,66 +149,14 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         server.Replicate();
     }
 
-    /// <summary>The state machine has finished more.</summary>
-    public void Progressed() => _driver.Progressed();
-
-    /// <summary>
-    /// A received snapshot is the state: proposals that it holds get no answer any more, and others are made again.
-    /// </summary>
-    public void SnapshotInstalled(SnapshotId snapshot, AppliedProposals applied, Action then) => Step(server =>
-    {
-        _plain.Committed(snapshot.Last)?.Lose();
-        _driver.SnapshotInstalled(server, snapshot, applied.Latest(_driver.Forwarding.Run));
-        then();
-    });
-
-    /// <summary>
-    /// Elections begin at their exact moment: rounded up to a common interval, two servers would collide again and
-    /// again.
-    /// </summary>
-    public TimeSpan UntilTick()
-    {
-        TimeSpan interval = _options.Raft.HeartbeatInterval / 4;
-        TimeSpan campaign = Look(static server => server.UntilCampaign, TimeSpan.MaxValue);
-        TimeSpan next = campaign < interval ? campaign : interval;
-        return next > TimeSpan.FromMilliseconds(1) ? next : TimeSpan.FromMilliseconds(1);
-    }
-
-    /// <summary>Lets time pass for Raft, and looks now and then whether there is room and whose turn it is.</summary>
-    public void Tick()
-    {
-        const int pause = 100;
-        _driver.Periodic();
-        if (_state is not { Files.Log: { } log } state
-            || (_options.TimeProvider.Milliseconds() - _lookedAt < pause && !Room.IsFilling))
-        {
-            return;
-        }
-
-        _lookedAt = _options.TimeProvider.Milliseconds();
-        log.LookForRoom();
-        Step(server =>
-        {
-            Room.Look(server, state.StateMachine.CanSave);
-            _protocol.Update(server, IsGathering);
-            Watchdog.Check(server);
-            if (server.Role == RaftRole.Leader)
-            {
-                Turns.Decide(server);
-                NoteMove(server);
-            }
-        });
-    }
-
     /// <summary>The node cannot go on, or is to end. What waits is told.</summary>
     public void Fail(Exception? exception)
     {
         lock (_driver.Steps.Lock)
         {
             _isOver = true;
-            _driver.Stop();
+            Replica.Stop();
             _network.Dispose();
-            _plain.GiveUp();
             UpdateOffice();
         }
 
@@ -239,39 +171,26 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         }
     }
 
-    /// <summary>
-    /// Whether all members know entries with names, so that what is proposed here outlives the leader. Nobody says it of
-    /// one that this node has not reached yet, except for an entry that has a name.
-    /// </summary>
-    internal bool KnowNames => _options.Version >= 2 && (_hasSeenNames || _network.KnowNames);
-
     public void Dispose()
     {
         Fail(null);
         Office.Dispose();
     }
 
-    long IDriverHost<Request>.Time => _clocks.Agreed;
+    TimeSpan IReplicaHost.TickInterval => _options.Raft.HeartbeatInterval / 4;
 
-    long IDriverHost<Request>.Applied => _state!.StateMachine.Applied;
+    long IDriverHost<Request>.Time => Replica.Clocks.Agreed;
 
     TimeSpan IDriverHost<Request>.Patience => _options.Timeout;
 
-    bool IDriverHost<Request>.OutlivesLeader(in Request waiter) => waiter.IsRead || KnowNames;
-
     void IDriverHost<Request>.Apply(in LogEntry entry, EntryName name, in Request waiter)
     {
-        _state!.StateMachine.Apply(entry, name, _plain.Committed(entry.Id) ?? waiter);
-        _hasSeenNames |= name.Run != 0;
+        _loop.Enqueue(new StateMachineWork(entry, name, waiter));
         if (entry.Type == EntryType.Configuration)
-        {
-            ClusterConfiguration members = ClusterConfiguration.Decode(entry.Payload.Span);
-            _network.Drop(members);
-            _plain.LoseRemoved(members);
-        }
+            _network.Drop(ClusterConfiguration.Decode(entry.Payload.Span));
     }
 
-    void IDriverHost<Request>.Confirm(in Request reader, long readId) => _state!.StateMachine.Read(reader);
+    void IDriverHost<Request>.Confirm(in Request reader, long readId) => _loop.Enqueue(StateMachineWork.Read(reader));
 
     void IDriverHost<Request>.Refuse(in Request waiter, ProposalRefusal reason) => waiter.Refuse(reason switch
     {
@@ -288,26 +207,9 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
             waiter.Lose();
     }
 
-    void IDriverHost<Request>.GoesOn(in Request waiter)
-    {
-        // A request knows nothing of its entry.
-    }
-
-    void IDriverHost<Request>.Install(RaftSnapshot snapshot) => _state!.StateMachine.Install(snapshot);
-
     void IDriverHost<Request>.Changed(in RaftChange change) => UpdateOffice();
 
-    void IDriverHost<Request>.Won(RaftServer server)
-    {
-        // Nothing has to stand before what waits.
-    }
-
-    void IDriverHost<Request>.Taken(RaftServer server)
-    {
-        // What waits is bounded where it is taken.
-    }
-
-    bool IDriverHost<Request>.TryTake(
+    bool IFrameHandler.TryTake(
         RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch)
     {
         switch (kind)
@@ -320,29 +222,13 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
             case PeerFrame.ProtocolRequired:
                 _protocol.Require(reader.Int());
                 return true;
-            case PeerFrame.Proposal when _network.LinkTo(from)?.Queue is null:
-                return true; // nobody could say what became of it
             case PeerFrame.Proposal:
-                long number = reader.Long();
-                ReadOnlyMemory<byte> payload = reader.Rest();
-                ProposeResult result = Append(server, scratch.MayKeepFrame ? payload : payload.ToArray(), out EntryId id);
-                _plain.Answer(from, number, result, id);
-                if (result == ProposeResult.Accepted)
-                {
-                    _driver.Owe(from, id);
-                    server.Replicate();
-                }
-
-                return true;
-            case PeerFrame.ProposalTaken:
-                _plain.Taken(reader.Long(), (ProposeResult)reader.Byte(), reader.Id());
+                AppendWithoutId(server, from, ref reader, scratch.MayKeepFrame);
                 return true;
             default:
                 return false;
         }
     }
-
-    void IDriverHost<Request>.Deliver() => _state?.StateMachine.Signal();
 
     bool IProposalRules<Request>.TryDescribe(in Request waiter, bool wasSent, out IFrameField? condition)
     {
@@ -364,7 +250,7 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
     public NodeAnswer Decide(in MembershipQuestion question) => _gate.Decide(question);
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
-        _driver.Steps.Receive(from, frame, scratch);
+        Replica.Receive(from, frame, scratch);
 
     public void Connected(int from, SendQueue back)
     {
@@ -381,21 +267,14 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
         lock (_driver.Steps.Lock)
             _network.Farewell(from, back);
 
-        Lost(from);
+        Replica.Disconnected(from);
     }
 
     /// <summary>A connection that this node made itself tells only where the other side has made none.</summary>
     void IPeerReceiver.Disconnected(int from)
     {
         if (!_network.IsGuest(from))
-            Lost(from);
-    }
-
-    /// <summary>A node may be gone, and its answers with it.</summary>
-    public void Lost(int from)
-    {
-        _driver.Disconnected(from, _ => _plain.Lose(from));
-        CampaignMoved();
+            Replica.Disconnected(from);
     }
 
     public void Removed()
@@ -421,9 +300,6 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
 
             if (result is ProposeResult.Accepted or ProposeResult.NoRoom)
                 return result;
-
-            if (!KnowNames)
-                return server.Role == RaftRole.Leader ? result : _plain.PassOn(server.Leader, entry, request);
         }
 
         if (_driver.Forwarding.Bytes > _options.Raft.MaxUncommittedBytes)
@@ -431,6 +307,26 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
 
         _driver.Forwarding.Add(_driver.Named(payload), request);
         return ProposeResult.Accepted;
+    }
+
+    /// <summary>
+    /// Appends a proposal of a follower of release 0.2.0, which sends no proposal id until it has reached all members.
+    /// The answer names the entry and precedes it on the link, so the follower recognizes the entry when it applies it.
+    /// </summary>
+    private void AppendWithoutId(RaftServer server, int from, ref ByteReader reader, bool mayKeepFrame)
+    {
+        if (_network.LinkTo(from)?.Queue is not { } queue)
+            return; // the follower could never learn the outcome
+
+        long number = reader.Long();
+        ReadOnlyMemory<byte> payload = reader.Rest();
+        ProposeResult result = Append(server, mayKeepFrame ? payload : payload.ToArray(), out EntryId id);
+        NodeCodec.WriteTaken(queue, number, result, id);
+        if (result == ProposeResult.Accepted)
+        {
+            _driver.Owe(from, id);
+            server.Replicate();
+        }
     }
 
     private ProposeResult Append(RaftServer server, ReadOnlyMemory<byte> payload, out EntryId id)
@@ -446,10 +342,17 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
 
     /// <summary>Whether this leader may take an entry.</summary>
     private ProposalRefusal Admit(int length) => IsGathering ? ProposalRefusal.PutOff
-        : Room.HasRoomFor(length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
+        : Replica.Disk.HasRoomFor(length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
 
     private void UpdateOffice() =>
         Office.Update(State.Role == RaftRole.Leader && !IsGathering ? State.Term : 0);
+
+    private void KeepHouse(RaftServer server)
+    {
+        _protocol.Update(server, IsGathering);
+        if (server.Role == RaftRole.Leader)
+            NoteMove(server);
+    }
 
     /// <summary>On the leader: writes down that a member has another address than before.</summary>
     private void NoteMove(RaftServer server)
@@ -464,11 +367,5 @@ internal sealed class NodeMember : IDriverHost<Request>, IProposalRules<Request>
                 return;
             }
         }
-    }
-
-    private void LogFailed(Exception exception)
-    {
-        Step(server => server.DiskStalled(exception.Message)); // if this node leads, another one takes over
-        Fail(exception);
     }
 }

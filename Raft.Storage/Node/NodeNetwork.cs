@@ -20,8 +20,6 @@ internal sealed class NodeNetwork : INodeNetwork
     /// <summary>Asks other nodes.</summary>
     public NodeDialer Dialer { get; }
 
-    public bool KnowNames => _mesh.Links.All(static link => link.Version >= NodeCodec.HeadersVersion);
-
     public int ProtocolOf(int nodeId) => _mesh.LinkTo(nodeId) is { IsReached: true } link ? link.Version : 0;
 
     /// <summary>Begins to listen.</summary>

@@ -7,6 +7,7 @@ namespace Raft.Storage;
 internal delegate ProposeResult EntryProposal(RaftServer server, out EntryId id);
 
 /// <summary>What a <see cref="RaftDriver{TWaiter}"/> works with.</summary>
+/// <param name="Owner">The replica.</param>
 /// <param name="Links">Lead to the other members.</param>
 /// <param name="Signs">What members tell each other of themselves.</param>
 /// <param name="Packer">Copies what comes from them.</param>
@@ -15,6 +16,7 @@ internal delegate ProposeResult EntryProposal(RaftServer server, out EntryId id)
 /// <param name="Tracing">Logs the steps that are wanted.</param>
 /// <param name="Logger">For the operator.</param>
 internal sealed record DriverParts(
+    IDriverOwner Owner,
     IPeerLinks Links,
     MemberSigns Signs,
     PayloadPacker Packer,
@@ -31,6 +33,8 @@ internal sealed record DriverParts(
 internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepHost, ITurnEnd
 {
     private readonly IDriverHost<TWaiter> _host;
+    private readonly IDriverOwner _owner;
+    private readonly IFrameHandler? _frameHandler;
     private readonly IPeerLinks _links;
     private readonly MemberSigns _signs;
     private readonly PayloadPacker _packer;
@@ -54,8 +58,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     public RaftDriver(IDriverHost<TWaiter> host, IProposalRules<TWaiter> rules, DriverParts parts)
     {
-        (_links, _signs, _packer, _names, TimeProvider time, _tracing, _logger) = parts;
+        (_owner, _links, _signs, _packer, _names, TimeProvider time, _tracing, _logger) = parts;
         _host = host;
+        _frameHandler = host as IFrameHandler;
         _logTrace = new LogTrace(_tracing);
         _intake = new ForwardedIntake<TWaiter>(_packer, _links, _names, rules);
         _progress = new MemberProgress(_links, time);
@@ -202,16 +207,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         return result;
     }
 
-    /// <summary>A connection that another member made has ended. Any thread.</summary>
-    /// <param name="from">Whose.</param>
-    /// <param name="then">What else there is to do in this step.</param>
-    public void Disconnected(int from, Action<RaftServer>? then = null) => Steps.Step(server =>
-    {
-        Steps.LetTimePass(server); // timeouts that begin with this must count from now
-        server.PeerDisconnected(from);
-        then?.Invoke(server);
-    });
-
     /// <summary>Lets time pass for Raft and for those who wait. Any thread.</summary>
     public void Periodic()
     {
@@ -229,20 +224,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         if (_holdsBack)
             Steps.Step(static _ => { });
-    }
-
-    /// <summary>
-    /// A received snapshot is the state now: what the proposals that it holds have answered is not known.
-    /// </summary>
-    /// <param name="server">This member's.</param>
-    /// <param name="snapshot">Which.</param>
-    /// <param name="applied">The number of this run's latest proposal that it holds.</param>
-    /// <param name="beforeEntries">Runs after those proposals have failed, and before later entries and reads.</param>
-    public void SnapshotInstalled(RaftServer server, SnapshotId snapshot, long applied, Action? beforeEntries = null)
-    {
-        Forwarding.PassedOver(snapshot.Last, applied); // first, because entries behind it may be handed over at once
-        beforeEntries?.Invoke();
-        server.SnapshotInstalled(snapshot);
     }
 
     /// <summary>
@@ -285,6 +266,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         _links.Flush();
         _host.Deliver();
+        _owner.OnFlushed();
     }
 
     void IRaftCallbacks.PersistTermAndVote(long term, int votedFor)
@@ -374,12 +356,12 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         _tracing.Write(
             RaftTrace.Node, $"a snapshot up to {snapshot.Id.Last}, {snapshot.Id.Size} bytes, has been received");
-        _host.Install(snapshot);
+        _owner.OnSnapshotReceived(snapshot.Id);
     }
 
     long IStepHost.Time => _host.Time;
 
-    long IStepHost.Applied => _host.Applied;
+    long IStepHost.Applied => _owner.AppliedIndex;
 
     void IStepHost.Hand(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
     {
@@ -439,7 +421,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 break;
             default:
                 Counters.SnapshotPartsReceived += kind == PeerFrame.SnapshotRequest ? 1 : 0;
-                if (!_host.TryTake(server, from, kind, ref reader, scratch))
+                if (_frameHandler?.TryTake(server, from, kind, ref reader, scratch) != true)
                     Hand(server, from, kind, ref reader, scratch);
 
                 break;

@@ -74,7 +74,6 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly ILogger _logger;
     private readonly NodeMember _member;
     private readonly RequestQueue _requests;
-    private readonly INodeClock _clock;
     private NodeNetwork _network = null!;
     private readonly NodeMeter _meter;
     private readonly CancellationTokenSource _stop = new();
@@ -83,9 +82,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly Task _ending;
     private readonly Founding _founding;
     private readonly TaskCompletionSource _called = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private MemberFiles? _files;
     private readonly Watchers<TResult> _watchers = new();
-    private volatile StateMachineThread<TResult>? _thread;
+    private readonly StateMachineLoop<TResult> _loop;
     private Task _joining = Task.CompletedTask;
     private int _isDisposed;
 
@@ -94,15 +92,16 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _options = options;
         _stateMachine = stateMachine;
         _logger = options.LoggerFactory.CreateLogger("Raft.Storage.RaftNode");
+        _loop = new StateMachineLoop<TResult>(stateMachine, _watchers, options, _logger);
         _member = new NodeMember(
-            options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _logger);
+            options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,
+            _loop.Snapshots, _logger);
+        _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _requests = new RequestQueue(_member, options, TryReadLocally, DescribeFailure);
         _founding = new Founding(options, _network.Dialer, _logger);
         _stopping = _stop.Token;
-        _clock = options.TimeProvider is BootClock ? new RaftClock(_member.UntilTick, _member.Tick)
-            : new TimerClock(options.TimeProvider, _member.UntilTick, _member.Tick);
-        _member.CampaignMoved = _clock.Wake;
-        _meter = new NodeMeter(options, () => Status, () => _files?.Log?.FileSize ?? 0);
+        _member.Replica.StartClock();
+        _meter = new NodeMeter(options, () => Status, () => _member.Replica.Files?.Log?.FileSize ?? 0);
         _ending = EndWaitingAsync();
     }
 
@@ -321,7 +320,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             }
 
             // Its term begins with an entry, which is applied behind all others.
-            if (isMember && Status is { Role: RaftRole.Leader } status && _thread!.Applied >= status.Cursors.Last)
+            if (isMember && Status is { Role: RaftRole.Leader } status && _loop.AppliedIndex >= status.Cursors.Last)
                 return;
         }
         while (await MayRetryAsync(patience).ConfigureAwait(false));
@@ -372,7 +371,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 {
                     abandoned.ThrowIfCancellationRequested();
                     Volatile.Write(ref hasBegun, true);
-                    return _thread!.BackUp(stream);
+                    return _loop.Snapshots.BackUp(stream);
                 },
                 CancellationToken.None).ConfigureAwait(false);
             if (writeView is not null)
@@ -398,7 +397,6 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         _requests.Dispose();
         await _ending.ConfigureAwait(false);
-        _clock.Dispose();
         await _joining.ConfigureAwait(false);
         await Task.Run(Close).ConfigureAwait(false);
         _stop.Dispose();
@@ -410,12 +408,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         lock (_opening)
         {
             ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
-            _files = _options.OpenFiles();
-            if (_files.IsMember)
-                EnterCluster(_files);
+            MemberFiles files = _options.OpenFiles();
+            _member.Replica.Open(files);
+            if (files.IsMember)
+                EnterCluster(files);
 
             _network.Listen();
-            _joining = Task.Run(() => JoinAsync(_files));
+            _joining = Task.Run(() => JoinAsync(files));
         }
     }
 
@@ -487,11 +486,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     private bool TryReadLocally(Request read)
     {
-        if (_thread is not { } thread)
+        if (!_member.Replica.IsStarted)
             return false;
 
-        thread.Read(read);
-        thread.Signal();
+        _loop.ReadLocally(read);
         return true;
     }
 
@@ -590,13 +588,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>From the disk to a running server.</summary>
     private void EnterCluster(MemberFiles files)
     {
-        RaftLog log = files.OpenLog(settings => _member.Room.Begin(files, settings), _logger);
-        log.Statistics.Measured = _meter.Synced;
-        _thread = new StateMachineThread<TResult>(_stateMachine, _member, files, _watchers, _options, _logger);
-        RaftSnapshot? snapshot = _thread.Restore();
-        _thread.Start(snapshot);
+        _member.Replica.OpenLog().Statistics.Measured = _meter.Synced;
         _member.IsGathering = files.Identity.IsFounding;
-        _member.Start(new NodeParts(files, _thread), snapshot);
+        _member.Start();
         _logger.LogInformation(
             "Node {NodeId} of cluster {ClusterId} at {Address} runs",
             files.Identity.NodeId,
@@ -606,9 +600,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     private void Close()
     {
-        _thread?.Dispose();
+        _member.Replica.Dispose();
         _watchers.Close("the node has stopped");
-        _files?.Dispose();
         _meter.Dispose();
     }
 
@@ -645,6 +638,6 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>The most likely reason why a call got no answer.</summary>
     private string Diagnosis() =>
         _founding.Obstacle is { } obstacle ? $"This node is not ready: {obstacle}."
-        : _member.Watchdog.Description is { } activity ? $"The state machine of this node is still {activity}."
+        : _loop.Watchdog.Description is { } activity ? $"The state machine of this node is still {activity}."
         : $"Is a majority of the members up, and reachable from {_options.Address}?";
 }

@@ -126,6 +126,9 @@ public sealed record RaftNodeOptions
     /// <summary>False for a simulator, which runs everything itself.</summary>
     internal bool HasThreads { get; init; } = true;
 
+    /// <summary>Lets a simulator adjust the settings of the log.</summary>
+    internal Func<RaftLogOptions, RaftLogOptions>? ConfigureLog { get; init; }
+
     /// <summary>Whether it runs for the compiler's sake alone: see <see cref="Rehearsal{TResult}"/>.</summary>
     internal bool IsRehearsal { get; init; }
 

@@ -40,7 +40,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
                 node.Start();
                 break;
             case "compact":
-                node.Post(() => node.Server.Host.SnapshotOrders.TakeAsync(keepsTail: false));
+                node.Post(() => node.Server.Host.Snapshots.TakeAsync(keepsTail: false));
                 break;
             case "config":
                 node.Configure(step.Words[1], step.Words[2]);

@@ -175,7 +175,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     public void Compact()
     {
         Task<string?>? taken = null;
-        Post(() => taken = Server.Host.SnapshotOrders.TakeAsync(keepsTail: false, waits: true));
+        Post(() => taken = Server.Host.Snapshots.TakeAsync(keepsTail: false, waits: true));
         cluster.RunUntil(() => taken is { IsCompleted: true });
         if (taken!.Result is { } failure)
             throw new SimulationException("snapshot", failure);

@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// </summary>
 internal sealed class ClusterFounding(
     Consensus consensus, Application application, GroupUpgrade upgrade, SharedOptions sharedOptions,
-    Func<Task> assignSlots, SnapshotTaking snapshots, ServerOptions options)
+    Func<Task> assignSlots, SnapshotManager snapshots, ServerOptions options)
 {
     /// <summary>
     /// Whether the log belongs to an INIT that may have been interrupted: it has no data, and no other member.
@@ -45,7 +45,7 @@ internal sealed class ClusterFounding(
         upgrade.Offer();
         sharedOptions.Offer(); // so that they are in effect for the first command of a client
         await assignSlots().ConfigureAwait(false);
-        if (movesIn && await snapshots.RunAsync(files.Snapshots, keepsTail: false).ConfigureAwait(false) is { } failure)
+        if (movesIn && await snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false) is { } failure)
             throw new StorageException($"The data that moved in could not be made the cluster's first snapshot: {failure}");
 
         consensus.Step(_ => files.Founded());

@@ -13,22 +13,16 @@ internal sealed class LogEvents(
     /// <summary>Told how long each sync took.</summary>
     public Action<TimeSpan> SyncMeasured { get; set; } = static _ => { };
 
-    public void ListenTo(RaftLog log)
-    {
-        log.Statistics.Measured = elapsed => SyncMeasured(elapsed);
-        log.Synced = () => Synced(log.Statistics);
-        log.Failed = Failed;
-    }
+    public void ListenTo(RaftLog log) => log.Statistics.Measured = elapsed => SyncMeasured(elapsed);
 
     /// <summary>
     /// To latency monitoring a sync of the log is what that of an append-only file is to Redis, with appendfsync
     /// always.
     /// </summary>
-    private void Synced(SyncStatistics statistics)
+    public void OnSynced(RaftLog log)
     {
-        consensus.LogSynced();
         if (options.Diagnostics.LatencyMonitorThreshold is > 0 and long threshold
-            && (long)statistics.FsyncLast.TotalMilliseconds is long took && took >= threshold)
+            && (long)log.Statistics.FsyncLast.TotalMilliseconds is long took && took >= threshold)
         {
             NoteSlowSync(took);
         }
@@ -41,10 +35,9 @@ internal sealed class LogEvents(
     /// The log could not be written: nothing is acknowledged from here on, as nothing counts as durable. If this node
     /// leads, another one has to before the process ends.
     /// </summary>
-    private void Failed(Exception exception)
+    public void OnFailed(Exception exception)
     {
         logger.LogError("{Reason} This node stops.", exception.Message);
-        consensus.Step(server => server.DiskStalled(exception.Message));
         _ = EndAsync();
 
         async Task EndAsync()

@@ -9,16 +9,15 @@ namespace Redis.Server;
 /// a place in one.
 /// </summary>
 internal sealed class NodeStates(
-    Consensus consensus, Application application, Admission admission, NodeIdentity self, SnapshotLoading loading,
-    ClusterFounding founding, TwinCheck twins, MemberAddresses addresses, LogEvents logEvents, DiskRoom room,
+    Consensus consensus, Admission admission, NodeIdentity self, SnapshotLoading loading,
+    ClusterFounding founding, TwinCheck twins, MemberAddresses addresses, LogEvents logEvents,
     CoreOptions core, Action<Exception> fail, ServerOptions options, ILogger logger) : IDisposable
 {
-    private readonly Random _random = Platform.NewRandom();
     private readonly Completion _loaded = new();
     private BackgroundThread? _restoring;
 
     /// <summary>Null before <see cref="Open"/>.</summary>
-    public MemberFiles? Files { get; private set; }
+    public MemberFiles? Files => consensus.Replica.Files;
 
     /// <summary>Completes when what the disk held at the start is loaded.</summary>
     public Task Loaded => _loaded.Task;
@@ -27,7 +26,7 @@ internal sealed class NodeStates(
     public LoadingProgress Loading => loading.Progress;
 
     /// <summary>Snapshots received from a leader since start.</summary>
-    public long SnapshotsReceived => loading.Received;
+    public long SnapshotsReceived => consensus.Replica.Snapshots.ReceivedCount;
 
     /// <summary>
     /// Opens the data directory and, where it belongs to a cluster, begins to take up its place there. Clients may come
@@ -36,8 +35,8 @@ internal sealed class NodeStates(
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open()
     {
-        Files = new MemberFiles(options.Directory, options.Raft.LogFileName, options.DbFileName);
-        if (Files.IsMember)
+        consensus.Replica.Open(new MemberFiles(options.Directory, options.Raft.LogFileName, options.DbFileName));
+        if (Files!.IsMember)
         {
             admission.State = NodeState.Loading;
             _restoring = BackgroundThread.Start("restore", () => _ = RestoreAsync());
@@ -142,25 +141,14 @@ internal sealed class NodeStates(
 
     private RaftLog OpenLog()
     {
-        RaftLog log = Files!.OpenLog(
-            settings => room.Begin(Files, settings) with
-            {
-                MaxCacheBytes = options.Raft.LogMaxCacheSize,
-                Fsync = options.Raft.LogFsync,
-            }, logger);
+        RaftLog log = consensus.Replica.OpenLog();
         logEvents.ListenTo(log);
         return log;
     }
 
     private void StartServer(RaftSnapshot? snapshot)
     {
-        MemberFiles files = Files!;
-        RaftRestart restart = files.Restart(snapshot);
-        if (snapshot is not null)
-            application.RunOnTurn(() => application.StartFrom(snapshot));
-
-        consensus.Start(files,
-            callbacks => new RaftServer(self.NodeId, core.Current, files.Log!, callbacks, _random, restart));
+        consensus.Start(core.Current, snapshot);
         options.Table.IsMember = true;
         addresses.Announce(consensus.Read((server, _) => server.Configuration, ClusterConfiguration.Empty));
     }

@@ -12,7 +12,6 @@ namespace Redis.Server;
 /// </summary>
 internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, IDisposable
 {
-    private static readonly TimeSpan LongestInlineWork = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan GraceForReplies = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
@@ -23,15 +22,12 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     private readonly CoreOptions _coreOptions;
     private readonly Completion _ended = new();
     private readonly ClusterClock _time;
-    private INodeClock? _clock;
     private readonly HealthLog _health;
     private readonly DeadMembers _dead;
     private readonly BootstrapAddresses _bootstrapAddresses;
     private readonly OrphanedWaits _orphans;
-    private readonly DiskRoom _room;
     private readonly GroupUpgrade _upgrade;
     private readonly Following _following;
-    private readonly SnapshotInstalling _installing;
     private int _retired;
 
     public RaftHost(
@@ -48,7 +44,6 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         Self = new NodeIdentity(options, () => States!.Files, () => GroupVersion);
         Meter = new CommandMeter(options);
         TimeProvider time = Platform.Time;
-        Clocks = new PeerClocks(() => RaftClock.Now + options.Raft.Failures.ClockOffset, time.Milliseconds);
         _time = new ClusterClock(() => Clocks.Agreed, time.Milliseconds);
         CommandRunner engine = new(context, Meter, exception => _logger.LogCritical(
             exception, "Entry {Entry} failed because of a bug. Please report the following", context.Entry));
@@ -56,7 +51,18 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
         Pause = new ElectionPause(options.Raft);
-        _room = new DiskRoom(() => Snapshots!.MostLog, () => context.Databases.UsedMemory / 4 * 5, time, _logger);
+        SnapshotLoading loading = new(context, Application, options, _logger);
+        SnapshotFormat = new RdbSnapshots(Application, loading, Admission, Pause, Self, context, options);
+        ReplicaOptions settings = new()
+        {
+            ProposalHeader = NamedPayload.Names,
+            PoolsPayloads = true,
+            ConfigureLog = log =>
+                log with { MaxCacheBytes = options.Raft.LogMaxCacheSize, Fsync = options.Raft.LogFsync },
+            WallClock = () => RaftClock.Now + options.Raft.Failures.ClockOffset,
+            Logger = loggers.CreateRaftLogger<Consensus>(),
+            Tracing = tracing,
+        };
         Consensus = new Consensus(
             Application,
             Mesh,
@@ -66,12 +72,11 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             Admission,
             new SlotRedirection(() => Router?.Topology, context.Table),
             new WatchCheck(Application, context.Table),
-            _room,
-            new WriteAdmission(_room, context.Table, this),
+            new WriteAdmission(context.Table, this),
             () => _time.Now,
             options.Raft,
-            new DriverParts(Mesh, new MemberSigns(Clocks, _room, turns: null), new PayloadPacker(isPooled: true),
-                NamedPayload.Names, time, tracing, loggers.CreateRaftLogger<Consensus>()));
+            settings,
+            SnapshotFormat);
         SharedOptions = new SharedOptions(options, context, Consensus);
         _following = context.Following;
         _upgrade = new GroupUpgrade(context, Consensus, Mesh);
@@ -83,21 +88,18 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         _orphans = new OrphanedWaits(Application, Consensus, Self, context, options.Raft, time);
         Application.LateReplies.Orphans = _orphans;
         Retirement = new Retirement(Consensus, Self, options, NodeClient, _logger);
-        Snapshots = new SnapshotTaking(Application, Consensus, Self, _room, context, options, _logger);
-        SnapshotLoading loading = new(context, Application, options, _logger);
-        _installing = new SnapshotInstalling(
-            Consensus, Application, Admission, Self, Pause, loading, context.Proposals, Fail, options);
         LogEvents = new LogEvents(Consensus, Application, Meter, Fail, options, _logger);
         ClusterFounding founding = new(
             Consensus, Application, _upgrade, SharedOptions, () => Router?.OnFoundedAsync() ?? Task.CompletedTask,
             Snapshots, options);
-        States = new NodeStates(Consensus, Application, Admission, Self, loading, founding,
-            new TwinCheck(Consensus, Mesh, Self, NodeClient, options), MemberAddresses, LogEvents, _room, _coreOptions,
+        States = new NodeStates(Consensus, Admission, Self, loading, founding,
+            new TwinCheck(Consensus, Mesh, Self, NodeClient, options), MemberAddresses, LogEvents, _coreOptions,
             Fail, options, _logger);
-        SnapshotOrders = new SnapshotOrders(Snapshots, Admission, States);
         _health = new HealthLog(options, Consensus, Clocks, _logger);
         Application.ApplyDelay = options.Raft.Failures.LogDelayApply;
         options.Table.Changed += _ => ApplyOptions();
+        Replica.LogSynced += LogEvents.OnSynced;
+        Replica.Ticked += Tick;
     }
 
     /// <summary>Raised at each tick of the Raft clock, on its thread.</summary>
@@ -110,6 +112,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     public Application Application { get; }
 
     public Consensus Consensus { get; }
+
+    public RaftReplica Replica => Consensus.Replica;
 
     public SharedOptions SharedOptions { get; }
 
@@ -154,7 +158,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     public Admission Admission { get; } = new();
 
     /// <summary>Whether this node's calendar is right.</summary>
-    public PeerClocks Clocks { get; }
+    public PeerClocks Clocks => Replica.Clocks;
 
     /// <summary>What a leader would stamp an entry with. Any thread.</summary>
     public long Time => _time.Now;
@@ -162,9 +166,9 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     /// <summary>On a leader, the cluster time of an entry that would be appended now. Any thread.</summary>
     public long NextEntryTime => Math.Max(_time.Now, Application.ClusterTime);
 
-    public SnapshotTaking Snapshots { get; }
+    public SnapshotManager Snapshots => Replica.Snapshots;
 
-    public SnapshotOrders SnapshotOrders { get; }
+    public RdbSnapshots SnapshotFormat { get; }
 
     public NodeStates States { get; }
 
@@ -177,7 +181,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     public long SnapshotBytesReceived => States.Files?.Snapshots.ReceivedBytes ?? 0;
 
     /// <summary>The latest snapshot's last entry and length; none before the first.</summary>
-    public SnapshotId LatestSnapshot => States.Files?.Snapshots.Id ?? default;
+    public SnapshotId LatestSnapshot => Snapshots.Latest;
 
     /// <summary>Ends when the node was removed from its cluster; faulted when it cannot go on.</summary>
     public Task Ended => _ended.Task;
@@ -197,7 +201,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     public void Open()
     {
         States.Open();
-        _clock = RaftClock.Start(UntilNextTick, Tick);
+        Replica.StartClock();
     }
 
     /// <summary>Tells the other nodes the present address of this one.</summary>
@@ -220,9 +224,9 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         while (Application.AppliedIndex < last && !Ended.IsCompleted)
             await Platform.Delay(PollInterval).ConfigureAwait(false);
 
-        Application.RunOnTurn(_following.DropCopy); // the other half of it is where the rest of the cluster was
+        Application.Invoke(_following.DropCopy); // the other half of it is where the rest of the cluster was
         return Ended.IsCompleted ? "the state could not be restored"
-            : await SnapshotOrders.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
+            : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -247,16 +251,13 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     {
         int nodeId = Self.NodeId;
         States.Dispose();
-        _installing.End();
-        _clock?.Dispose();
         Consensus.Dispose();
         Mesh.Dispose();
-        Application.Dispose();
-        States.Files?.Close();
+        Replica.Close();
         if (_retired != 0)
             Retirement.PutAside(nodeId);
 
-        States.Files?.Dispose();
+        Replica.Dispose();
     }
 
     /// <summary>The node cannot go on: says why and lets the process end.</summary>
@@ -307,9 +308,13 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     bool IConsensusHost.IsFollowerProxy => _options.Raft.FollowerProxy;
 
-    void IConsensusHost.Install(SnapshotId id) => _installing.Begin(States.Files!.Snapshots, id);
+    DiskRoom IConsensusHost.Disk => Replica.Disk;
 
-    void IConsensusHost.CampaignMoved() => _clock?.Wake();
+    /// <summary>The periodic interval, or less if a key expires or a blocked command times out earlier.</summary>
+    TimeSpan IConsensusHost.TickInterval => TimeSpan.FromMilliseconds(
+        Math.Clamp(Application.NextDueTime - _time.Now + 1, 0, (long)_options.Raft.PeriodicInterval.TotalMilliseconds));
+
+    void IConsensusHost.OnLogFailed(Exception exception) => LogEvents.OnFailed(exception);
 
     bool IApplicationHost.Leads => Consensus.State.Role == RaftRole.Leader;
 
@@ -345,41 +350,18 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             Retire();
     }
 
-    /// <summary>
-    /// The periodic interval, or less when something falls due before. Campaigns above all are held at their moment:
-    /// rounded up to a common interval, two servers that drew different times would meet again and again.
-    /// </summary>
-    private TimeSpan UntilNextTick()
-    {
-        TimeSpan interval = _room.IsFilling && _options.Raft.PeriodicInterval > PollInterval
-            ? PollInterval : _options.Raft.PeriodicInterval;
-        double due = Math.Min(Application.NextDueTime - _time.Now + 1, Consensus.UntilCampaign.TotalMilliseconds);
-        return due < interval.TotalMilliseconds ? TimeSpan.FromMilliseconds(Math.Max(due, 1)) : interval;
-    }
-
     /// <summary>The time that reads see: the leader's, also at a follower whose own clock is wrong.</summary>
     public long ReadTime() =>
         Consensus.State.Role == RaftRole.Leader ? _time.Now : Consensus.LeaderTime ?? _time.Now;
 
     private void Tick()
     {
-        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline(); // this thread sends the heartbeats
-        SocketLoop.ReplaceStalledThreads(LongestInlineWork);
         if (Consensus.State.Role == RaftRole.Leader)
             _time.Reached(Application.ClusterTime);
         else
             _time.Follow();
 
         _health.Look(Consensus.Read((server, _) => server.Status(), null), Syncs);
-        if (States.Files?.Log is { } log)
-        {
-            log.LookForRoom();
-            Consensus.Step(server => _room.Look(server, Snapshots.LastSucceeded));
-            if (Snapshots.IsDue(log.FileSize, _room.LogLimit, LatestSnapshot))
-                _ = SnapshotOrders.TakeAsync(keepsTail: true);
-        }
-
-        Consensus.Periodic();
         Consensus.TickIfDue();
         Application.GiveBackMemory();
         MemberAddresses.Look();

@@ -8,14 +8,9 @@ namespace Redis.Server;
 /// Runs committed entries and confirmed reads, one at a time and in order. Nothing else touches the keyspace or writes
 /// replies.
 /// </summary>
-internal sealed class Application : IApplyLoop, IScriptHost, IDisposable
+internal sealed class Application : ApplyLoop<Work>, IApplyLoop, IScriptHost
 {
-    // How many items a network or disk thread handles at most; a backlog goes to the dedicated thread.
-    private const int LoanBudget = 1024;
-
     private readonly IApplicationHost _host;
-    private readonly WorkQueue _queue = new();
-    private readonly SerialExecutor _executor;
     private readonly CommandRunner _runner;
     private readonly RespWriter _reply;
     private readonly ReplyFlushes _flushes = new();
@@ -25,17 +20,11 @@ internal sealed class Application : IApplyLoop, IScriptHost, IDisposable
     private readonly WaiterRights _waiterRights;
     private readonly Invalidations _invalidations;
     private readonly BusyReplies _busy;
-    private ReadOnlyMemory<Work> _batch;
-    private int _position;
-    private int _begun;
-    private int _prefetched;
-    private long _throttled;
-    private long _appliedIndex;
     private long _nextDue = long.MaxValue;
-    private bool _hasFailed;
 
     public Application(
         CommandRunner runner, CommandMeter meter, UserDirectory users, Func<long> clock, IApplicationHost host)
+        : base("application", ApplyThreading.Inline)
     {
         Meter = meter;
         Lookahead = new Lookahead(runner.Prefetcher);
@@ -59,10 +48,9 @@ internal sealed class Application : IApplyLoop, IScriptHost, IDisposable
         runner.Context.Waiting.Replies = _late;
         _waiterRights = new WaiterRights(runner.Context, users, _late, host);
         _answers = new RequestAnswers(this, runner, clock, host);
-        _busy = new BusyReplies(_queue, runner, meter, new RespWriter { ErrorWritten = _reply.ErrorWritten });
+        _busy = new BusyReplies(this, runner, meter, new RespWriter { ErrorWritten = _reply.ErrorWritten });
         ScriptAnswers = new ScriptAnswers(runner.Context.Scripts.Watch, host);
         runner.Context.Scripts.Watch.Host = this;
-        _executor = new SerialExecutor("application", Drain);
     }
 
     long IScriptHost.BusyThreshold => _host.BusyThreshold;
@@ -77,15 +65,6 @@ internal sealed class Application : IApplyLoop, IScriptHost, IDisposable
 
     /// <summary>The answers in the log to scripts that run for long.</summary>
     public ScriptAnswers ScriptAnswers { get; }
-
-    /// <summary>Index of the last applied entry. Any thread.</summary>
-    public long AppliedIndex => Volatile.Read(ref _appliedIndex);
-
-    /// <summary>
-    /// Whether a leader's snapshot is replacing the state, which no read may see: it is incomplete, and then may hold
-    /// writes that follow the read in its pipeline. It ends after those writes have been failed. Apply thread only.
-    /// </summary>
-    public bool IsLoading { get; set; }
 
     /// <summary>raft.log-delay-apply: a sleep before each entry. Any thread.</summary>
     public TimeSpan ApplyDelay { get; set; }
@@ -102,24 +81,7 @@ internal sealed class Application : IApplyLoop, IScriptHost, IDisposable
     /// </summary>
     public long NextDueTime => Volatile.Read(ref _nextDue);
 
-    /// <summary>
-    /// How often work moved to the dedicated thread because it took too long for the one that brought it. Any thread.
-    /// </summary>
-    public long Throttled => Volatile.Read(ref _throttled);
-
-    /// <summary>Id of the last applied entry. Application's turn only.</summary>
-    public EntryId LastApplied { get; private set; }
-
-    /// <summary>Cluster time: that of the last applied entry. Any thread.</summary>
-    public long ClusterTime { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
-
-    /// <summary>
-    /// Rises with every entry applied and every command run: tells whether there was anything to do. Application's turn
-    /// only.
-    /// </summary>
-    public long WorkDone => _appliedIndex + Meter.Statistics.Processed;
-
-    /// <summary>Adds work; nothing happens before <see cref="Signal"/>.</summary>
+    /// <summary>Adds work; nothing happens before <see cref="ApplyLoop.Signal"/>.</summary>
     public void Add(in Work work)
     {
         if (work.Kind == WorkKind.Apply)
@@ -128,22 +90,10 @@ internal sealed class Application : IApplyLoop, IScriptHost, IDisposable
             ScriptAnswers.Committed(work.Entry);
         }
 
-        _queue.Add(work);
+        Enqueue(work);
     }
 
-    /// <summary>Lets the work be done, by this thread if the application is idle.</summary>
-    public void Signal()
-    {
-        if (!_queue.IsEmpty)
-            _executor.Signal();
-    }
-
-    /// <summary>Runs an action on the application's turn.</summary>
-    public void Post(Action action)
-    {
-        Add(Work.Run(action));
-        Signal();
-    }
+    public override void Enqueue(Action action) => Enqueue(Work.Run(action));
 
     /// <summary>
     /// Runs an action once the replies have been sent that the running work writes, or posts (<see cref="Complete"/>).
@@ -243,18 +193,15 @@ internal sealed class Application : IApplyLoop, IScriptHost, IDisposable
         _runner.Context.Channels.DismissAll(); // they may have missed messages from before the snapshot
         ScriptAnswers.Resume(isWhole: true);
         _runner.Context.Observe(snapshot.Configuration);
-        LastApplied = snapshot.Id.Last;
-        ClusterTime = snapshot.Time;
-        Volatile.Write(ref _appliedIndex, LastApplied.Index);
     }
 
     /// <summary>The snapshot that was to replace the state does not come. Application's turn.</summary>
     public void StateStays() => ScriptAnswers.Resume(isWhole: !ScriptAnswers.IsStale);
 
-    public void Dispose()
+    protected override void Dispose(bool disposing)
     {
         ScriptAnswers.Abandon();
-        _executor.Dispose();
+        base.Dispose(disposing);
     }
 
     ScriptVerdict IScriptHost.AskVerdict(long entry, int number) => ScriptAnswers.Await(entry, number);
@@ -265,37 +212,30 @@ internal sealed class Application : IApplyLoop, IScriptHost, IDisposable
     void IScriptHost.ServeOthers(bool isFirst)
     {
         _flushes.FlushAll();
-        _busy.Serve(isFirst, _batch.Span[Math.Min(_begun, _batch.Length)..]);
+        _busy.Serve(isFirst, RestOfBatch);
     }
 
     IReadOnlyList<byte[]> IScriptHost.CommandWords() => _runner.RunningWords();
 
-    /// <summary>One turn: does the work in order, sends the replies, and reports how far it got.</summary>
-    private bool Drain(bool onLoan)
+    protected override void OnBatchStarting(bool isInline)
     {
-        if (_hasFailed)
-            return true;
-
-        long before = _appliedIndex;
-        bool finished;
         Meter.Pause();
-        try
+        if (_answers.Unfinished is { } unfinished)
         {
-            finished = DoWork(onLoan ? LoanBudget : int.MaxValue, onLoan);
+            _answers.Unfinished = null;
+            _answers.Advance(unfinished, isInline);
         }
-        catch (Exception exception)
-        {
-            // The state cannot be trusted any more: nothing more is applied, answered, or saved in a snapshot.
-            _hasFailed = true;
-            _host.Fail(exception);
-            return true;
-        }
+    }
 
-        if (!finished && onLoan)
-            Volatile.Write(ref _throttled, _throttled + 1);
+    protected override int Prefetch(ReadOnlySpan<Work> upcoming) => Lookahead.Cover(upcoming);
 
+    protected override WorkResult Execute(in Work work, bool isInline) =>
+        !Do(work, isInline) ? WorkResult.NeedsDedicatedThread
+        : _answers.Unfinished is null ? WorkResult.Done : WorkResult.EndBatch;
+
+    protected override void OnBatchCompleted(bool hasApplied)
+    {
         EndRequest();
-
         if (_invalidations.HasUntold)
         {
             _invalidations.TellOfOwnChanges();
@@ -303,54 +243,10 @@ internal sealed class Application : IApplyLoop, IScriptHost, IDisposable
         }
 
         _flushes.FlushAll();
-        if (_appliedIndex != before)
+        if (hasApplied)
         {
             Volatile.Write(ref _nextDue, _runner.Context.NextDueTime);
             _host.Progressed();
-        }
-
-        return finished;
-    }
-
-    /// <summary>Answers false when the rest is for the dedicated thread.</summary>
-    private bool DoWork(int budget, bool onLoan)
-    {
-        if (_answers.Unfinished is { } unfinished)
-        {
-            _answers.Unfinished = null;
-            _begun = _position;
-            _answers.Advance(unfinished, onLoan);
-        }
-
-        while (true)
-        {
-            if (_position == _batch.Length)
-            {
-                _queue.Forget(_batch.Length);
-                _batch = _queue.TakeAll();
-                _position = 0;
-                _prefetched = 0;
-                if (_batch.IsEmpty)
-                    return true;
-            }
-
-            ReadOnlySpan<Work> batch = _batch.Span;
-            while (_position < batch.Length)
-            {
-                if (_position >= _prefetched)
-                    _prefetched = _position + Lookahead.Cover(batch[_position..]);
-
-                _begun = _position + 1;
-                if (budget-- == 0 || !Do(batch[_position], onLoan))
-                    return false;
-
-                _position++;
-                if (_answers.Unfinished is not null)
-                    return false;
-            }
-
-            if (!onLoan)
-                return _queue.IsEmpty; // send replies between batches
         }
     }
 
@@ -437,9 +333,7 @@ internal sealed class Application : IApplyLoop, IScriptHost, IDisposable
                 && (_runner.IsUndecided ? TryAgain(stream, entry) : _answers.IsAskedElsewhere(stream, entry.Payload));
         }
 
-        LastApplied = entry.Id;
-        ClusterTime = entry.Time;
-        Volatile.Write(ref _appliedIndex, entry.Index);
+        SetApplied(entry.Id, entry.Time);
         if (stream is not null && entry.Type == EntryType.Application && _runner.Context.Waiting.IsWaiting)
         {
             stream.DeferHead(_runner.Context.Slots is null ? default : entry.Payload.ToArray());
@@ -505,7 +399,7 @@ internal sealed class Application : IApplyLoop, IScriptHost, IDisposable
         Send(stream, reply);
         Take(stream);
         stream.Client.Answered();
-        _queue.Add(Work.Advance(stream));
+        Enqueue(Work.Advance(stream));
     }
 
     /// <summary>This node was taken for gone, and ended waits of its clients are to go on.</summary>

@@ -7,7 +7,7 @@ namespace Redis.Server;
 /// While a script runs for long, answers clients whose requests need not wait for it. Runs on the application's turn,
 /// between two instructions of the script. Requests that are already in the log wait.
 /// </summary>
-internal sealed class BusyReplies(WorkQueue queue, CommandRunner runner, CommandMeter meter, RespWriter output)
+internal sealed class BusyReplies(ApplyLoop<Work> loop, CommandRunner runner, CommandMeter meter, RespWriter output)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly HashSet<RequestStream> _streams = [];
@@ -27,7 +27,7 @@ internal sealed class BusyReplies(WorkQueue queue, CommandRunner runner, Command
                 Note(work);
         }
 
-        queue.Look(ref _seen, Note);
+        loop.VisitQueued(ref _seen, Note);
         foreach (RequestStream stream in _streams)
             Answer(stream);
 

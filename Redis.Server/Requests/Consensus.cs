@@ -22,7 +22,6 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     private readonly ElectionPause _pause;
     private readonly ClientRequests _requests;
     private readonly ReadRequests _reads;
-    private readonly DiskRoom _room;
     private readonly WriteAdmission _writeAdmission;
     private int _ticking;
     private volatile bool _hasNeverCaughtUp;
@@ -30,26 +29,29 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
 
     public Consensus(
         Application application, PeerMesh mesh, ElectionPause pause, ProxyCounters counters, IConsensusHost host,
-        Admission admission, SlotRedirection redirection, WatchCheck watchCheck, DiskRoom room,
-        WriteAdmission writeAdmission, Func<long> clock, RaftSection options, DriverParts parts)
+        Admission admission, SlotRedirection redirection, WatchCheck watchCheck,
+        WriteAdmission writeAdmission, Func<long> clock, RaftSection options, ReplicaOptions settings, ISnapshotFormat snapshots)
     {
-        _room = room;
         _writeAdmission = writeAdmission;
         _host = host;
         _pause = pause;
-        _tracing = parts.Tracing;
-        _packer = parts.Packer;
+        _tracing = settings.Tracing;
         _application = application;
         _admission = admission;
         _mesh = mesh;
         _clock = clock;
         _options = options;
-        _driver = new RaftDriver<Proposer>(this, new ForwardingRules(watchCheck, writeAdmission), parts);
+        Replica = new RaftReplica<Proposer>(
+            settings, this, new ForwardingRules(watchCheck, writeAdmission), application, snapshots, mesh);
+        _driver = Replica.Driver;
+        _packer = Replica.Packer;
         _steps = _driver.Steps;
         _reads = new ReadRequests(_driver, application, admission, host, options);
         _requests = new ClientRequests(_driver, _reads, new RequestPacker(_packer), application, pause, counters,
             admission, redirection, watchCheck, writeAdmission, Intake, host, _tracing);
     }
+
+    public RaftReplica<Proposer> Replica { get; }
 
     /// <summary>Whether this node is a member of a cluster (or about to become one).</summary>
     public bool IsStarted => _steps.Server is not null;
@@ -59,9 +61,6 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
 
     /// <summary>Called under the lock when role, term or leader changed.</summary>
     public event Action<RaftChange>? StateChanged;
-
-    /// <summary>How long until this server campaigns, unless it hears a leader.</summary>
-    public TimeSpan UntilCampaign => Read(static (server, _) => server.UntilCampaign, TimeSpan.MaxValue);
 
     /// <summary>Whether this node leads, and has applied all that earlier leaders have committed.</summary>
     public bool IsCurrent => Read((server, _) => server.Role == RaftRole.Leader && _reads.IsUpToItself(server), false);
@@ -90,11 +89,11 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     public string? LeaderAddress => Read(static (server, _) => server.Configuration.Find(server.Leader)?.Address, null);
 
     /// <summary>Puts a server in place; from here on steps happen.</summary>
-    public void Start(MemberFiles files, Func<IRaftCallbacks, RaftServer> create)
+    public void Start(RaftOptions options, RaftSnapshot? snapshot)
     {
-        _reads.Begin(files.Log!);
+        _reads.Begin(Replica.OpenLog());
         _pause.BeginCatchUp();
-        _driver.Start(files, create);
+        Replica.Start(options, snapshot);
         CatchUpAfterStart();
     }
 
@@ -103,7 +102,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     {
         lock (_steps.Lock)
         {
-            _driver.Stop();
+            Replica.Stop();
             Intake.Look(0);
         }
 
@@ -151,59 +150,29 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
             _driver.DeliverNow();
     }
 
-    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
-    {
-        // The link is not read until this returns. A socket loop mostly defers the application to the end of its turn.
-        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
-        _steps.Receive(from, frame, scratch);
-    }
+    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
+        Replica.Receive(from, frame, scratch);
 
     /// <summary>A node has connected and said who it is.</summary>
     public void Connected(int from, string address)
     {
         // Also before there is a server: the leader may be quicker than the end of this node's own JOIN, and introduces
         // itself only once. Forgotten, it would never get an answer.
-        lock (_steps.Lock)
-        {
-            _tracing.Write(RaftTrace.Connection, $"node {from} at {address} has connected");
-            _mesh.Welcome(from, address);
-        }
-
-        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
-        _driver.Deliver();
+        _tracing.Write(RaftTrace.Connection, $"node {from} at {address} has connected");
+        Replica.Synchronize(() => _mesh.Welcome(from, address));
     }
 
     public void Disconnected(int from)
     {
-        lock (_steps.Lock)
-        {
-            _tracing.Write(RaftTrace.Connection, $"the connection of node {from} has ended");
-            _mesh.Farewell(from);
-        }
-
-        _driver.Disconnected(from, server =>
+        _tracing.Write(RaftTrace.Connection, $"the connection of node {from} has ended");
+        Replica.Synchronize(() => _mesh.Farewell(from));
+        Replica.Disconnected(from);
+        Step(server =>
         {
             if (_application.Waiters > 0 && !_mesh.IsGuest(from))
                 EndWaitsOf(server, from);
         });
-        _host.CampaignMoved();
     }
-
-    /// <inheritdoc cref="RaftSteps.LogSynced"/>
-    public void LogSynced()
-    {
-        if (State.Role == RaftRole.Leader)
-        {
-            _steps.LogSynced();
-            return;
-        }
-
-        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline(); // the leader waits for the next sync
-        _steps.LogSynced();
-    }
-
-    /// <inheritdoc cref="RaftDriver{TWaiter}.Periodic"/>
-    public void Periodic() => _driver.Periodic();
 
     /// <inheritdoc cref="RaftSteps.Step"/>
     public void Step(Action<RaftServer> input) => _steps.Step(input);
@@ -214,11 +183,6 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     /// <summary>Runs a step that makes an entry, and reports what becomes of it on the application's turn.</summary>
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
         _driver.Propose(propose, new Proposer(null, 0, done));
-
-    /// <inheritdoc cref="RaftDriver{TWaiter}.SnapshotInstalled"/>
-    public void SnapshotInstalled(RaftServer server, SnapshotId snapshot, long applied) =>
-        _driver.SnapshotInstalled(
-            server, snapshot, applied, () => _application.Add(Work.Run(() => _application.IsLoading = false)));
 
     /// <inheritdoc cref="RaftDriver{TWaiter}.HowManyHold"/>
     public (bool IsLocal, int Others) HowManyHold(long index) => _driver.HowManyHold(index);
@@ -295,8 +259,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     public byte[]? RefusalUnlessLeader() => Read((server, _) => _admission.Refusal(server), _admission.Refusal(null));
 
     /// <summary>The members as of an applied entry.</summary>
-    public ClusterConfiguration ConfigurationAt(long index) =>
-        Read((server, _) => server.ConfigurationAt(index), ClusterConfiguration.Empty);
+    public ClusterConfiguration ConfigurationAt(long index) => Replica.ConfigurationAt(index);
 
     /// <summary>
     /// On the leader: makes time pass for the state machine when a waiting command or a key has fallen due by the
@@ -319,20 +282,20 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         Propose((RaftServer server, out EntryId id) =>
         {
             id = default;
-            return _room.HasRoomFor(payload.Length) ? server.Propose(payload, out id) : ProposeResult.Overloaded;
+            return Replica.Disk.HasRoomFor(payload.Length)
+                ? server.Propose(payload, out id) : ProposeResult.Overloaded;
         }, done) == ProposeResult.Accepted;
 
     /// <summary>The application has applied more.</summary>
     public void Progressed()
     {
-        _driver.Progressed();
         EndStartPauseIfDue();
         TickIfDue(); // many keys that are due at once are removed over several ticks
     }
 
-    long IDriverHost<Proposer>.Time => _clock();
+    TimeSpan IReplicaHost.TickInterval => _host.TickInterval;
 
-    long IDriverHost<Proposer>.Applied => _application.AppliedIndex;
+    long IDriverHost<Proposer>.Time => _clock();
 
     TimeSpan IDriverHost<Proposer>.Patience => _options.ProxyResponseTimeout;
 
@@ -379,12 +342,6 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
 
     void IDriverHost<Proposer>.GoesOn(in Proposer waiter) => waiter.Stream?.ForgetEntry(waiter.Number);
 
-    void IDriverHost<Proposer>.Install(RaftSnapshot snapshot)
-    {
-        _application.ScriptAnswers.Abandon(); // the answer that a script waits for may be covered by the snapshot
-        _application.Add(Work.Run(() => _host.Install(snapshot.Id)));
-    }
-
     void IDriverHost<Proposer>.Changed(in RaftChange change)
     {
         if (change.Leader != 0 && _hasNeverCaughtUp)
@@ -415,12 +372,9 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     void IDriverHost<Proposer>.Taken(RaftServer server) =>
         Intake.Look(server.WaitingBytes + _driver.Forwarding.Bytes);
 
-    bool IDriverHost<Proposer>.TryTake(
-        RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch) => false;
+    void IReplicaHost.OnLogFailed(Exception exception) => _host.OnLogFailed(exception);
 
-    void IDriverHost<Proposer>.Deliver() => _application.Signal();
-
-    void IDriverHost<Proposer>.Fail(Exception exception) => _host.Fail(exception);
+    void IReplicaHost.Fail(Exception exception) => _host.Fail(exception);
 
     /// <summary>
     /// Clients wait until this node has applied what is committed, because until then it takes its group for one of an

@@ -56,7 +56,4 @@ internal interface IApplicationHost
     /// false when there is nothing to wait for. On the application's turn.
     /// </summary>
     bool TryHoldReply(RequestStream stream, RespWriter reply);
-
-    /// <summary>The state machine cannot go on: the process must end.</summary>
-    void Fail(Exception exception);
 }

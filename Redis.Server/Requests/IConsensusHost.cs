@@ -1,4 +1,4 @@
-using Raft.Core;
+using Raft.Storage;
 
 namespace Redis.Server;
 
@@ -8,8 +8,8 @@ internal interface IConsensusHost
     /// <inheritdoc cref="GroupUpgrade.AppliedVersion"/>
     int AppliedGroupVersion { get; }
 
-    /// <summary>Makes a received snapshot the state. On the application's turn.</summary>
-    void Install(SnapshotId id);
+    /// <inheritdoc cref="RaftReplica.Disk"/>
+    DiskRoom Disk { get; }
 
     /// <summary>Whether all members know entries that name who asked (<see cref="NamedPayload"/>). Any thread.</summary>
     bool KnowsNames { get; }
@@ -26,8 +26,11 @@ internal interface IConsensusHost
     /// <summary>The OOM reply.</summary>
     byte[] MemoryRefusal { get; }
 
-    /// <summary>The next election of this server may be earlier than planned.</summary>
-    void CampaignMoved();
+    /// <inheritdoc cref="IReplicaHost.TickInterval"/>
+    TimeSpan TickInterval { get; }
+
+    /// <inheritdoc cref="IReplicaHost.OnLogFailed"/>
+    void OnLogFailed(Exception exception);
 
     /// <summary>Raft cannot go on: the process must end.</summary>
     void Fail(Exception exception);

@@ -177,7 +177,7 @@ internal sealed class RequestAnswers
         if (stream.HeadRepetition == ReadRepetition.Waiting)
             return false;
 
-        if (_application.IsLoading || _application.ScriptAnswers.IsStale)
+        if (_application.IsInstallingSnapshot || _application.ScriptAnswers.IsStale)
         {
             AnswerError(stream, "LOADING Redis is loading the dataset in memory"u8, request.Bytes);
             return true;

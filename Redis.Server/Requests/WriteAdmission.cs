@@ -7,7 +7,7 @@ namespace Redis.Server;
 /// The leader's check of disk space and memory, right before a write enters the log. It is the same for the leader's
 /// own clients and for forwarded, queued and re-proposed writes; Raft checks the size. Under the consensus lock.
 /// </summary>
-internal sealed class WriteAdmission(DiskRoom room, CommandTable table, IConsensusHost host)
+internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
 {
     /// <summary>Redis answers so when it cannot save.</summary>
     private static readonly byte[] DiskIsFull =
@@ -34,7 +34,8 @@ internal sealed class WriteAdmission(DiskRoom room, CommandTable table, IConsens
         : ProposalRefusal.None;
 
     private bool FitsOnDisk(ReadOnlySpan<byte> payload) =>
-        room.HasRoomForData(payload.Length) || (room.HasRoomForChanges(payload.Length) && !MayAddData(payload));
+        host.Disk.HasRoomForData(payload.Length)
+        || (host.Disk.HasRoomForChanges(payload.Length) && !MayAddData(payload));
 
     /// <summary>Scripts and requests with a token carry the state of memory in their entry.</summary>
     private bool NeedsMemory(ReadOnlySpan<byte> payload) =>

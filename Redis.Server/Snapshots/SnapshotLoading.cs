@@ -19,9 +19,6 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
     private readonly CancellationTokenSource _stop = new();
     private readonly MovingIn _movingIn = new(options, logger);
 
-    /// <summary>Snapshots received from a leader and installed since start.</summary>
-    public long Received { get; private set; }
-
     /// <summary>The loading in progress, or the last one.</summary>
     public LoadingProgress Progress { get; private set; } = LoadingProgress.None;
 
@@ -52,7 +49,7 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
             }
             catch
             {
-                application.RunOnTurn(() => Adopt(new Databases { Now = RaftClock.Now }, []));
+                application.Invoke(() => Adopt(new Databases { Now = RaftClock.Now }, []));
                 throw;
             }
         }
@@ -68,7 +65,6 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
                 return null;
 
             SnapshotId id = new(fields.Last, store.Size, checksum);
-            store.Adopt(id);
             return new RaftSnapshot(id, fields.Time, fields.Configuration);
         }
         catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
@@ -82,22 +78,9 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
         }
     }
 
-    /// <summary>Checks, keeps and loads the snapshot that a leader has sent. Not on the application's turn.</summary>
-    /// <returns>The snapshot whose state this is now; null when its bytes are damaged: the state is as before
-    /// then.</returns>
-    public RaftSnapshot? Install(SnapshotStore store, SnapshotId id, string clusterId)
-    {
-        if (!IsIntact(store, id))
-        {
-            logger.LogWarning("The snapshot up to entry {Last} arrived damaged, and will be sent again", id.Last);
-            store.DropReceived();
-            return null;
-        }
-
-        store.Install(id);
-        Received++;
-        return Load(store, clusterId);
-    }
+    /// <summary>Whether a received file has the size and the checksum that the leader announced.</summary>
+    public static bool IsIntact(Stream file, SnapshotId id) =>
+        file.Length == id.Size && ComputeChecksum(file) == id.Checksum;
 
     /// <summary>Ends a loading in progress.</summary>
     public void Dispose() => _stop.Cancel();
@@ -113,11 +96,11 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
         };
         Databases loaded = new() { Now = fields?.Time ?? RaftClock.Now };
         Progress = new LoadingProgress(reader, file.Length);
-        application.RunOnTurn(context.Databases.Flush);
+        application.Invoke(context.Databases.Flush);
         using (Platform.Time.CreateTimer(_ => Report(path), null, ReportInterval, ReportInterval))
             reader.Load(loaded, _stop.Token);
 
-        application.RunOnTurn(() => Adopt(loaded, reader.Extras));
+        application.Invoke(() => Adopt(loaded, reader.Extras));
         logger.LogInformation("Loaded {Keys} keys from {File} in {Milliseconds} ms", reader.KeysRead, path,
             RaftClock.Now - Progress.StartedAt);
         return reader.Offset;
@@ -126,8 +109,8 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
     /// <summary>Loads what a Redis with "appendonly yes" has left.</summary>
     private void Load(AppendOnlyFiles files)
     {
-        application.RunOnTurn(context.Databases.Flush);
-        AppendOnlyCommands commands = new(context, application.RunOnTurn, () => RaftClock.Now);
+        application.Invoke(context.Databases.Flush);
+        AppendOnlyCommands commands = new(context, application.Invoke, () => RaftClock.Now);
         foreach (string part in files.Parts)
         {
             using FileStream file = File.OpenRead(part);
@@ -192,12 +175,6 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
         file.ReadExactly(footer);
         file.Position = 0;
         return BinaryPrimitives.ReadUInt64LittleEndian(footer);
-    }
-
-    private static bool IsIntact(SnapshotStore store, SnapshotId id)
-    {
-        using Stream file = store.OpenReceived(id);
-        return file.Length == id.Size && ComputeChecksum(file) == id.Checksum;
     }
 
     /// <summary>

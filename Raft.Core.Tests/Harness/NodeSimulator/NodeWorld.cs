@@ -205,9 +205,6 @@ internal sealed record NodeWorldSettings(int Seed)
 
     public int ElectionTimeout { get; init; } = 300;
 
-    /// <summary>Whether all members know names in entries, as since 0.3.</summary>
-    public bool KnowNames { get; init; } = true;
-
     /// <summary>Bytes of the log after which a snapshot is due.</summary>
     public int SnapshotInterval { get; init; } = 4000;
 
@@ -234,7 +231,6 @@ internal sealed record NodeWorldSettings(int Seed)
         return new NodeWorldSettings(seed)
         {
             Nodes = random.Next(5) switch { 0 => 5, 1 => 1, _ => 3 },
-            KnowNames = random.Next(6) != 0,
             SnapshotInterval = random.Next(3) switch { 0 => 1500, 1 => 6000, _ => 1_000_000 },
             MaxLatency = random.Next(3) switch { 0 => 1, 1 => 8, _ => 40 },
             SlowSync = random.Next(3) switch { 0 => 2, 1 => 30, _ => 400 },

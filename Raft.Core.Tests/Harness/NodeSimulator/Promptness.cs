@@ -39,7 +39,7 @@ internal sealed class Promptness(NodeWorld world)
             return;
 
         SimulatedProcess[] others = [.. world.Nodes.Where(node => node != leader)];
-        foreach (SimulatedProcess node in others.Where(_ => world.Settings.KnowNames)) // or it may not ask again
+        foreach (SimulatedProcess node in others)
         {
             long time = AnswerTime([node], () =>
             {

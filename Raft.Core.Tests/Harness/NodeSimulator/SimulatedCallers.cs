@@ -96,7 +96,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
             case Verdict.Done:
                 Rule.Holds(answer.Value > call.Required,
                     $"{call.Value} is at place {answer.Value}, but {call.Required} was acknowledged before it was asked for");
-                Rule.Holds(answer.Value > _lastPosition || !world.Settings.KnowNames,
+                Rule.Holds(answer.Value > _lastPosition,
                     $"{call.Value} overtook an earlier proposal of n{node.Id}");
                 _lastPosition = Math.Max(_lastPosition, answer.Value);
                 world.Ledger.Acknowledge(call.Value, answer.Value);
@@ -106,7 +106,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
                 break;
             default:
                 Rule.Holds(answer.Verdict == Verdict.Unknown, $"the state machine threw at {call.Value}");
-                Rule.Holds(!world.Settings.KnowNames || !node.IsUp || node.HasLoadedSnapshot
+                Rule.Holds(!node.IsUp || node.HasLoadedSnapshot
                     || world.Now - call.Began >= world.Settings.Timeout,
                     $"n{node.Id} lives, and cannot say what became of {call.Value}");
                 break;

@@ -8,9 +8,7 @@ internal sealed class SimulatedLinks(NodeWorld world, SimulatedProcess self) : I
     private readonly Dictionary<int, SimulatedLink> _links = [];
     private bool _hasEnded;
 
-    public bool KnowNames => world.Settings.KnowNames;
-
-    public int ProtocolOf(int nodeId) => world.Settings.KnowNames ? NodeCodec.HeadersVersion : 0;
+    public int ProtocolOf(int nodeId) => NodeCodec.HeadersVersion;
 
     public IPeerLink? LinkTo(int nodeId) => _links.GetValueOrDefault(nodeId);
 
@@ -108,7 +106,7 @@ internal sealed class SimulatedLink : IPeerLink
         _connection.End();
         _connection = null;
         SimulatedProcess other = _world[_to];
-        _world.After(_world.Random.Next(20), () => other.Do(member => member.Lost(_from)));
+        _world.After(_world.Random.Next(20), () => other.Do(member => member.Replica.Disconnected(_from)));
         if (_owner.IsAlive)
             _world.After(_world.Random.Next(20, 200), Dial);
     }

@@ -17,7 +17,7 @@ internal sealed class SimulatedProcess : IDisposable
     private readonly ILogger _logger;
     private NodeMember _member = null!;
     private MemberFiles? _files;
-    private StateMachineThread<long>? _turn;
+    private StateMachineLoop<long> _loop = null!;
     private bool _isSyncing;
     private bool _isWorking;
     private bool _isPaused;
@@ -56,7 +56,7 @@ internal sealed class SimulatedProcess : IDisposable
     public bool Leads => IsUp && _member.State.Role == RaftRole.Leader;
 
     /// <summary>The last entry in its state.</summary>
-    public long Applied => _turn!.Applied;
+    public long Applied => _loop.AppliedIndex;
 
     /// <summary>Whether a snapshot of a leader's has replaced the state in this life: it may pass over proposals.</summary>
     public bool HasLoadedSnapshot => Machine.Restores > _restores;
@@ -93,26 +93,18 @@ internal sealed class SimulatedProcess : IDisposable
             Random = new Random((_world.Settings.Seed * 1000) + (Id * 100) + Incarnation),
             HasThreads = false,
             Disk = _disk,
+            ConfigureLog = static log =>
+                log with { HasThread = false, MaxFillRate = 0, SegmentBytes = SmallLog, MaxCacheBytes = 3000 },
         };
-        NodeMember member = new(options, (_, _) => Links, _logger);
-        _member = member;
+        _loop = new StateMachineLoop<long>(Machine, new Watchers<long>(), options, _logger);
+        _member = new NodeMember(options, (_, _) => Links, _loop, _loop.Snapshots, _logger);
         Guard(() =>
         {
-            MemberFiles files = _files = new MemberFiles(Folder, "log", "snapshot", _disk);
-            files.OpenLog(settings => member.Room.Begin(files, settings) with
-            {
-                HasThread = false,
-                MaxFillRate = 0,
-                SegmentBytes = SmallLog,
-                MaxCacheBytes = 3000,
-            }, _logger);
-            _turn = new StateMachineThread<long>(
-                Machine, member, files, new Watchers<long>(), options, _logger);
-            RaftSnapshot? snapshot = _turn.Restore();
+            _files = new MemberFiles(Folder, "log", "snapshot", _disk);
+            _member.Replica.Open(_files);
+            _member.Start();
             _restores = Machine.Restores;
-            _turn.Start(snapshot);
-            member.Start(new NodeParts(files, _turn), snapshot);
-            ReportSyncsLate(files.Log!);
+            ReportSyncsLate(_files.Log!);
             Found();
         });
         _world.After(1, Tick);
@@ -149,7 +141,7 @@ internal sealed class SimulatedProcess : IDisposable
         Resume();
         Links!.End();
         Clients.Died();
-        _turn?.Dispose();
+        _loop.Dispose();
         _disk.Crash(kind, _world.Random);
         foreach (SimulatedProcess other in _world.Nodes.Where(other => other != this))
         {
@@ -188,8 +180,7 @@ internal sealed class SimulatedProcess : IDisposable
     public void Dispose()
     {
         _member.Dispose();
-        _turn?.Dispose();
-        _files?.Dispose();
+        _member.Replica.Dispose();
     }
 
     private void Resume()
@@ -219,7 +210,7 @@ internal sealed class SimulatedProcess : IDisposable
             return;
 
         long saved = _files!.Snapshots.Id.Last.Index;
-        Rule.Holds(_turn!.Applied >= saved, $"n{Id} takes its state to be older than its snapshot");
+        Rule.Holds(_loop.AppliedIndex >= saved, $"n{Id} takes its state to be older than its snapshot");
         Rule.Holds(_member.Look(static server => server.Cursors.Synced, 0) <= Math.Max(saved, _files.Log!.Durable.Index),
             $"n{Id} counts entries that are not on its disk");
     }
@@ -285,7 +276,7 @@ internal sealed class SimulatedProcess : IDisposable
             Later(_world.Random.Next(4), () =>
             {
                 _isWorking = false;
-                return _turn!.WorkOff();
+                return _loop.RunPending();
             });
         }
 
@@ -317,8 +308,8 @@ internal sealed class SimulatedProcess : IDisposable
         if (!IsUp)
             return;
 
-        Do(member => member.Tick());
-        _world.After(Math.Max(1, (long)_member.UntilTick().TotalMilliseconds), () =>
+        Do(member => member.Replica.Tick());
+        _world.After(Math.Max(1, (long)_member.Replica.UntilTick.TotalMilliseconds), () =>
         {
             if (incarnation == Incarnation)
                 Tick();

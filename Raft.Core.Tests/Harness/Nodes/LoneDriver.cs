@@ -8,7 +8,8 @@ namespace Raft.Core.Tests.Harness;
 /// The driver of node 1 in a cluster of three, with a test as its program and as node 2. A waiter is a word, which is
 /// also its payload; one of <see cref="Long"/> letters or more is a long proposal.
 /// </summary>
-internal sealed class LoneDriver : IDriverHost<string>, IProposalRules<string>, IPeerLinks, IPeerLink, IDisposable
+internal sealed class LoneDriver
+    : IDriverHost<string>, IDriverOwner, IProposalRules<string>, IPeerLinks, IPeerLink, IDisposable
 {
     public const int Long = 100;
 
@@ -30,7 +31,7 @@ internal sealed class LoneDriver : IDriverHost<string>, IProposalRules<string>, 
         _log.Append(new LogEntry(new EntryId(1, 1), EntryType.Configuration, 0, members.Encode()));
         _log.Syncer.SyncOnce();
         Driver = new RaftDriver<string>(this, this, new DriverParts(
-            this, new MemberSigns(new PeerClocks(static () => 0, static () => 0), room, null),
+            this, this, new MemberSigns(new PeerClocks(static () => 0, static () => 0), room, null),
             new PayloadPacker(isPooled: false), _names, _time,
             new RaftTracing(static () => RaftTrace.Off, NullLogger.Instance), NullLogger.Instance));
         Driver.Start(_files, callbacks => new RaftServer(1, options, _log, callbacks, new Random(1), _files.Restart(null)));
@@ -74,6 +75,8 @@ internal sealed class LoneDriver : IDriverHost<string>, IProposalRules<string>, 
     public IEnumerable<string> Appended => Enumerable.Range(1, (int)Last)
         .Select(index => _log.Slice(index, 1, long.MaxValue).Span[0])
         .Where(entry => entry.Type == EntryType.Application).Select(entry => Show(entry.Payload));
+
+    long IDriverOwner.AppliedIndex => Applied;
 
     long IDriverHost<string>.Time => 0;
 
@@ -211,30 +214,11 @@ internal sealed class LoneDriver : IDriverHost<string>, IProposalRules<string>, 
 
     void IDriverHost<string>.Lose(in string waiter, ProposalFate fate) => Told.Add($"{waiter} lost: {fate}");
 
-    void IDriverHost<string>.Fail(Exception exception) => throw new InvalidOperationException("A step failed.", exception);
+    void IReplicaHost.Fail(Exception exception) => throw new InvalidOperationException("A step failed.", exception);
 
-    void IDriverHost<string>.Install(RaftSnapshot snapshot) => throw new NotSupportedException();
+    void IDriverOwner.OnSnapshotReceived(SnapshotId id) => throw new NotSupportedException();
 
-    bool IDriverHost<string>.TryTake(
-        RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch) => false;
-
-    void IDriverHost<string>.GoesOn(in string waiter)
-    {
-    }
-
-    void IDriverHost<string>.Changed(in RaftChange change)
-    {
-    }
-
-    void IDriverHost<string>.Won(RaftServer server)
-    {
-    }
-
-    void IDriverHost<string>.Taken(RaftServer server)
-    {
-    }
-
-    void IDriverHost<string>.Deliver()
+    void IDriverOwner.OnFlushed()
     {
     }
 

@@ -30,58 +30,6 @@ public sealed class NodeFailureTests
         Assert.That(await Task.WhenAll(proposals), Is.EqualTo(Enumerable.Range(1, 300)), "once each, in order");
     }
 
-    /// <summary>
-    /// Some member is of an earlier release, and names in entries are not known to all. The leader has the entry, and its
-    /// answer never came.
-    /// </summary>
-    [Test]
-    public async Task A_proposal_whose_leader_was_lost_is_not_made_again()
-    {
-        await using TestCluster cluster = new(3);
-        cluster.Options = cluster.Options with { Version = 0 };
-        await cluster.StartAsync(0, 1, 2);
-        for (int node = 0; node < 3; node++)
-            await cluster[node].ProposeAsync(TestCounters.Add(1, 0)); // all are there
-
-        int proposals = 0;
-        int follower;
-        Task<long> proposal;
-        while (!TryLoseLeader(cluster, await cluster.LeaderAsync(), out follower, out proposal))
-        {
-            await proposal; // there was no connection at this moment, so it was not passed on before
-            Assert.That(++proposals, Is.LessThan(10));
-        }
-
-        Assert.That(() => proposal, Throws.InstanceOf<RaftOutcomeUnknownException>());
-        await cluster[follower].ProposeAsync(TestCounters.Add(1, 0)); // behind it in the log: now it is decided
-        Assert.That(await cluster[follower].ReadAsync(() => cluster.CountersOf(follower)[1]), Is.EqualTo(proposals + 1));
-    }
-
-    /// <summary>A member of an earlier release would hand the name to its state machine with the payload.</summary>
-    [Test]
-    public async Task Names_are_not_used_before_the_last_member_knows_them()
-    {
-        await using TestCluster cluster = new(3);
-        RaftNodeOptions current = cluster.Options;
-        cluster.Options = current with { Version = 0 };
-        await cluster.StartAsync(0, 1, 2);
-        for (int node = 0; node < 3; node++)
-            await cluster[node].ProposeAsync(TestCounters.Add(1, 1));
-
-        await cluster.StopAsync(1);
-        await cluster.StopAsync(2);
-        cluster.Options = current;
-        await cluster.StartAsync(1, 2);
-        for (int node = 1; node < 3; node++)
-            await TestCluster.OnceAvailableAsync(() => cluster[node].ReadAsync(() => 0));
-
-        Assert.That(cluster[1].Member.KnowNames || cluster[2].Member.KnowNames, Is.False);
-
-        await cluster.StopAsync(0);
-        await cluster.StartAsync(0);
-        await TestCluster.UntilAsync(() => cluster[1].Member.KnowNames && cluster[2].Member.KnowNames);
-    }
-
     /// <summary>Its majority is away for a good part of the time that a caller waits, and comes back.</summary>
     [Test]
     public async Task A_proposal_that_takes_long_is_not_made_again()
@@ -174,26 +122,6 @@ public sealed class NodeFailureTests
         using FileStream content = File.OpenRead(file);
         RaftSnapshot snapshot = NodeSnapshot.Read(content, file, node.Member.Identity.ClusterId, out _, out _);
         Assert.That(snapshot.Configuration.Members.Select(member => member.Address), Is.EqualTo(new[] { addresses[0] }));
-    }
-
-    /// <summary>A follower's connection to the leader ends right after a proposal was taken there.</summary>
-    private static bool TryLoseLeader(TestCluster cluster, int leader, out int follower, out Task<long> proposal)
-    {
-        RaftNode<long> node = cluster[follower = (leader + 1) % 3];
-        Task<long>? made = null;
-        bool isLost = node.Member.Look(
-            _ =>
-            {
-                long last = LastEntryOf(cluster[leader]);
-                made = node.ProposeAsync(TestCounters.Add(1, 1));
-                if (!SpinWait.SpinUntil(() => LastEntryOf(cluster[leader]) > last, TimeSpan.FromSeconds(1)))
-                    return false;
-
-                node.Member.Lost(cluster[leader].NodeId);
-                return true;
-            }, false);
-        proposal = made!;
-        return isLost;
     }
 
     private static long LastEntryOf(RaftNode<long> node) => node.Member.Look(server => server.Cursors.Last, 0L);

@@ -225,7 +225,6 @@ public sealed class RaftNodeTests
         await cluster.StartAsync(0, 1, 2);
         await TestCluster.UntilAsync(() => cluster[0].Members.Count(member => member.IsVoter) == 3);
         int leader = await cluster.LeaderAsync();
-        await TestCluster.UntilAsync(() => cluster[(leader + 1) % 3].Member.KnowNames); // then it needs no certain leader
         await cluster[leader].LeaveAsync();
         Assert.That(cluster[leader].Completion.IsCompletedSuccessfully);
 

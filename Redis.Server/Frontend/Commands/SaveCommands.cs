@@ -31,7 +31,7 @@ internal static class SaveCommands
         },
         LocalCommand.OfNode("lastsave", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale,
             AclCategories.Admin | AclCategories.Dangerous,
-            (services, _, reply) => reply.Integer(services.Host.Snapshots.LastSavedAt)),
+            (services, _, reply) => reply.Integer(services.Host.Snapshots.LastTakenAt.ToUnixTimeSeconds())),
     ];
 
     private static bool Save(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -46,7 +46,7 @@ internal static class SaveCommands
     private static async Task SaveAsync(ClientConnection client)
     {
         RaftHost host = client.Services.Host;
-        string? failure = await host.SnapshotOrders.TakeAsync(keepsTail: true).ConfigureAwait(false);
+        string? failure = await host.Snapshots.TakeAsync(keepsTail: true).ConfigureAwait(false);
         host.Application.Complete(client.Requests, reply =>
         {
             if (failure is null)
@@ -65,7 +65,7 @@ internal static class SaveCommands
         }
         else if (IsReady(client, reply))
         {
-            _ = client.Services.Host.SnapshotOrders.TakeAsync(keepsTail: true);
+            _ = client.Services.Host.Snapshots.TakeAsync(keepsTail: true);
             reply.SimpleString(done);
         }
     }
@@ -81,7 +81,7 @@ internal static class SaveCommands
         }
 
         bool waits = host.Snapshots.IsInProgress;
-        _ = host.SnapshotOrders.TakeAsync(keepsTail: true, waits);
+        _ = host.Snapshots.TakeAsync(keepsTail: true, waits);
         reply.SimpleString(waits || isInTransaction
             ? "Background append only file rewriting scheduled"u8
             : "Background append only file rewriting started"u8);

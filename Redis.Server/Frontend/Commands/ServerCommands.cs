@@ -115,7 +115,7 @@ internal static class ServerCommands
     {
         ClientServices services = client.Services;
         if (saves && services.Host.Consensus.IsStarted
-            && await services.Host.SnapshotOrders.TakeAsync(keepsTail: true, waits: true).ConfigureAwait(false) is not null
+            && await services.Host.Snapshots.TakeAsync(keepsTail: true, waits: true).ConfigureAwait(false) is not null
             && !isForced)
         {
             services.Host.Application.Complete(client.Requests,

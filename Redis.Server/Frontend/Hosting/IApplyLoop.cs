@@ -1,5 +1,3 @@
-using Raft.Storage;
-
 namespace Redis.Server.Frontend;
 
 /// <summary>
@@ -18,7 +16,7 @@ internal interface IApplyLoop
     int BlockedClients { get; }
 
     /// <summary>How often work was moved from a network thread to the dedicated one. Any thread.</summary>
-    long Throttled { get; }
+    long HandOverCount { get; }
 
     /// <summary>Queues work, which runs after the next <see cref="Signal"/>.</summary>
     void Add(in Work work);
@@ -46,28 +44,4 @@ internal interface IApplyLoop
 
     /// <summary>Runs a data command on this node only, bypassing the log. Apply thread only.</summary>
     void RunLocally(Command command, CommandArgs args, int database);
-}
-
-internal static class ApplyLoopExtensions
-{
-    /// <summary>
-    /// Runs an action on the apply thread, waits for it, and rethrows its exception. Deadlocks if called from there.
-    /// </summary>
-    public static void RunOnTurn(this IApplyLoop loop, Action action)
-    {
-        TaskCompletionSource done = new();
-        loop.Post(() =>
-        {
-            try
-            {
-                action();
-                done.SetResult();
-            }
-            catch (Exception exception)
-            {
-                done.SetException(exception);
-            }
-        });
-        Platform.Wait(done.Task);
-    }
 }

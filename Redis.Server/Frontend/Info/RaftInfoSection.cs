@@ -41,7 +41,7 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, Info
         Field(text, "snapshotreq_received_bytes", host.SnapshotBytesReceived);
         Field(text, "disk_free_bytes", DiskSpace.FreeBytes(options.Directory));
         Field(text, "clock_ahead_milliseconds", -host.Clocks.Correction);
-        Field(text, "exec_throttled", host.Application.Throttled);
+        Field(text, "exec_throttled", host.Application.HandOverCount);
         Field(text, "num_sessions", databases().Watchers);
         rows.Write("raft_stats", text);
     }
@@ -128,14 +128,14 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, Info
     private void WriteSnapshot(StringBuilder text)
     {
         SnapshotId latest = host.LatestSnapshot;
-        SnapshotTaking taking = host.Snapshots;
+        SnapshotManager taking = host.Snapshots;
         Section(text, "snapshot");
         Field(text, "snapshot_filename", options.DbFileName);
         Field(text, "snapshot_last_idx", latest.Last.Index);
         Field(text, "snapshot_last_term", latest.Last.Term);
         Field(text, "snapshot_size", latest.Size);
-        Field(text, "snapshot_time_secs", taking.LastSeconds);
-        Field(text, "snapshots_created", taking.Taken);
+        Field(text, "snapshot_time_secs", (long?)taking.LastDuration?.TotalSeconds ?? -1);
+        Field(text, "snapshots_created", taking.TakenCount);
         Field(text, "snapshots_received", host.States.SnapshotsReceived);
         Field(text, "snapshot_in_progress", taking.IsInProgress ? "yes" : "no");
         Field(text, "snapshot_in_progress_last_idx", taking.InProgress.Index);

@@ -172,7 +172,7 @@ internal sealed class ServerInfo
     private void WritePersistence(StringBuilder text)
     {
         RaftHost host = _services.Host;
-        SnapshotTaking snapshots = host.Snapshots;
+        SnapshotManager snapshots = host.Snapshots;
         InfoText.Section(text, "Persistence",
             ("loading", host.Admission.State == NodeState.Loading ? 1 : 0),
             ("async_loading", 0),
@@ -184,11 +184,11 @@ internal sealed class ServerInfo
             ("current_save_keys_total", 0),
             ("rdb_changes_since_last_save", host.Application.AppliedIndex - host.LatestSnapshot.Last.Index),
             ("rdb_bgsave_in_progress", snapshots.IsInProgress ? 1 : 0),
-            ("rdb_last_save_time", snapshots.LastSavedAt),
-            ("rdb_last_bgsave_status", snapshots.LastSucceeded ? "ok" : "err"),
-            ("rdb_last_bgsave_time_sec", snapshots.LastSeconds),
-            ("rdb_current_bgsave_time_sec", snapshots.CurrentSeconds),
-            ("rdb_saves", snapshots.Taken),
+            ("rdb_last_save_time", snapshots.LastTakenAt.ToUnixTimeSeconds()),
+            ("rdb_last_bgsave_status", snapshots.ConsecutiveFailures == 0 ? "ok" : "err"),
+            ("rdb_last_bgsave_time_sec", (long?)snapshots.LastDuration?.TotalSeconds ?? -1),
+            ("rdb_current_bgsave_time_sec", (long?)snapshots.CurrentDuration?.TotalSeconds ?? -1),
+            ("rdb_saves", snapshots.TakenCount),
             ("rdb_saves_consecutive_failures", snapshots.ConsecutiveFailures),
             ("rdb_last_cow_size", 0),
             ("rdb_last_load_keys_expired", 0),

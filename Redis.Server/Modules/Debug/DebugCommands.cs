@@ -210,7 +210,7 @@ internal static class DebugCommands
         }
         else
         {
-            host.Snapshots.Reload();
+            host.SnapshotFormat.Reload(host.Replica.ConfigurationAt(host.Application.AppliedIndex));
             reply.Ok();
         }
     }

@@ -99,7 +99,7 @@ internal static class RaftDebugCommands
             return true;
         }
 
-        Task<string?> taking = client.Services.Host.SnapshotOrders.TakeAsync(keepsTail: false);
+        Task<string?> taking = client.Services.Host.Snapshots.TakeAsync(keepsTail: false);
         if (isAsync)
         {
             reply.Ok();

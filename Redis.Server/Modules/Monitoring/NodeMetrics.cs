@@ -70,14 +70,14 @@ internal sealed class NodeMetrics : IDisposable
         Count("raft.elections", "Campaigns of this node", () => counters.Elections);
         Count("raft.leader.changes", "Changes of the leader that this node knows", () => counters.LeaderChanges);
         Count("raft.apply.throttled", "Times that applying went on on a thread of its own",
-            () => host.Application.Throttled);
+            () => host.Application.HandOverCount);
         Gauge("raft.snapshot.running", "1 while a snapshot is taken", () => host.Snapshots.IsInProgress ? 1 : 0);
         Gauge("raft.snapshot.index", "Last entry of the latest snapshot", () => host.LatestSnapshot.Last.Index);
         Gauge("raft.snapshot.bytes", "Size of the latest snapshot", () => host.LatestSnapshot.Size);
         _meter.CreateObservableGauge(
             "raft.snapshot.age.seconds", () => SnapshotAge(_services), "s",
             "Seconds since the latest snapshot was written, or since the start where there is none");
-        Count("raft.snapshots.taken", "Snapshots taken", () => host.Snapshots.Taken);
+        Count("raft.snapshots.taken", "Snapshots taken", () => host.Snapshots.TakenCount);
         Count("raft.snapshots.received", "Snapshots received from a leader", () => host.States.SnapshotsReceived);
         Count("raft.proxy.requests", "Requests passed on to the leader", () => host.ProxyCounters.Requests);
         Count("raft.proxy.failures", "Requests passed on, or tried to, that got no answer",

@@ -30,7 +30,7 @@ internal sealed class Replicas : IDisposable
     private long _copies;
     private long _resumptions;
 
-    public Replicas(IConsensus consensus, NodeIdentity self, NodeClient nodeClient, SnapshotOrders snapshots,
+    public Replicas(IConsensus consensus, NodeIdentity self, NodeClient nodeClient, SnapshotManager snapshots,
         ReplicaFeed feed, ServerOptions options, ILogger logger)
     {
         _consensus = consensus;
@@ -45,7 +45,7 @@ internal sealed class Replicas : IDisposable
         _clock = Platform.Time.CreateTimer(_ => Look(), null, AskInterval, AskInterval);
     }
 
-    public SnapshotOrders Snapshots { get; }
+    public SnapshotManager Snapshots { get; }
 
     /// <summary>What all members understand.</summary>
     public int GroupVersion => _self.GroupVersion;

@@ -1,0 +1,248 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>The threads on which an <see cref="ApplyLoop"/> runs.</summary>
+internal enum ApplyThreading
+{
+    /// <summary>Always on a thread of its own. The state machine may block.</summary>
+    Dedicated,
+
+    /// <summary>
+    /// On the thread that brings the work if the loop is idle, which saves a thread switch for each request. A backlog
+    /// or a slow item moves to the dedicated thread.
+    /// </summary>
+    Inline,
+
+    /// <summary>Only within <see cref="ApplyLoop.RunPending"/>, for a simulator.</summary>
+    Manual,
+}
+
+/// <summary>
+/// Runs a state machine: committed entries, confirmed reads and posted actions, one at a time and in order. Nothing
+/// else touches the state, so it needs no lock. Derive from <see cref="ApplyLoop{TWork}"/>.
+/// </summary>
+/// <remarks>
+/// An exception from the state machine stops the loop and fails its replica. The state may be half changed, so nothing
+/// more is applied, read or saved in a snapshot.
+/// </remarks>
+internal abstract class ApplyLoop : IDisposable
+{
+    private readonly SerialExecutor? _executor;
+    private readonly TaskCompletionSource _stopped = new();
+    private RaftReplica? _replica;
+    private long _appliedIndex;
+    private long _lastEntryTime;
+    private long _handOvers;
+    private bool _hasFailed;
+
+    private protected ApplyLoop(string threadName, ApplyThreading threading)
+    {
+        if (threading != ApplyThreading.Manual)
+            _executor = new SerialExecutor(threadName, Drain, runsInline: threading == ApplyThreading.Inline);
+    }
+
+    /// <summary>The index of the last applied entry. Readable from any thread.</summary>
+    public long AppliedIndex => Volatile.Read(ref _appliedIndex);
+
+    /// <summary>The id of the last applied entry. Readable only on the loop.</summary>
+    public EntryId LastApplied { get; private set; }
+
+    /// <summary>The time of the last applied entry, which never decreases. Readable from any thread.</summary>
+    public long ClusterTime => Volatile.Read(ref _lastEntryTime);
+
+    /// <summary>How often inline work has moved to the dedicated thread. Readable from any thread.</summary>
+    public long HandOverCount => Volatile.Read(ref _handOvers);
+
+    /// <summary>
+    /// Whether a snapshot from the leader is replacing the state. No read may see the state meanwhile: it is incomplete
+    /// at first, and then may hold writes that were submitted after the read. Readable only on the loop.
+    /// </summary>
+    public bool IsInstallingSnapshot { get; internal set; }
+
+    /// <summary>Whether the loop has failed or is disposed.</summary>
+    internal bool HasStopped => _stopped.Task.IsCompleted;
+
+    /// <summary>The replica that this loop belongs to.</summary>
+    /// <exception cref="InvalidOperationException">No replica has been created with this loop yet.</exception>
+    protected RaftReplica Replica =>
+        _replica ?? throw new InvalidOperationException("The apply loop belongs to no replica yet.");
+
+    /// <summary>The number of items that the loop has run.</summary>
+    private protected long ExecutedCount { get; set; }
+
+    private protected abstract bool HasQueuedWork { get; }
+
+    /// <summary>
+    /// Queues an action after all work that is queued so far. It does not run before <see cref="Signal"/>, so this may
+    /// be called within a step.
+    /// </summary>
+    public abstract void Enqueue(Action action);
+
+    /// <summary>Lets the queued work run, possibly on this thread. Must not be called within a step.</summary>
+    public void Signal()
+    {
+        if (HasQueuedWork)
+            _executor?.Signal();
+    }
+
+    /// <summary>Runs an action on the loop, without waiting for it. Must not be called within a step.</summary>
+    public void Post(Action action)
+    {
+        Enqueue(action);
+        Signal();
+    }
+
+    /// <summary>
+    /// Runs an action on the loop, waits for it, and throws what it threw. Must not be called on the loop.
+    /// </summary>
+    /// <exception cref="OperationCanceledException">The loop has stopped.</exception>
+    public void Invoke(Action action)
+    {
+        if (_executor is null)
+        {
+            action();
+            return;
+        }
+
+        TaskCompletionSource done = new();
+        Post(() =>
+        {
+            try
+            {
+                action();
+                done.SetResult();
+            }
+            catch (Exception exception)
+            {
+                done.SetException(exception);
+            }
+        });
+        Platform.Wait(Task.WhenAny(done.Task, _stopped.Task));
+        if (!done.Task.IsCompleted)
+            throw new OperationCanceledException("The apply loop has stopped.");
+
+        done.Task.GetAwaiter().GetResult();
+    }
+
+    /// <summary>
+    /// Runs a long job on the loop in short slices, and waits for its end. While there is other work, it pauses for a
+    /// millisecond after each slice, so that requests get most of the time. Must not be called on the loop.
+    /// </summary>
+    /// <param name="slice">Does a part of the job, and returns true when the job is complete.</param>
+    /// <param name="mustPause">Whether to pause even if the loop is idle, such as for a full buffer.</param>
+    /// <exception cref="OperationCanceledException">The loop has stopped.</exception>
+    public void InvokeInSlices(Func<bool> slice, Func<bool> mustPause)
+    {
+        bool isDone = false;
+        bool hadOtherWork = false;
+        long executed = 0;
+        Action run = () =>
+        {
+            hadOtherWork = ExecutedCount > executed + 1;
+            executed = ExecutedCount;
+            isDone = slice();
+        };
+        while (!isDone)
+        {
+            Invoke(run);
+            if (!isDone && (hadOtherWork || mustPause()))
+                Platform.Sleep(1);
+        }
+    }
+
+    /// <summary>Runs all queued work on this thread. Only for <see cref="ApplyThreading.Manual"/>.</summary>
+    /// <returns>False if the loop has failed.</returns>
+    public bool RunPending()
+    {
+        if (_executor is not null)
+            throw new InvalidOperationException("This apply loop runs by itself.");
+
+        while (!Drain(isInline: false))
+        {
+        }
+
+        return !_hasFailed;
+    }
+
+    /// <summary>Ends the dedicated thread after its current batch.</summary>
+    public void Dispose()
+    {
+        Dispose(disposing: true);
+        GC.SuppressFinalize(this);
+    }
+
+    internal void Attach(RaftReplica replica) => _replica = _replica is null
+        ? replica : throw new InvalidOperationException("The apply loop belongs to another replica.");
+
+    /// <summary>Continues after a snapshot that has become the state.</summary>
+    internal void ResetTo(RaftSnapshot snapshot) => SetApplied(snapshot.Id.Last, snapshot.Time);
+
+    /// <summary>Records that an entry is part of the state. Call it for every entry, before answering it.</summary>
+    protected void SetApplied(EntryId entry, long time)
+    {
+        LastApplied = entry;
+        Volatile.Write(ref _lastEntryTime, time);
+        Volatile.Write(ref _appliedIndex, entry.Index);
+    }
+
+    /// <summary>Called before each batch.</summary>
+    /// <param name="isInline">Whether the batch runs on the thread that brought the work.</param>
+    protected virtual void OnBatchStarting(bool isInline)
+    {
+    }
+
+    /// <summary>Called after each batch: the place to send replies, or to commit a transaction.</summary>
+    /// <param name="hasApplied">Whether <see cref="AppliedIndex"/> has advanced.</param>
+    protected virtual void OnBatchCompleted(bool hasApplied)
+    {
+    }
+
+    /// <summary>Called after an exception has stopped the loop and failed the replica.</summary>
+    protected virtual void OnFailed()
+    {
+    }
+
+    /// <summary>After <see cref="Dispose()"/>: waits for the dedicated thread. False after the timeout.</summary>
+    private protected bool Join(TimeSpan timeout) => _executor?.Join(timeout) ?? true;
+
+    /// <inheritdoc cref="Dispose()"/>
+    protected virtual void Dispose(bool disposing)
+    {
+        _executor?.Dispose();
+        _stopped.TrySetResult();
+    }
+
+    /// <summary>Runs one batch. False if work remains, which is for the dedicated thread.</summary>
+    private protected abstract bool RunBatch(bool isInline);
+
+    private bool Drain(bool isInline)
+    {
+        if (_hasFailed)
+            return true;
+
+        long before = _appliedIndex;
+        bool isFinished;
+        try
+        {
+            isFinished = RunBatch(isInline);
+            OnBatchCompleted(_appliedIndex != before);
+        }
+        catch (Exception exception)
+        {
+            _hasFailed = true;
+            Replica.Fail(exception);
+            _stopped.TrySetResult();
+            OnFailed();
+            return true;
+        }
+
+        if (!isFinished && isInline)
+            Volatile.Write(ref _handOvers, _handOvers + 1);
+
+        if (_appliedIndex != before)
+            Replica.OnApplied();
+
+        return isFinished;
+    }
+}

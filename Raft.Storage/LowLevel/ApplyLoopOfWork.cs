@@ -1,0 +1,151 @@
+namespace Raft.Storage.LowLevel;
+
+/// <summary>The result of <see cref="ApplyLoop{TWork}.Execute"/>.</summary>
+internal enum WorkResult
+{
+    /// <summary>The item is done.</summary>
+    Done,
+
+    /// <summary>The item is too slow to run inline, and was not begun. It runs again on the dedicated thread.</summary>
+    NeedsDedicatedThread,
+
+    /// <summary>The item is done. The batch ends here, and the loop continues on the dedicated thread.</summary>
+    EndBatch,
+}
+
+/// <summary>Inspects a queued item.</summary>
+internal delegate void WorkVisitor<TWork>(in TWork work);
+
+/// <summary>An <see cref="ApplyLoop"/> with its queue. Queueing and running an item allocate nothing.</summary>
+/// <remarks>
+/// Any thread appends to one array, while the loop works through another. The two are swapped when the loop needs more
+/// work, so it takes the lock once for each batch.
+/// </remarks>
+/// <typeparam name="TWork">An item of work: an entry with its waiter, a read, an action.</typeparam>
+internal abstract class ApplyLoop<TWork> : ApplyLoop
+    where TWork : struct
+{
+    // The most items that a network or disk thread runs inline.
+    private const int InlineBudget = 1024;
+
+    private const int InitialCapacity = 256;
+    private const int MaxRetainedCapacity = 64 * 1024;
+
+    private readonly Lock _lock = new();
+    private TWork[] _queue = new TWork[InitialCapacity];
+    private TWork[] _batch = new TWork[InitialCapacity];
+    private int _queueLength;
+    private int _batchLength;
+    private int _next;
+    private int _begun;
+    private int _prefetched;
+
+    /// <summary>Creates a loop and starts its dedicated thread.</summary>
+    protected ApplyLoop(string threadName, ApplyThreading threading)
+        : base(threadName, threading)
+    {
+    }
+
+    /// <summary>The items of the current batch that have not begun. Readable only on the loop.</summary>
+    public ReadOnlySpan<TWork> RestOfBatch => _batch.AsSpan(0, _batchLength)[Math.Min(_begun, _batchLength)..];
+
+    private protected sealed override bool HasQueuedWork => Volatile.Read(ref _queueLength) != 0;
+
+    /// <summary>
+    /// Queues an item. It does not run before <see cref="ApplyLoop.Signal"/>, which a replica calls after each step.
+    /// </summary>
+    public void Enqueue(in TWork work)
+    {
+        lock (_lock)
+        {
+            if (_queueLength == _queue.Length)
+                Array.Resize(ref _queue, _queueLength * 2);
+
+            _queue[_queueLength++] = work;
+        }
+    }
+
+    /// <summary>Shows the items that wait after the current batch, to an item that runs for long.</summary>
+    /// <param name="visited">How many were shown by earlier calls during this item. It is updated.</param>
+    /// <param name="visitor">Called for each further item, under the queue's lock.</param>
+    public void VisitQueued(ref int visited, WorkVisitor<TWork> visitor)
+    {
+        lock (_lock)
+        {
+            foreach (ref readonly TWork work in _queue.AsSpan(visited, _queueLength - visited))
+                visitor(work);
+
+            visited = _queueLength;
+        }
+    }
+
+    /// <summary>Runs one item.</summary>
+    /// <param name="work">The item.</param>
+    /// <param name="isInline">Whether this is a network or disk thread, which must not be kept for long.</param>
+    protected abstract WorkResult Execute(in TWork work, bool isInline);
+
+    /// <summary>Lets the state machine load what the next items need into the processor's cache.</summary>
+    /// <returns>How many of the items that covers; at least one.</returns>
+    protected virtual int Prefetch(ReadOnlySpan<TWork> upcoming) => upcoming.Length;
+
+    /// <summary>
+    /// Shows all items that may be unfinished, from any thread. Some may have finished, or be cleared meanwhile.
+    /// </summary>
+    private protected void VisitUnfinished(WorkVisitor<TWork> visitor)
+    {
+        lock (_lock)
+        {
+            foreach (ref readonly TWork work in _batch.AsSpan(0, _batchLength))
+                visitor(work);
+
+            int visited = 0;
+            VisitQueued(ref visited, visitor);
+        }
+    }
+
+    private protected sealed override bool RunBatch(bool isInline)
+    {
+        _begun = _next;
+        OnBatchStarting(isInline);
+        int budget = isInline ? InlineBudget : int.MaxValue;
+        while (_next < _batchLength || TakeBatch())
+        {
+            ReadOnlySpan<TWork> batch = _batch.AsSpan(0, _batchLength);
+            while (_next < batch.Length)
+            {
+                if (_next >= _prefetched)
+                    _prefetched = _next + Prefetch(batch[_next..]);
+
+                _begun = _next + 1;
+                WorkResult result = budget-- == 0 ? WorkResult.NeedsDedicatedThread : Execute(batch[_next], isInline);
+                if (result == WorkResult.NeedsDedicatedThread)
+                    return false;
+
+                _next++;
+                ExecutedCount++;
+                if (result == WorkResult.EndBatch)
+                    return false;
+            }
+
+            // The dedicated thread may never find the queue empty, so it completes each batch by itself.
+            if (!isInline)
+                return !HasQueuedWork;
+        }
+
+        return true;
+    }
+
+    /// <summary>Makes the queued items the current batch. False if there are none.</summary>
+    private bool TakeBatch()
+    {
+        _batch.AsSpan(0, _batchLength).Clear(); // releases the references that the items hold
+        lock (_lock)
+        {
+            (_queue, _batch) = (_batch.Length <= MaxRetainedCapacity ? _batch : new TWork[InitialCapacity], _queue);
+            (_batchLength, _queueLength) = (_queueLength, 0);
+        }
+
+        (_next, _prefetched) = (0, 0);
+        return _batchLength > 0;
+    }
+}

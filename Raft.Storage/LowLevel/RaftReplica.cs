@@ -1,0 +1,309 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// One member of a Raft cluster with its files, its clock, its disk space and its snapshots. This is the part of
+/// <see cref="RaftReplica{TWaiter}"/> that does not depend on how requests are represented.
+/// </summary>
+/// <remarks>
+/// <para>
+/// Life cycle: <see cref="Open"/> the directory, give the files an identity if they have none, <see cref="Start(RaftOptions)"/>,
+/// and finally <see cref="Dispose"/>.
+/// </para>
+/// <para>
+/// Every input to Raft is a <i>step</i>: it runs under one short lock, on the thread that brings it. After the lock is
+/// released, the same thread sends the messages and signals the <see cref="ApplyLoop"/>. Members may be called from any
+/// thread, unless they say otherwise.
+/// </para>
+/// </remarks>
+internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
+{
+    private static readonly TimeSpan ShortestTick = TimeSpan.FromMilliseconds(1);
+    private static readonly TimeSpan FillingDiskTick = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan LongestInlineWork = TimeSpan.FromMilliseconds(20);
+
+    private readonly ReplicaOptions _options;
+    private readonly IReplicaHost _host;
+    private INodeClock? _clock;
+    private TimeSpan _stopTimeout;
+    private long _housekeptAt;
+    private bool _isStopped;
+
+    private protected RaftReplica(ReplicaOptions options, IReplicaHost host, ApplyLoop loop, ISnapshotFormat format)
+    {
+        _options = options;
+        _host = host;
+        Loop = loop;
+        TimeProvider time = options.TimeProvider;
+        Disk = new DiskRoom(() => format.MaxLogBytes, () => format.MaxSnapshotBytes, time, options.Logger);
+        Clocks = new PeerClocks(
+            options.WallClock ?? (() => time.GetUtcNow().ToUnixTimeMilliseconds()), time.Milliseconds);
+        Turns = options.SnapshotInterval is null ? null : new SaveTurns(() => NodeId, options.SnapshotSpacing, time);
+        Snapshots = new SnapshotManager(this, loop, format, options);
+        loop.Attach(this);
+    }
+
+    /// <summary>Raised at the end of every tick, on the clock's thread and outside a step.</summary>
+    public event Action? Ticked;
+
+    /// <summary>Raised periodically within a step, while the replica runs.</summary>
+    public event Action<RaftServer>? Housekeeping;
+
+    /// <summary>Raised on the log's thread after a sync, when Raft has been told.</summary>
+    public event Action<RaftLog>? LogSynced;
+
+    /// <summary>The identity, log and snapshot on disk; null before <see cref="Open"/>.</summary>
+    public MemberFiles? Files { get; private set; }
+
+    /// <summary>The id of this member; 0 while it belongs to no cluster.</summary>
+    public int NodeId => Files?.Identity.NodeId ?? 0;
+
+    /// <summary>Whether Raft runs: from the start until the replica stops or a step fails.</summary>
+    public bool IsStarted => Steps.Server is not null;
+
+    /// <summary>The role, the term and the leader, as of their last change.</summary>
+    public abstract RaftChange State { get; }
+
+    /// <summary>Runs the state machine.</summary>
+    public ApplyLoop Loop { get; }
+
+    /// <summary>Takes and installs snapshots.</summary>
+    public SnapshotManager Snapshots { get; }
+
+    /// <summary>Tells whether the disks have space for more entries.</summary>
+    public DiskRoom Disk { get; }
+
+    /// <summary>Compares the wall clocks of the members.</summary>
+    public PeerClocks Clocks { get; }
+
+    /// <summary>The time until the next tick is due.</summary>
+    /// <remarks>
+    /// An election begins at its exact time. If it were rounded up to a common interval, two servers that drew different
+    /// timeouts would still collide again and again.
+    /// </remarks>
+    internal TimeSpan UntilTick
+    {
+        get
+        {
+            TimeSpan next = Min(_host.TickInterval, Read(static server => server.UntilCampaign, TimeSpan.MaxValue));
+            next = Disk.IsFilling ? Min(next, FillingDiskTick) : next;
+            return next > ShortestTick ? next : ShortestTick;
+        }
+    }
+
+    internal SaveTurns? Turns { get; }
+
+    internal abstract RaftSteps Steps { get; }
+
+    long IDriverOwner.AppliedIndex => Loop.AppliedIndex;
+
+    /// <summary>Takes over a data directory. It is closed by <see cref="Dispose"/>.</summary>
+    public void Open(MemberFiles files) =>
+        Files = Files is null ? files : throw new InvalidOperationException("The replica is open already.");
+
+    /// <summary>Starts the clock, which ticks until the replica stops. It also ticks outside a cluster.</summary>
+    public void StartClock()
+    {
+        TimeProvider time = _options.TimeProvider;
+        _clock = time is BootClock
+            ? new RaftClock(() => UntilTick, Tick) : new TimerClock(time, () => UntilTick, Tick);
+    }
+
+    /// <summary>Recovers the log, or creates it. The files must have an identity.</summary>
+    /// <exception cref="StorageException">The log is damaged, belongs to another node, or cannot be used.</exception>
+    public RaftLog OpenLog()
+    {
+        MemberFiles files = Files ?? throw new InvalidOperationException("The replica is not open.");
+        if (files.Log is { } opened)
+            return opened;
+
+        RaftLog log = files.OpenLog(
+            settings => (_options.ConfigureLog ?? (static same => same))(Disk.Begin(files, settings)), _options.Logger);
+        log.Synced = () => OnLogSynced(log);
+        log.Failed = OnLogFailed;
+        return log;
+    }
+
+    /// <summary>Recovers the log, loads the latest snapshot and starts Raft. The files must have an identity.</summary>
+    /// <exception cref="StorageException">The files are damaged, or do not fit together.</exception>
+    public void Start(RaftOptions options)
+    {
+        OpenLog();
+        Start(options, Snapshots.LoadLatest());
+    }
+
+    /// <summary>Starts Raft with a state that the program has loaded itself.</summary>
+    /// <param name="options">The settings of the algorithm.</param>
+    /// <param name="snapshot">The snapshot that was loaded; null if the state precedes the first entry.</param>
+    /// <exception cref="StorageException">The files are damaged, or do not fit together.</exception>
+    public void Start(RaftOptions options, RaftSnapshot? snapshot)
+    {
+        RaftLog log = OpenLog();
+        RaftRestart restart = Files!.Restart(snapshot);
+        if (snapshot is not null)
+            Snapshots.StartFrom(snapshot);
+
+        _stopTimeout = options.ElectionTimeout;
+        lock (Steps.Lock)
+        {
+            if (!_isStopped)
+                StartDriver(callbacks => new RaftServer(NodeId, options, log, callbacks, _options.Random, restart));
+        }
+    }
+
+    /// <summary>Runs an input to Raft as a step. Nothing happens unless the replica runs.</summary>
+    public void Step(Action<RaftServer> input) => Steps.Step(input);
+
+    /// <summary>Reads from Raft under its lock; returns <paramref name="otherwise"/> unless the replica runs.</summary>
+    public T Read<T>(Func<RaftServer, T> read, T otherwise)
+    {
+        lock (Steps.Lock)
+            return Steps.Server is { } server ? read(server) : otherwise;
+    }
+
+    /// <summary>The members as of an applied entry; empty unless the replica runs.</summary>
+    public ClusterConfiguration ConfigurationAt(long index)
+    {
+        lock (Steps.Lock)
+            return Steps.Server?.ConfigurationAt(index) ?? ClusterConfiguration.Empty;
+    }
+
+    /// <summary>
+    /// Runs an action under the lock of the steps, also before the start, and then sends what it has queued. The links
+    /// to other members are changed in this way.
+    /// </summary>
+    public void Synchronize(Action action)
+    {
+        lock (Steps.Lock)
+            action();
+
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
+        Flush();
+    }
+
+    /// <summary>Handles a frame from another member. Its bytes need to be valid only during the call.</summary>
+    /// <exception cref="FormatException">The frame is damaged or of an unknown kind.</exception>
+    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+    {
+        // The link is not read until this returns. A socket loop usually defers the apply loop until it has read all.
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
+        Steps.Receive(from, frame, scratch);
+    }
+
+    /// <summary>Reports that a member's connection has ended. If it was the leader, an election begins early.</summary>
+    public void Disconnected(int from)
+    {
+        Step(server =>
+        {
+            Steps.LetTimePass(server); // timeouts that begin here must count from now
+            server.PeerDisconnected(from);
+        });
+        _clock?.Wake();
+    }
+
+    /// <summary>
+    /// Stops Raft and the clock. Every pending proposal and read is refused or reported as lost; signal the apply loop
+    /// afterwards if it delivers those reports.
+    /// </summary>
+    public void Stop()
+    {
+        lock (Steps.Lock)
+        {
+            _isStopped = true;
+            StopDriver();
+        }
+
+        _clock?.Dispose();
+    }
+
+    /// <summary>Stops the replica and its apply loop, and closes the files. The directory stays locked.</summary>
+    public void Close()
+    {
+        Stop();
+        Snapshots.JoinInstaller(_stopTimeout);
+        Loop.Dispose();
+        Files?.Close();
+    }
+
+    /// <summary>Closes the replica and unlocks its directory.</summary>
+    public void Dispose()
+    {
+        Close();
+        Files?.Dispose();
+        GC.SuppressFinalize(this);
+    }
+
+    void IDriverOwner.OnSnapshotReceived(SnapshotId id) => Snapshots.OnReceived(id);
+
+    void IDriverOwner.OnFlushed() => Loop.Signal();
+
+    /// <summary>Advances time for Raft and for all deadlines. Called by the clock, or by a simulator.</summary>
+    internal void Tick()
+    {
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline(); // this thread sends the heartbeats
+        SocketLoop.ReplaceStalledThreads(LongestInlineWork);
+        AdvanceTime();
+        long now = _options.TimeProvider.Milliseconds();
+        if (IsStarted && (now - _housekeptAt >= _options.HousekeepingInterval.TotalMilliseconds || Disk.IsFilling))
+        {
+            _housekeptAt = now;
+            Files!.Log!.LookForRoom();
+            Step(KeepHouse);
+        }
+
+        Snapshots.TakeIfDue();
+        Ticked?.Invoke();
+    }
+
+    /// <summary>Reports a fault from which the replica cannot recover.</summary>
+    internal void Fail(Exception exception) => _host.Fail(exception);
+
+    /// <summary>Called by the apply loop after a batch with entries.</summary>
+    internal abstract void OnApplied();
+
+    /// <summary>Within a step: reports as lost the proposals that an installed snapshot may hold.</summary>
+    internal abstract void FailProposalsInSnapshot(EntryId last, AppliedProposals applied);
+
+    private protected abstract void StartDriver(Func<IRaftCallbacks, RaftServer> create);
+
+    private protected abstract void StopDriver();
+
+    private protected abstract void AdvanceTime();
+
+    private protected abstract void Flush();
+
+    private static TimeSpan Min(TimeSpan one, TimeSpan other) => one < other ? one : other;
+
+    private void KeepHouse(RaftServer server)
+    {
+        Disk.Look(server, canSave: Snapshots.ConsecutiveFailures == 0);
+        if (server.Role == RaftRole.Leader)
+            Turns?.Decide(server);
+
+        Housekeeping?.Invoke(server);
+    }
+
+    private void OnLogSynced(RaftLog log)
+    {
+        if (State.Role == RaftRole.Leader)
+        {
+            Steps.LogSynced();
+        }
+        else
+        {
+            // The leader waits for this thread's next sync.
+            using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
+            Steps.LogSynced();
+        }
+
+        LogSynced?.Invoke(log);
+    }
+
+    /// <summary>Nothing becomes durable any more, so a leader steps down and lets another member take over.</summary>
+    private void OnLogFailed(Exception exception)
+    {
+        Step(server => server.DiskStalled(exception.Message));
+        _host.OnLogFailed(exception);
+    }
+}

@@ -1,0 +1,47 @@
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>The settings of a <see cref="RaftReplica{TWaiter}"/> that are fixed for its life.</summary>
+internal sealed record ReplicaOptions
+{
+    /// <summary>The format of the header that identifies a forwarded proposal in the log.</summary>
+    public required EntryNames ProposalHeader { get; init; }
+
+    /// <summary>
+    /// Whether received payloads are copied into pooled blocks instead of new arrays. A program that keeps a payload
+    /// beyond a callback must then retain it in its <see cref="PayloadBlock"/>, and release it later.
+    /// </summary>
+    public bool PoolsPayloads { get; init; }
+
+    /// <summary>Adjusts the settings of the log when it is opened.</summary>
+    public Func<RaftLogOptions, RaftLogOptions>? ConfigureLog { get; init; }
+
+    /// <summary>The clock and the timers. Default: the system's, which keeps counting during sleep.</summary>
+    public TimeProvider TimeProvider { get; init; } = Platform.Time;
+
+    /// <summary>The wall clock, in Unix milliseconds. Default: that of <see cref="TimeProvider"/>.</summary>
+    public Func<long>? WallClock { get; init; }
+
+    /// <summary>Draws election timeouts.</summary>
+    public Random Random { get; init; } = Platform.NewRandom();
+
+    /// <summary>Receives what an operator wants to know.</summary>
+    public ILogger Logger { get; init; } = NullLogger.Instance;
+
+    /// <summary>Logs single messages and steps. Default: off.</summary>
+    public RaftTracing Tracing { get; init; } = new(static () => RaftTrace.Off, NullLogger.Instance);
+
+    /// <summary>
+    /// If set, members take snapshots one after the other, each time their log has grown by this function of the latest
+    /// snapshot's size. This suits a state machine that answers nothing while it is saved.
+    /// </summary>
+    internal Func<long, long>? SnapshotInterval { get; init; }
+
+    /// <summary>With <see cref="SnapshotInterval"/>: the pause between the snapshots of two members.</summary>
+    internal TimeSpan SnapshotSpacing { get; init; }
+
+    /// <summary>The least time between two rounds of <see cref="RaftReplica.Housekeeping"/>.</summary>
+    internal TimeSpan HousekeepingInterval { get; init; }
+}

@@ -1,0 +1,127 @@
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Runs a drain function on one thread at a time. The thread that signals an idle executor runs the function inline,
+/// which saves a thread switch; a thread that signals a busy one only leaves a mark. Long work moves to a dedicated
+/// thread, so that it blocks no network thread.
+/// </summary>
+/// <remarks>
+/// Any work may turn out slow, and that must not cost leadership. So a thread that carries heartbeats never runs it
+/// (<see cref="ForbidInline"/>), and a socket loop gets a new thread if its own does not return in time
+/// (<see cref="SocketLoop.Lend"/>).
+/// </remarks>
+internal sealed class SerialExecutor : IDisposable
+{
+    private const int Idle = 0;
+    private const int Running = 1;
+    private const int Signalled = 2;
+
+    [ThreadStatic]
+    private static bool _isInlineForbidden;
+
+    private readonly Func<bool, bool> _drain;
+    private readonly string _name;
+    private readonly bool _runsInline;
+    private readonly Wakeup? _wakeup;
+    private readonly Thread? _thread;
+    private volatile bool _isStopped;
+    private int _state;
+    private int _isHandedOver;
+
+    /// <param name="name">The name of the dedicated thread.</param>
+    /// <param name="drain">
+    /// Does the pending work. Its argument tells whether it runs inline. It returns false to be called again on the
+    /// dedicated thread.
+    /// </param>
+    /// <param name="runsInline">False to use only the dedicated thread.</param>
+    public SerialExecutor(string name, Func<bool, bool> drain, bool runsInline = true)
+    {
+        _drain = drain;
+        _name = name;
+        _runsInline = runsInline;
+        if (Platform.Simulation is null)
+        {
+            _wakeup = new Wakeup();
+            _thread = new Thread(RunThread) { Name = name, IsBackground = true };
+            _thread.Start();
+        }
+    }
+
+    /// <summary>Until the result is disposed, work that this thread signals runs on the dedicated thread.</summary>
+    public static InlineBan ForbidInline()
+    {
+        InlineBan ban = new(_isInlineForbidden);
+        _isInlineForbidden = true;
+        return ban;
+    }
+
+    /// <summary>Announces work. Returns when it is done, or at once if another thread does it.</summary>
+    public void Signal()
+    {
+        if (Interlocked.Exchange(ref _state, Signalled) != Idle)
+            return;
+
+        if (!_runsInline || _isInlineForbidden)
+        {
+            HandOver();
+            return;
+        }
+
+        using SocketLoop.Loan loan = SocketLoop.Lend();
+        Run(isInline: true);
+    }
+
+    /// <summary>After <see cref="Dispose"/>: waits for the dedicated thread to end. False after the timeout.</summary>
+    public bool Join(TimeSpan timeout) => _thread?.Join(timeout) ?? true;
+
+    public void Dispose()
+    {
+        _isStopped = true;
+        _wakeup?.Signal();
+    }
+
+    private void Run(bool isInline)
+    {
+        do
+        {
+            Interlocked.Exchange(ref _state, Running);
+            if (!_drain(isInline))
+            {
+                HandOver(); // the state stays Running, and the dedicated thread owns it now
+                return;
+            }
+        }
+        while (Interlocked.CompareExchange(ref _state, Idle, Running) != Running);
+    }
+
+    private void HandOver()
+    {
+        if (_wakeup is null)
+        {
+            Platform.Simulation!.Schedule(_name, () => Run(isInline: false));
+            return;
+        }
+
+        Volatile.Write(ref _isHandedOver, 1);
+        _wakeup.Signal();
+    }
+
+    private void RunThread()
+    {
+        using Wakeup wakeup = _wakeup!;
+        Func<bool> hasWork = () => _isStopped || Volatile.Read(ref _isHandedOver) != 0;
+        while (!_isStopped)
+        {
+            if (Interlocked.Exchange(ref _isHandedOver, 0) != 0)
+                Run(isInline: false);
+            else
+                wakeup.Wait(hasWork, Timeout.Infinite);
+        }
+    }
+
+    /// <summary>See <see cref="ForbidInline"/>.</summary>
+    internal readonly ref struct InlineBan(bool wasForbidden)
+    {
+        public void Dispose() => _isInlineForbidden = wasForbidden;
+    }
+}

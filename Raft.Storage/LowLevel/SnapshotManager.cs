@@ -1,0 +1,388 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>Takes a replica's snapshots and compacts its log, and installs the snapshots that a leader sends.</summary>
+/// <remarks>
+/// <para>
+/// Taking: the state is captured on the apply loop, written to a temporary file, synced and renamed. Only then may Raft
+/// discard the entries that it covers. A failure costs nothing but the attempt, which is repeated after a pause.
+/// </para>
+/// <para>
+/// Installing: the received file is verified before it replaces the node's own, so a damaged one changes nothing. It is
+/// then loaded, and Raft is told in the same step in which the applied index moves to its last entry.
+/// </para>
+/// </remarks>
+internal sealed class SnapshotManager
+{
+    private const string Busy = "a snapshot is in progress already";
+    private const string Loading = "the node is loading its data";
+    private const string Stopped = "the node has stopped";
+
+    // The pause after a failure, such as a full disk: a fixed time plus a multiple of what the attempt took.
+    private const int RetryMilliseconds = 5000;
+    private const int RetryFactor = 4;
+
+    // How far the log may exceed its limit while a follower receives the latest snapshot.
+    private const int TransferAllowance = 4;
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
+
+    private readonly RaftReplica _replica;
+    private readonly ApplyLoop _loop;
+    private readonly ISnapshotFormat _format;
+    private readonly ReplicaOptions _options;
+    private readonly TimeProvider _time;
+    private readonly ILogger _logger;
+    private BackgroundThread? _writer;
+    private BackgroundThread? _installer;
+    private volatile bool _isInstalling;
+    private int _isBusy;
+    private long _startedAt;
+    private long _retryAt = long.MinValue;
+    private long _sizeAtFailure;
+    private long _logSizeBefore;
+
+    // Copies of the store's values. Its lock is held while it reads a chunk, and the apply loop must not wait for that.
+    private long _latestIndex;
+    private long _latestSize;
+
+    internal SnapshotManager(RaftReplica replica, ApplyLoop loop, ISnapshotFormat format, ReplicaOptions options)
+    {
+        (_replica, _loop, _format, _options) = (replica, loop, format, options);
+        (_time, _logger) = (options.TimeProvider, options.Logger);
+        LastTakenAt = _time.GetUtcNow();
+    }
+
+    /// <summary>The latest snapshot; the default value if there is none.</summary>
+    public SnapshotId Latest => _replica.Files?.Snapshots.Id ?? default;
+
+    /// <summary>Whether a snapshot is being taken.</summary>
+    public bool IsInProgress => Volatile.Read(ref _isBusy) != 0;
+
+    /// <summary>The last entry of the snapshot that is being taken, or <see cref="EntryId.None"/>.</summary>
+    public EntryId InProgress { get; private set; }
+
+    /// <summary>How long the snapshot in progress has taken so far; null if there is none.</summary>
+    public TimeSpan? CurrentDuration =>
+        IsInProgress ? TimeSpan.FromMilliseconds(_time.Milliseconds() - _startedAt) : null;
+
+    /// <summary>How long the last successful snapshot took; null before the first.</summary>
+    public TimeSpan? LastDuration { get; private set; }
+
+    /// <summary>When the last successful snapshot ended; before the first, when the replica was created.</summary>
+    public DateTimeOffset LastTakenAt { get; private set; }
+
+    /// <summary>The number of failed attempts since the last successful one.</summary>
+    public int ConsecutiveFailures { get; private set; }
+
+    /// <summary>The number of snapshots taken since the start.</summary>
+    public long TakenCount { get; private set; }
+
+    /// <summary>The number of snapshots received from a leader, and found intact, since the start.</summary>
+    public long ReceivedCount { get; private set; }
+
+    private SnapshotStore Store => _replica.Files!.Snapshots;
+
+    /// <summary>Takes a snapshot that holds every entry applied before this call.</summary>
+    /// <param name="keepsTail">Whether the end of the log is kept for followers that lag a little.</param>
+    /// <param name="waits">Whether to wait for a snapshot that is in progress, instead of failing.</param>
+    /// <returns>Null when the snapshot is on disk; otherwise the reason why none was taken.</returns>
+    public async Task<string?> TakeAsync(bool keepsTail, bool waits = false)
+    {
+        string? failure;
+        while ((failure = await Begin(keepsTail).ConfigureAwait(false)) == Busy && waits)
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
+
+        return failure;
+    }
+
+    /// <summary>Opens the file of the latest snapshot.</summary>
+    /// <exception cref="StorageException">There is none.</exception>
+    public Stream OpenLatest() => Store.OpenRead();
+
+    /// <summary>Begins a snapshot if the log has grown enough. Must not be called within a step.</summary>
+    internal void TakeIfDue()
+    {
+        if (IsDue())
+            _ = Begin(keepsTail: true);
+    }
+
+    /// <summary>At startup: loads the snapshot on disk, if there is one.</summary>
+    internal RaftSnapshot? LoadLatest() => Store.Exists ? _format.Load(Store) : null;
+
+    /// <summary>At startup: lets the apply loop continue after the snapshot that was loaded.</summary>
+    internal void StartFrom(RaftSnapshot snapshot) => _loop.Invoke(() =>
+    {
+        Adopt(snapshot);
+        _loop.ResetTo(snapshot);
+    });
+
+    /// <summary>Called within the step that completes a snapshot from the leader.</summary>
+    internal void OnReceived(SnapshotId id)
+    {
+        // From here on no snapshot is taken: the state machine may abandon an entry halfway.
+        _isInstalling = true;
+        _format.OnReceived();
+        _loop.Enqueue(() => BeginInstall(id));
+    }
+
+    /// <summary>Waits until no background thread writes a snapshot.</summary>
+    internal void JoinWriter() => _writer?.Join();
+
+    /// <summary>Waits for the thread that loads a snapshot, which the program has cancelled.</summary>
+    internal void JoinInstaller(TimeSpan timeout) => _installer?.Join(timeout);
+
+    private bool IsDue()
+    {
+        if (!_replica.IsStarted || IsInProgress || _loop.AppliedIndex <= Volatile.Read(ref _latestIndex))
+            return false;
+
+        long size = _replica.Files!.Log!.FileSize;
+        return _options.SnapshotInterval is { } interval
+            ? HasGrownBy(interval(Volatile.Read(ref _latestSize)), size)
+            : ExceedsLimit(size);
+    }
+
+    /// <summary>The rule for members that take their snapshots one after the other.</summary>
+    private bool HasGrownBy(long interval, long size)
+    {
+        _logSizeBefore = Math.Min(_logSizeBefore, size);
+        long growth = size - _logSizeBefore;
+        if ((growth < interval && !_replica.Disk.IsNarrow) || !MayRetry())
+            return false;
+
+        long limit = _replica.Disk.LogLimit;
+        return (size > limit && growth > limit / 4) || (growth >= interval && _replica.Turns!.TryTake());
+    }
+
+    /// <summary>
+    /// The rule for members that decide alone. A follower that is receiving the latest snapshot would have to start
+    /// over with the next one, for ever if writes are faster than its link. So it gets time, as the disk allows.
+    /// </summary>
+    private bool ExceedsLimit(long size)
+    {
+        long limit = _replica.Disk.LogLimit;
+        long hardLimit = limit < _format.MaxLogBytes ? limit + (limit / 4) : TransferAllowance * limit;
+        return size > limit && MayRetry()
+            && (size > hardLimit || !_replica.Read(static server => server.IsSendingSnapshot, false));
+    }
+
+    /// <summary>A failed snapshot is repeated early if the state has shrunk, because it may fit now.</summary>
+    private bool MayRetry() => ConsecutiveFailures == 0 || _time.Milliseconds() > Volatile.Read(ref _retryAt)
+        || _format.MaxSnapshotBytes < _sizeAtFailure / 16 * 15;
+
+    private string? Obstacle() => _isInstalling || (_replica.Files is { IsMember: true } && !_replica.IsStarted)
+        ? Loading
+        : _format.Obstacle ?? (_loop.AppliedIndex == 0 ? "nothing has been applied yet" : null);
+
+    private Task<string?> Begin(bool keepsTail)
+    {
+        if (Obstacle() is { } obstacle)
+            return Task.FromResult<string?>(obstacle);
+
+        if (Interlocked.Exchange(ref _isBusy, 1) != 0)
+            return Task.FromResult<string?>(Busy);
+
+        _startedAt = _time.Milliseconds();
+        Completion<string?> done = new();
+        _loop.Post(() => Capture(keepsTail, done));
+        return done.Task;
+    }
+
+    /// <summary>On the apply loop: fixes the entries that the snapshot holds.</summary>
+    private void Capture(bool keepsTail, Completion<string?> done)
+    {
+        EntryId last = _loop.LastApplied;
+        ClusterConfiguration members = _replica.ConfigurationAt(last.Index);
+        if ((members.UsedIds.Count == 0 ? Stopped : Obstacle()) is { } obstacle)
+        {
+            End(done, obstacle);
+            return;
+        }
+
+        InProgress = last;
+        _logSizeBefore = _replica.Files!.Log!.FileSize;
+        SnapshotCapture capture = _format.Capture(last, _loop.ClusterTime, members);
+        string? failure;
+        if (!capture.IsConcurrent)
+        {
+            failure = Write(capture, last, keepsTail);
+        }
+        else
+        {
+            try
+            {
+                _writer = BackgroundThread.Start("snapshot", () => WriteInBackground(capture, last, keepsTail, done));
+                return;
+            }
+            catch (IOException exception)
+            {
+                failure = exception.Message;
+            }
+        }
+
+        capture.Release?.Invoke();
+        Record(failure);
+        End(done, failure);
+    }
+
+    private void WriteInBackground(SnapshotCapture capture, EntryId last, bool keepsTail, Completion<string?> done)
+    {
+        string? failure = Stopped;
+        try
+        {
+            failure = Write(capture, last, keepsTail);
+            if (capture.Release is { } release)
+                _loop.Invoke(release);
+
+            Record(failure);
+        }
+        catch (OperationCanceledException) when (_loop.HasStopped)
+        {
+            // The node stops.
+        }
+        catch (Exception exception)
+        {
+            _replica.Fail(exception);
+        }
+
+        End(done, failure);
+    }
+
+    private string? Write(SnapshotCapture capture, EntryId last, bool keepsTail)
+    {
+        try
+        {
+            using SnapshotStream file = Store.Create(last);
+            ulong checksum = capture.Write(file);
+            if (file.Commit(checksum) is { } id)
+            {
+                _replica.Step(server => _replica.Disk.SnapshotTaken(server, id, keepsTail));
+                _logger.LogInformation(
+                    "Snapshot up to entry {Last}: {Bytes} bytes in {File}", id.Last, id.Size, Store.Path);
+            }
+
+            SetLatest(Store.Id);
+            return null;
+        }
+        catch (Exception exception) when (exception is IOException or StorageException or UnauthorizedAccessException)
+        {
+            return exception.Message;
+        }
+    }
+
+    private void Record(string? failure)
+    {
+        long now = _time.Milliseconds();
+        if (failure is null)
+        {
+            TakenCount++;
+            LastTakenAt = _time.GetUtcNow();
+            LastDuration = TimeSpan.FromMilliseconds(now - _startedAt);
+            ConsecutiveFailures = 0;
+        }
+        else
+        {
+            Volatile.Write(ref _retryAt, now + RetryMilliseconds + (RetryFactor * (now - _startedAt)));
+            _sizeAtFailure = _format.MaxSnapshotBytes;
+            ConsecutiveFailures++;
+            _logger.LogWarning("No snapshot was taken: {Reason}", failure);
+        }
+    }
+
+    private void End(Completion<string?> done, string? failure)
+    {
+        InProgress = EntryId.None;
+        _replica.Turns?.End();
+        Volatile.Write(ref _isBusy, 0);
+        done.SetResult(failure);
+    }
+
+    private void BeginInstall(SnapshotId id)
+    {
+        _loop.IsInstallingSnapshot = true;
+        _format.OnInstallStarted();
+        if (_format.LoadsInBackground)
+            _installer = BackgroundThread.Start("snapshot install", () => InstallInBackground(id));
+        else
+            EndInstall(id, VerifyAndLoad(id));
+    }
+
+    private void InstallInBackground(SnapshotId id)
+    {
+        try
+        {
+            RaftSnapshot? loaded = VerifyAndLoad(id);
+            _loop.Post(() => EndInstall(id, loaded));
+        }
+        catch (OperationCanceledException)
+        {
+            // The node stops.
+        }
+        catch (Exception exception)
+        {
+            _replica.Fail(exception);
+        }
+    }
+
+    /// <returns>Null if the snapshot is rejected.</returns>
+    private RaftSnapshot? VerifyAndLoad(SnapshotId id)
+    {
+        string? fault;
+        using (Stream file = Store.OpenReceived(id))
+            fault = _format.Verify(file, id);
+
+        if (fault is not null)
+        {
+            _logger.LogWarning(
+                "The snapshot up to entry {Last} is rejected, and will be sent again: {Reason}", id.Last, fault);
+            Store.DropReceived();
+            return null;
+        }
+
+        Store.Install(id);
+        ReceivedCount++;
+        return _format.Load(Store);
+    }
+
+    private void EndInstall(SnapshotId id, RaftSnapshot? loaded)
+    {
+        if (loaded is not null)
+            Adopt(loaded);
+        else
+            _format.OnRejected();
+
+        _replica.Step(server =>
+        {
+            _isInstalling = false;
+            if (loaded is null)
+            {
+                _loop.IsInstallingSnapshot = false;
+                server.SnapshotRejected(id);
+                return;
+            }
+
+            // Reads resume only after the proposals that the snapshot holds have been failed, and before later entries.
+            _replica.FailProposalsInSnapshot(id.Last, _format.Proposals);
+            _loop.Enqueue(() => _loop.IsInstallingSnapshot = false);
+            server.SnapshotInstalled(id);
+            _loop.ResetTo(loaded);
+        });
+        _format.OnInstallEnded(loaded is not null);
+    }
+
+    private void Adopt(RaftSnapshot snapshot)
+    {
+        Store.Adopt(snapshot.Id);
+        SetLatest(snapshot.Id);
+        _format.OnLoaded(snapshot);
+    }
+
+    private void SetLatest(SnapshotId id)
+    {
+        Volatile.Write(ref _latestSize, id.Size);
+        Volatile.Write(ref _latestIndex, id.Last.Index);
+    }
+}

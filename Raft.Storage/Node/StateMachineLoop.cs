@@ -1,0 +1,174 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>An item for a <see cref="StateMachineLoop{TResult}"/>: an entry with its request, a read or an action.</summary>
+internal readonly record struct StateMachineWork(LogEntry Entry, EntryName Name, Request? Request, Action? Action = null)
+{
+    public static StateMachineWork Read(Request read) => new(default, default, read);
+}
+
+/// <summary>
+/// The apply loop of a <see cref="RaftNode{TResult}"/>. It runs the program's state machine on a dedicated thread, so
+/// that a slow entry delays no heartbeat.
+/// </summary>
+internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
+{
+    private readonly IStateMachine<TResult> _machine;
+    private readonly KeptResults<TResult> _results;
+    private readonly Watchers<TResult> _watchers;
+    private readonly HashSet<long> _passedOver;
+    private readonly ILogger _logger;
+    private readonly TimeSpan _stopTimeout;
+    private volatile bool _isStopped;
+
+    public StateMachineLoop(
+        IStateMachine<TResult> machine, Watchers<TResult> watchers, RaftNodeOptions options, ILogger logger)
+        : base("raft state machine", options.HasThreads ? ApplyThreading.Dedicated : ApplyThreading.Manual)
+    {
+        _machine = machine;
+        _watchers = watchers;
+        _results = new KeptResults<TResult>(machine as IResultFormat<TResult>);
+        _passedOver = [.. options.PassedOver];
+        _stopTimeout = TimeSpan.FromMilliseconds(Math.Clamp(options.Timeout.TotalMilliseconds, 1000, int.MaxValue));
+        _logger = logger;
+        Watchdog = new StateMachineWatchdog(options.Timeout, logger);
+        Snapshots = new StateMachineSnapshots<TResult>(machine, _results, watchers, Watchdog, () => Replica, options);
+    }
+
+    public StateMachineWatchdog Watchdog { get; }
+
+    public StateMachineSnapshots<TResult> Snapshots { get; }
+
+    public override void Enqueue(Action action) => Enqueue(new StateMachineWork(default, default, null, action));
+
+    /// <summary>Runs a read after the work that is queued so far, without confirmation by a leader.</summary>
+    public void ReadLocally(Request read)
+    {
+        Enqueue(StateMachineWork.Read(read));
+        if (_isStopped)
+            read.Lose(); // the unfinished requests may have been failed already
+
+        Signal();
+    }
+
+    protected override WorkResult Execute(in StateMachineWork work, bool isInline)
+    {
+        if (_isStopped)
+        {
+            work.Request?.Lose();
+        }
+        else if (work.Action is { } action)
+        {
+            action();
+        }
+        else if (work.Entry.Index == 0)
+        {
+            Watchdog.Enter(StateMachineActivity.Reading);
+            work.Request!.Read();
+        }
+        else
+        {
+            Watchdog.Enter(StateMachineActivity.Applying, work.Entry.Index);
+            Apply(work.Entry, work.Request as Request<TResult>);
+            Snapshots.Proposals.Add(work.Name.Run, work.Name.Number);
+        }
+
+        return WorkResult.Done;
+    }
+
+    protected override void OnBatchCompleted(bool hasApplied)
+    {
+        Watchdog.Enter(StateMachineActivity.Idle);
+        if (hasApplied)
+            Replica.Snapshots.TakeIfDue();
+    }
+
+    protected override void OnFailed() => FailUnfinished();
+
+    protected override void Dispose(bool disposing)
+    {
+        FailUnfinished(); // first, because callers must not wait for a state machine that hangs
+        base.Dispose(disposing);
+        JoinUnlessStuck();
+        Replica.Snapshots.JoinWriter();
+    }
+
+    private void FailUnfinished()
+    {
+        _isStopped = true;
+        VisitUnfinished(static (in work) => work.Request?.Lose());
+    }
+
+    /// <summary>
+    /// Waits for the thread to end. It is abandoned if it hangs in Apply or a read, after which it touches no file.
+    /// </summary>
+    private void JoinUnlessStuck()
+    {
+        while (!Join(_stopTimeout))
+        {
+            if (Watchdog.Activity is StateMachineActivity.Applying or StateMachineActivity.Reading)
+            {
+                _logger.LogWarning("The node stops although the state machine is still {Activity}", Watchdog.Description);
+                return;
+            }
+        }
+    }
+
+    private void Apply(in LogEntry entry, Request<TResult>? waiter)
+    {
+        if (entry.Type != EntryType.Application)
+        {
+            SetApplied(entry.Id, entry.Time);
+        }
+        else if (_passedOver.Contains(entry.Index))
+        {
+            _logger.LogWarning("Entry {Entry} is passed over", entry.Id);
+            SetApplied(entry.Id, entry.Time);
+            waiter?.Lose();
+        }
+        else
+        {
+            try
+            {
+                ApplyByMachine(entry, waiter);
+            }
+            catch (Exception exception)
+            {
+                throw new RaftEntryFailedException(entry.Index, exception);
+            }
+        }
+    }
+
+    private void ApplyByMachine(in LogEntry entry, Request<TResult>? waiter)
+    {
+        TResult? result;
+        bool hasToken = TokenEntry.TryRead(entry.Payload, out Guid token, out ReadOnlyMemory<byte> payload);
+        if (hasToken && _results.TryFind(token, entry.Time, out result))
+        {
+            SetApplied(entry.Id, entry.Time);
+            waiter?.Complete(result);
+            return;
+        }
+
+        LogEntry proper = entry with { Payload = payload };
+        try
+        {
+            result = _machine.Apply(proper);
+        }
+        catch (Exception exception) when (_machine.IsRefusal(exception))
+        {
+            SetApplied(entry.Id, entry.Time);
+            waiter?.Fail(exception);
+            return;
+        }
+
+        if (hasToken)
+            _results.Add(token, entry.Time, result);
+
+        SetApplied(entry.Id, entry.Time);
+        _watchers.Tell(proper, result);
+        waiter?.Complete(result);
+    }
+}

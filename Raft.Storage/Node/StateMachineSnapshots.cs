@@ -1,0 +1,105 @@
+using System.Buffers.Binary;
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// The content of a <see cref="RaftNode{TResult}"/>'s snapshots and backups: the applied proposals, the results of
+/// entries with a token, and the program's state, within the frame of <see cref="NodeSnapshot"/>.
+/// </summary>
+internal sealed class StateMachineSnapshots<TResult>(
+    IStateMachine<TResult> machine, KeptResults<TResult> results, Watchers<TResult> watchers,
+    StateMachineWatchdog watchdog, Func<RaftReplica> replica, RaftNodeOptions options) : ISnapshotFormat
+{
+    public AppliedProposals Proposals { get; } = new();
+
+    public long MaxLogBytes => options.MostLogAfter(replica().Snapshots.Latest.Size);
+
+    private MemberFiles Files => replica().Files!;
+
+    public SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members)
+    {
+        watchdog.Enter(StateMachineActivity.Saving);
+        byte[] proposals = Proposals.Encode();
+        Action<Stream> writeResults = results.Capture();
+        Action<Stream>? view = machine.Capture();
+        Action<Stream> writeState = view ?? machine.Save;
+        NodeSnapshotContent content = proposals.Length > 0 ? NodeSnapshotContent.ProposalsResultsAndState
+            : results.IsAny ? NodeSnapshotContent.ResultsAndState : NodeSnapshotContent.State;
+        StateCopy copy = new(last, time, members, content, stream =>
+        {
+            if (content == NodeSnapshotContent.ProposalsResultsAndState)
+                WriteBlock(stream, proposals);
+
+            if (content != NodeSnapshotContent.State)
+                writeResults(stream);
+
+            writeState(stream);
+        });
+        return new SnapshotCapture(
+            file => NodeSnapshot.Write(file, Files.Identity.ClusterId, copy), IsConcurrent: view is not null);
+    }
+
+    /// <summary>Writes a backup of the current state. Called on the apply loop.</summary>
+    /// <returns>Null if it is written; otherwise the function that writes it, on any thread.</returns>
+    public Action? BackUp(Stream destination)
+    {
+        ApplyLoop loop = replica().Loop;
+        SnapshotCapture capture =
+            Capture(loop.LastApplied, loop.ClusterTime, replica().ConfigurationAt(loop.AppliedIndex));
+        if (capture.IsConcurrent)
+            return () => capture.Write(destination);
+
+        capture.Write(destination);
+        return null;
+    }
+
+    public string? Verify(Stream file, SnapshotId id)
+    {
+        try
+        {
+            SnapshotId found = NodeSnapshot.Read(file, Files.Snapshots.Path, Files.Identity.ClusterId, out _, out _).Id;
+            return found == id ? null : $"it is {found} instead of {id}";
+        }
+        catch (StorageException exception)
+        {
+            return exception.Message;
+        }
+    }
+
+    public RaftSnapshot Load(SnapshotStore store)
+    {
+        using Stream file = store.OpenRead();
+        RaftSnapshot snapshot = NodeSnapshot.Read(
+            file, store.Path, Files.Identity.ClusterId, out Stream state, out NodeSnapshotContent content);
+        Proposals.Restore(content == NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
+        results.Restore(content == NodeSnapshotContent.State ? null : state);
+        machine.Restore(new StreamPart(state, state.Position, state.Length - state.Position));
+        return snapshot;
+    }
+
+    public void OnInstallStarted() => watchdog.Enter(StateMachineActivity.Restoring);
+
+    public void OnInstallEnded(bool isInstalled)
+    {
+        if (isInstalled)
+            watchers.EndAll("a snapshot of the leader's has replaced the state");
+    }
+
+    private static void WriteBlock(Stream to, byte[] block)
+    {
+        Span<byte> length = stackalloc byte[sizeof(int)];
+        BinaryPrimitives.WriteInt32LittleEndian(length, block.Length);
+        to.Write(length);
+        to.Write(block);
+    }
+
+    private static byte[] ReadBlock(Stream from)
+    {
+        Span<byte> length = stackalloc byte[sizeof(int)];
+        from.ReadExactly(length);
+        byte[] block = new byte[BinaryPrimitives.ReadInt32LittleEndian(length)];
+        from.ReadExactly(block);
+        return block;
+    }
+}

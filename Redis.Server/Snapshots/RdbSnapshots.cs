@@ -1,0 +1,153 @@
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Modules.RedisReplication;
+
+namespace Redis.Server;
+
+/// <summary>
+/// Writes and reads the server's snapshots, which are RDB files, while the node keeps serving. The keyspace is
+/// serialized in slices on the apply loop, and a background thread writes the file. <see cref="SnapshotManager"/>
+/// decides when.
+/// </summary>
+internal sealed class RdbSnapshots(
+    Application application, SnapshotLoading loading, Admission admission, ElectionPause pause, NodeIdentity self,
+    CommandContext context, ServerOptions options) : ISnapshotFormat
+{
+    // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
+    private const int SliceBytes = 64 * 1024;
+
+    /// <summary>
+    /// Every snapshot holds the stored replies to requests with a token, whose number grows with the request rate. With
+    /// a fixed limit, the cost of snapshots for each request would grow with that rate too.
+    /// </summary>
+    public long MaxLogBytes =>
+        long.CreateSaturating(options.Raft.LogMaxFileSize + (2 * (Int128)context.Databases.Answers.MemoryBytes));
+
+    public long MaxSnapshotBytes => context.Databases.UsedMemory / 4 * 5;
+
+    public AppliedProposals Proposals => context.Proposals;
+
+    /// <summary>The chunks of a copy exist only in the log, which must be kept until the copy is complete.</summary>
+    public string? Obstacle => options.Raft.Failures.SnapshotDisable ? "snapshots are disabled"
+        : context.Following.Copy is not null ? "the cluster is copying data that replace its own"
+        : null;
+
+    public bool LoadsInBackground => true;
+
+    public SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members)
+    {
+        SnapshotSink sink = new();
+        long keys = context.Databases.Count;
+        bool isForOldVersions = context.Version == GroupVersion.Oldest;
+        RdbExtras extras = Extras(new SnapshotFields(last, time, self.ClusterId, members));
+        SnapshotView view = SnapshotView.Begin(context.Databases, extras, sink, compress: true, isForOldVersions);
+        return new SnapshotCapture(file => Write(view, sink, keys, file), IsConcurrent: true, Release: view.Dispose);
+    }
+
+    public string? Verify(Stream file, SnapshotId id)
+    {
+        if (!options.Raft.Failures.SnapshotDisableLoad)
+            return SnapshotLoading.IsIntact(file, id) ? null : "it arrived damaged";
+
+        Platform.Sleep(options.Raft.ElectionTimeout); // otherwise the leader would resend it without a pause
+        return "raft.snapshot-disable-load is set";
+    }
+
+    public RaftSnapshot Load(SnapshotStore store) => loading.Load(store, self.ClusterId)!;
+
+    public void OnLoaded(RaftSnapshot snapshot) => application.StartFrom(snapshot);
+
+    /// <summary>The answer that a script waits for may be covered by the snapshot, and never arrive.</summary>
+    public void OnReceived() => application.ScriptAnswers.Abandon();
+
+    public void OnInstallStarted()
+    {
+        pause.BeginCatchUp();
+        admission.IsInstalling = true;
+    }
+
+    public void OnInstallEnded(bool isInstalled)
+    {
+        admission.IsInstalling = false;
+        pause.EndCatchUp();
+    }
+
+    public void OnRejected() => application.StateStays();
+
+    /// <summary>
+    /// Writes the state into memory and loads it from there (DEBUG RELOAD). Called on the apply loop, while no snapshot
+    /// is in progress.
+    /// </summary>
+    public void Reload(ClusterConfiguration members)
+    {
+        SnapshotSink sink = new(long.MaxValue);
+        RdbExtras extras =
+            Extras(new SnapshotFields(application.LastApplied, application.ClusterTime, self.ClusterId, members));
+        using (SnapshotView view = SnapshotView.Begin(context.Databases, extras, sink, compress: true))
+        {
+            while (!view.Step(int.MaxValue))
+            {
+            }
+        }
+
+        MemoryStream file = new();
+        sink.WriteTo(file);
+        file.Position = 0;
+        RdbReader reader = new(file, context.Options);
+        Databases loaded = new() { Now = application.ClusterTime };
+        reader.Load(loaded);
+        context.Databases.TakeOver(loaded);
+        foreach (ISnapshotPart part in context.SnapshotParts)
+            part.Restore(reader.Extras);
+    }
+
+    private RdbExtras Extras(SnapshotFields fields)
+    {
+        RdbExtras extras = [];
+        fields.AddTo(extras);
+        foreach (ISnapshotPart part in context.SnapshotParts)
+            part.Save(extras);
+
+        return extras;
+    }
+
+    private ulong Write(SnapshotView view, SnapshotSink sink, long keys, Stream file)
+    {
+        BackgroundThread slices = BackgroundThread.Start("snapshot slices", () => Serialize(view, sink));
+        ulong? checksum;
+        try
+        {
+            checksum = sink.WriteTo(file);
+        }
+        finally
+        {
+            slices.Join(); // no slice may run after the view is disposed
+        }
+
+        Platform.Sleep(options.Raft.Failures.SnapshotDelay);
+        DelayPerKey(keys);
+        return options.Raft.Failures.SnapshotFail
+            ? throw new IOException("raft.snapshot-fail is set")
+            : checksum ?? throw new IOException("it was abandoned");
+    }
+
+    private void Serialize(SnapshotView view, SnapshotSink sink)
+    {
+        try
+        {
+            application.InvokeInSlices(() => sink.IsAborted || view.Step(SliceBytes), () => sink.IsFull);
+        }
+        catch (OperationCanceledException)
+        {
+            sink.Abort(); // the node stops
+        }
+    }
+
+    /// <summary>Simulates rdb-key-save-delay. The option is read again and again, so that a test can end the wait.</summary>
+    private void DelayPerKey(long keys)
+    {
+        long started = Platform.Timestamp;
+        while (Platform.ElapsedSince(started).TotalMicroseconds < options.Raft.Failures.KeySaveDelay * keys)
+            Platform.Sleep(1);
+    }
+}
