@@ -1,23 +1,20 @@
 using System.Globalization;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting.Lua;
-using Redis.Server.Modules.Backups;
-using Redis.Server.Modules.Sharding;
 using Redis.Server.Tools;
 
 namespace Redis.Server;
 
-/// <summary>Looks at the first argument and starts what it names.</summary>
+/// <summary>The entry point: runs a subcommand if the first argument names one, and otherwise a node.</summary>
 internal static class Program
 {
     private const string InlineSockets = "DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS";
 
     public static async Task<int> Main(string[] args)
     {
-        // What the runtime serves (TLS, and everything where there is no SocketLoop) goes on on the thread that saw the
-        // socket become ready, instead of hopping to the thread pool. It reads both once, when the first socket is used.
+        // Complete the runtime's socket operations inline on its event threads instead of on the thread pool. The
+        // runtime reads both variables once, when the first socket is used.
         SetUnlessGiven(InlineSockets, "1");
         SetUnlessGiven(SocketLoop.CountVariable, SocketLoop.DefaultCount.ToString(CultureInfo.InvariantCulture));
         LuaLibrary.UseEmbedded();
@@ -31,6 +28,10 @@ internal static class Program
             return ExitCode.BadOptions;
         }
     }
+
+    /// <summary>The context in which subcommands run.</summary>
+    internal static ToolContext Tools(TextReader input, TextWriter output) =>
+        new(ModuleList.All, static options => new IsolatedNode(options), input, output);
 
     private static void SetUnlessGiven(string variable, string value)
     {
@@ -46,10 +47,8 @@ internal static class Program
                 Console.WriteLine($"Redis on Raft server v={ServerVersion.Text} sha={ServerVersion.GitSha1} redis={RedisVersion.Text} runtime={Environment.Version}");
                 return ExitCode.Success;
             case ["--help" or "-h", ..]:
-                OptionHelp.Write(ModuleList.All, Console.Out);
-                return ExitCode.Success;
-            case var _ when SubcommandHelp.Find(args) is { } help:
-                Console.WriteLine(help);
+                OptionHelp.Write(ModuleList.All,
+                    ToolContext.SubcommandsOf(ModuleList.All).Select(one => (one.Name, one.Summary)), Console.Out);
                 return ExitCode.Success;
             case ["--check-config", .. string[] rest]:
                 Refusals refusals = new();
@@ -59,20 +58,9 @@ internal static class Program
                 refusals.ThrowIfAny();
                 Console.WriteLine("The configuration is valid.");
                 return ExitCode.Success;
-            case ["local-cluster", .. string[] rest]:
-                return LocalCluster.Run(rest, Console.Out);
-            case ["status", .. string[] rest]:
-                return ClusterStatus.Run(rest, Console.Out);
-            case ["reshard" or "rebalance", .. string[] rest]:
-                return Reshard.Run(args[0], rest, Console.Out);
-            case ["backup" or "restore", .. string[] rest]:
-                return BackupTool.Run(args[0], rest, Console.Out);
-            case ["recover", .. string[] rest]:
-                return await Recovery.RunAsync(rest,
-                    options => Node.CreateIsolated(options, NullLoggerFactory.Instance), Console.In,
-                    Console.Out).ConfigureAwait(false);
-            case ["log", .. string[] rest]:
-                return LogCommand.Run(rest, Console.Out);
+            case [var name, .. string[] rest] when !name.StartsWith('-')
+                && ToolContext.SubcommandsOf(ModuleList.All).Exists(subcommand => subcommand.Name == name):
+                return Tools(Console.In, Console.Out).Run(name, rest);
             default:
                 using (EarlyStop stop = new())
                     return await RunNodeAsync(args, stop).ConfigureAwait(false);
@@ -91,7 +79,7 @@ internal static class Program
         if (!Daemon.IsWanted(options))
             return new NodeProcess(options, CreateNode, stop).RunAsync();
 
-        stop.Dispose(); // who starts a node and is stopped has not started it
+        stop.Dispose(); // a launcher that is killed must not report a successful start
         return Task.FromResult(Daemon.Launch(args, input.Text, Console.Error));
     }
 

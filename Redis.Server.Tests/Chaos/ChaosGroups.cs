@@ -30,7 +30,7 @@ internal sealed class ChaosGroups(params IReadOnlyList<ChaosCluster> groups) : I
                 $"{group * KeySlot.Count / groups}:{((group + 1) * KeySlot.Count / groups) - 1}"],
             firstNumber: (group * NumbersOfAGroup) + 1))];
         ChaosGroups formed = new(await Task.WhenAll(forming));
-        GroupLink.Introduce(NodeAccess.Plain, [.. formed.Groups.Select(group => group.Members[0].Proxy.Address)]);
+        GroupLinking.LinkAll(NodeAccess.Plain, [.. formed.Groups.Select(group => group.Members[0].Proxy.Address)]);
         return formed;
     }
 

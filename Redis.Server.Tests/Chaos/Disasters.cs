@@ -28,7 +28,7 @@ internal sealed class Disasters(ChaosGroups groups, Random random) : IDisposable
     public async Task SaveAsync()
     {
         _saved = await WriteAsync($"saved{Count}");
-        await RunAsync(BackupTool.Run, "backup", Address, "--to", _backups, "--keep", "1");
+        await RunAsync("backup", Address, "--to", _backups, "--keep", "1");
         _doomed = random.Next(groups.Groups.Count);
         ChaosNode leader = await groups.Groups[_doomed].LeaderAsync();
         await Eventually.TrueAsync("a snapshot",
@@ -56,7 +56,7 @@ internal sealed class Disasters(ChaosGroups groups, Random random) : IDisposable
 
     private async Task<State> RestoreAllAsync(State saved)
     {
-        await RunAsync(BackupTool.Run, "restore", Address, "--from", _backups, "--replace");
+        await RunAsync("restore", Address, "--from", _backups, "--replace");
         return saved;
     }
 
@@ -65,7 +65,7 @@ internal sealed class Disasters(ChaosGroups groups, Random random) : IDisposable
     {
         ChaosCluster lost = groups.Groups[_doomed];
         await lost.BeginAgainAsync(_snapshot);
-        await RunAsync(Reshard.Run, "reshard", Address, lost.Members[0].Proxy.Address, "--back");
+        await RunAsync("reshard", Address, lost.Members[0].Proxy.Address, "--back");
         return later with
         {
             Values = [.. Keys.Select((key, i) => later.Owners[SlotOf(key)] != _doomed ? later.Values[i]
@@ -101,11 +101,10 @@ internal sealed class Disasters(ChaosGroups groups, Random random) : IDisposable
 
     private static int SlotOf(string key) => KeySlot.Of(Encoding.ASCII.GetBytes(key));
 
-    private static async Task RunAsync(Func<string, IReadOnlyList<string>, TextWriter, int> program, string command,
-        params string[] arguments)
+    private static async Task RunAsync(string command, params string[] arguments)
     {
         using StringWriter output = new();
-        if (await Task.Run(() => program(command, arguments, output)) != ExitCode.Success)
+        if (await Task.Run(() => Tool.Run(command, arguments, output)) != ExitCode.Success)
             throw new InvalidOperationException($"{command} {string.Join(' ', arguments)}\n{output}");
     }
 

@@ -38,7 +38,7 @@ internal sealed class SlotMover(ChaosGroups groups, IReadOnlyList<int> slots, Ra
         string[] arguments = [running[random.Next(running.Length)].Proxy.Address, .. what];
         using StringWriter output = new();
         journal.Note($"reshard {string.Join(' ', arguments)}");
-        int code = await Task.Run(() => Reshard.Run(ReshardArguments.Parse("reshard", arguments), output, stop),
+        int code = await Task.Run(() => Tool.Run("reshard", arguments, output, stop),
             CancellationToken.None);
         journal.Note($"reshard has ended with {code}: {$"{output}".ReplaceLineEndings("; ")}");
         Moves += code == ExitCode.Success ? 1 : 0;

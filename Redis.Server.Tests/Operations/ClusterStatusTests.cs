@@ -64,6 +64,6 @@ internal sealed class ClusterStatusTests() : FreshCluster(3)
     private static (int Code, string Text) Status(TestNode node, params string[] options)
     {
         using StringWriter output = new();
-        return (ClusterStatus.Run([node.Address, .. options], output), output.ToString());
+        return (Tool.Run("status", [node.Address, .. options], output), output.ToString());
     }
 }

@@ -11,7 +11,7 @@ internal sealed class LocalClusterPlanTests
     [Test]
     public void WithoutArguments_ThreeNodesFromPort5001()
     {
-        LocalClusterPlan plan = LocalClusterPlan.Parse([]);
+        LocalClusterPlan plan = Parse([]);
         Assert.Multiple(() =>
         {
             Assert.That((plan.Nodes, plan.PortOf(1), plan.PortOf(3)), Is.EqualTo((3, 5001, 5003)));
@@ -22,17 +22,30 @@ internal sealed class LocalClusterPlanTests
     [Test]
     public void OtherOptions_GoToEveryNode_AndComeLast()
     {
-        LocalClusterPlan plan = LocalClusterPlan.Parse(
+        LocalClusterPlan plan = Parse(
             ["--nodes", "1", "--raft.log-fsync", "no", "--requirepass", "secret"]);
         Assert.That(plan.ArgumentsOf(1).TakeLast(4),
             Is.EqualTo(new[] { "--raft.log-fsync", "no", "--requirepass", "secret" }));
         Assert.That(plan.Password, Is.EqualTo("secret"));
     }
 
+    [TestCase("--requirepass", "--help")]
+    [TestCase("--requirepass", "--nodes")]
+    [TestCase("--requirepass", "--")]
+    [TestCase("--requirepass", "@file")]
+    [TestCase("--requirepass", "")]
+    [TestCase("--maxmemory 10mb", "--save")]
+    public void ServerOptions_ArePassedThroughUnchanged(string first, string second)
+    {
+        LocalClusterPlan plan = Parse(["--port", "7001", first, second, "--nodes", "5"]);
+        Assert.That(plan.NodeOptions, Is.EqualTo(new[] { first, second }));
+        Assert.That((plan.FirstPort, plan.Nodes), Is.EqualTo((7001, 5)));
+    }
+
     [Test]
     public void Groups_LieSideBySide_AndShareTheSlots()
     {
-        LocalClusterPlan plan = LocalClusterPlan.Parse(["--groups=3", "--port=7001", "--maxmemory", "10mb"]);
+        LocalClusterPlan plan = Parse(["--groups=3", "--port=7001", "--maxmemory", "10mb"]);
         Assert.That(plan.EachGroup.Select(group => group.PortOf(1)), Is.EqualTo(new[] { 7001, 7004, 7007 }));
         Assert.That(plan.EachGroup[2].DirectoryOf(1), Is.EqualTo(Path.GetFullPath("local-cluster/group3/node1")));
         string[] slots =
@@ -44,7 +57,7 @@ internal sealed class LocalClusterPlanTests
     [Test]
     public void MetricsPort_IsTheFirstNodes()
     {
-        LocalClusterPlan plan = LocalClusterPlan.Parse(["--metrics-port", "9121"]);
+        LocalClusterPlan plan = Parse(["--metrics-port", "9121"]);
         Assert.That(Enumerable.Range(1, 3).Select(node => plan.ArgumentsOf(node)[^1]),
             Is.EqualTo(new[] { "9121", "9122", "9123" }));
     }
@@ -55,7 +68,7 @@ internal sealed class LocalClusterPlanTests
         using TestAuthority authority = new("ours");
         string[] files = authority.ServerOptions("node");
         string relative = Path.GetRelativePath(Directory.GetCurrentDirectory(), files[1]);
-        LocalClusterPlan plan = LocalClusterPlan.Parse(
+        LocalClusterPlan plan = Parse(
             ["--port", "7001", "--requirepass", "secret", files[0], relative, .. files[2..]]);
         Assert.Multiple(() =>
         {
@@ -72,12 +85,12 @@ internal sealed class LocalClusterPlanTests
 
     [TestCase("--tls-cert-file no.crt --tls-key-file no.key --tls-ca-cert-file no.crt", "cannot be read")]
     [TestCase("--nodes 4", "use an odd number: 4 nodes survive no more failures than 3, because a majority of 4 is 3")]
-    [TestCase("--nodes 0", "a number from 1 to 99 must follow")]
-    [TestCase("--nodes", "a number from 1 to 99 must follow")]
+    [TestCase("--nodes 0", "expected a number from 1 to 99")]
+    [TestCase("--nodes", "Required argument missing for option: '--nodes'")]
     [TestCase("--port 65535", "the ports would end beyond 65535")]
     [TestCase("--raft.no-such-option 1", "Bad directive or wrong number of arguments")]
     public void WhatIsWrong_IsSaid(string arguments, string reason) =>
-        Assert.That(Refusal(() => LocalClusterPlan.Parse(arguments.Split(' '))), Does.Contain(reason));
+        Assert.That(Refusal(() => Parse(arguments.Split(' '))), Does.Contain(reason));
 
     [Test]
     public void ABusyPort_IsNamedBeforeAnythingStarts()
@@ -86,7 +99,7 @@ internal sealed class LocalClusterPlanTests
         busy.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         busy.Listen(1);
         int port = ((IPEndPoint)busy.LocalEndPoint!).Port;
-        LocalClusterPlan plan = LocalClusterPlan.Parse(["--nodes", "1", "--port", $"{port}"]);
+        LocalClusterPlan plan = Parse(["--nodes", "1", "--port", $"{port}"]);
         Assert.That(Refusal(plan.Prepare),
             Does.Contain($">>> 'port {port}'").And.Contain("choose other ports with --port"));
     }
@@ -97,7 +110,7 @@ internal sealed class LocalClusterPlanTests
         string file = Path.GetTempFileName();
         try
         {
-            LocalClusterPlan plan = LocalClusterPlan.Parse(["--nodes", "1", "--port", "1", "--dir", file])
+            LocalClusterPlan plan = Parse(["--nodes", "1", "--port", "1", "--dir", file])
                 with
             { FirstPort = FreePort() };
             Assert.That(Refusal(plan.Prepare),
@@ -107,6 +120,17 @@ internal sealed class LocalClusterPlanTests
         {
             File.Delete(file);
         }
+    }
+
+    private static LocalClusterPlan Parse(IReadOnlyList<string> arguments)
+    {
+        LocalClusterPlan? plan = null;
+        SubcommandSyntax.Run(new Subcommand("local-cluster", "", syntax =>
+        {
+            Func<ToolContext, LocalClusterPlan> read = LocalClusterPlan.Define(syntax);
+            syntax.Handle(context => (plan = read(context)).Nodes);
+        }), arguments, Redis.Server.Program.Tools(TextReader.Null, TextWriter.Null));
+        return plan!;
     }
 
     private static int FreePort()

@@ -93,7 +93,7 @@ internal sealed class LogCommandTests
 
     [Test]
     public void Unknown_options_are_refused() =>
-        Assert.That(() => LogCommand.Run(["show", _directory, "--find", "x"], TextWriter.Null),
+        Assert.That(() => Tool.Run("log", ["show", _directory, "--find", "x"], TextWriter.Null),
             Throws.InstanceOf<ConfigurationException>());
 
     [Test]
@@ -152,7 +152,7 @@ internal sealed class LogCommandTests
     private static string Run(int code, params string[] arguments)
     {
         using StringWriter output = new();
-        Assert.That(LogCommand.Run(arguments, output), Is.EqualTo(code), () => $"{output}");
+        Assert.That(Tool.Run("log", arguments, output), Is.EqualTo(code), () => $"{output}");
         return $"{output}";
     }
 }

@@ -1,7 +1,5 @@
-using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Redis.Server.Frontend;
-using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations;
 
@@ -45,7 +43,7 @@ internal sealed class RecoveryTests() : FreshCluster(1)
     private static async Task<int> RunAsync(string typed, string directory, TextWriter? output = null)
     {
         using StringReader input = new(typed);
-        return await Recovery.RunAsync(["--dir", directory],
-            options => Node.CreateIsolated(options, NullLoggerFactory.Instance), input, output ?? TextWriter.Null);
+        return await Task.Run(
+            () => Redis.Server.Program.Tools(input, output ?? TextWriter.Null).Run("recover", ["--dir", directory]));
     }
 }

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using NUnit.Framework;
 using Redis.Server.Frontend;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations;
 
@@ -110,7 +111,7 @@ internal sealed class StartTests
     {
         if (OperatingSystem.IsWindows())
             Assert.Ignore("Windows has services instead.");
-        Dictionary<string, string> environment = new() { [NodeProcess.StopWithParent] = "" };
+        Dictionary<string, string> environment = new() { [LocalNode.StopWithParent] = "" };
         using TestNode node = new(_directory, "--daemonize", "yes", "--pidfile", "redis.pid");
         node.Start(environment);
         Assert.That(await node.Process.ExitAsync(), Is.Zero, node.Output);

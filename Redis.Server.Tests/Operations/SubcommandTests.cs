@@ -1,41 +1,13 @@
-using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Redis.Server.Frontend;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations;
 
-/// <summary>The help of the program's subcommands and of RAFT.*, and how subcommands refuse.</summary>
+/// <summary>The help of RAFT.*, and how subcommands report a refusal.</summary>
 [TestFixture]
 internal sealed class SubcommandTests() : SharedCluster(1, "--raft.sharding", "yes")
 {
-    /// <summary>The parser's own usage line names every option that it takes.</summary>
-    [TestCase("status")]
-    [TestCase("reshard")]
-    [TestCase("rebalance")]
-    [TestCase("backup")]
-    [TestCase("restore")]
-    [TestCase("recover")]
-    [TestCase("log")]
-    public async Task Help_NamesEveryOptionOfTheUsageLine(string command)
-    {
-        (int code, string usage) = await InstalledProgram.RunAsync(ServerProcess.Program, command);
-        Assert.That(code, Is.EqualTo(ExitCode.BadOptions));
-        Assert.That(usage, Does.Contain($"use: {command}"));
-        string help = SubcommandHelp.Find([command, "--help"])!;
-        Assert.That(help, Does.StartWith($"Usage: redis-raft-server {command} "));
-        Assert.That(OptionsIn(usage), Is.SubsetOf(OptionsIn(help)));
-    }
-
-    [TestCase("log show --help", true)]
-    [TestCase("log verify -h", true)]
-    [TestCase("local-cluster --nodes 3 --help", true)]
-    [TestCase("backup node1:6379 --help --to here", true)]
-    [TestCase("status node1:6379 --password -h", false)]
-    [TestCase("--port 1 --help", false)]
-    public void Help_IsFoundAnywhereAfterASubcommand(string line, bool isHelp) =>
-        Assert.That(SubcommandHelp.Find(line.Split(' ')), isHelp ? Is.Not.Null : Is.Null);
-
     [TestCase("RAFT.NODE", "ADD REMOVE MOVE ROLE REPLACE")]
     [TestCase("RAFT.CLUSTER", "INIT JOIN")]
     [TestCase("RAFT.CONFIG", "GET SET")]
@@ -85,7 +57,4 @@ internal sealed class SubcommandTests() : SharedCluster(1, "--raft.sharding", "y
     public void ANode_CanStop_UnlessWaitingWouldAvoidAnOutage(
         bool isVoter, int others, int running, int ready, bool canStop) =>
         Assert.That(StopCheck.Decide(isVoter, others, running, ready).CanStop, Is.EqualTo(canStop));
-
-    private static string[] OptionsIn(string text) =>
-        [.. Regex.Matches(text, "--[a-z][a-z-]+").Select(option => option.Value).Distinct()];
 }

@@ -70,7 +70,7 @@ internal sealed class GroupUpgradeTests
     private async Task RebalanceAsync(int weight)
     {
         using StringWriter output = new();
-        int code = await Task.Run(() => Reshard.Run("rebalance", [_groups[0].Address, _groups[1].Address, "--weight",
+        int code = await Task.Run(() => Tool.Run("rebalance", [_groups[0].Address, _groups[1].Address, "--weight",
             $"{TestGroups.IdOf(0)[..8]}={weight}"], output));
         Assert.That(code, Is.EqualTo(ExitCode.Success), $"{output}");
     }

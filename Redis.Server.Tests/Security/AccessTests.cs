@@ -54,7 +54,7 @@ internal sealed class AccessTests
         await leader.PrintedAsync(said);
         await follower.PrintedAsync("This node asks clients for no password, but node ");
         using StringWriter output = new();
-        Assert.That(ClusterStatus.Run([follower.Address], output), Is.EqualTo(ExitCode.Success));
+        Assert.That(Tool.Run("status", [follower.Address], output), Is.EqualTo(ExitCode.Success));
         Assert.That(output.ToString(),
             Does.Contain("WARNING of node ").And.Contain("This node asks clients for no password"));
 

@@ -156,7 +156,7 @@ internal sealed class SecureClusterTests
         static (int Code, string Text) Status(string[] arguments)
         {
             using StringWriter output = new();
-            return (ClusterStatus.Run(arguments, output), output.ToString().Trim());
+            return (Tool.Run("status", arguments, output), output.ToString().Trim());
         }
     }
 

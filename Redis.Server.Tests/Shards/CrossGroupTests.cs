@@ -88,7 +88,7 @@ internal sealed class CrossGroupTests
         foreach (int target in new[] { 1, 0 })
         {
             using StringWriter output = new();
-            int code = await Task.Run(() => Reshard.Run("reshard",
+            int code = await Task.Run(() => Tool.Run("reshard",
                 [_groups[0].Address, "--slots", "3300-3300", "--to", TestGroups.IdOf(target)], output));
             Assert.That(code, Is.EqualTo(ExitCode.Success), $"{output}");
             Assert.That(Number(await _groups[target].AskAsync("TTL", "{b}lock")), Is.InRange(3400, 3700));

@@ -40,7 +40,7 @@ internal sealed class OnceMoveTests
 
         await _groups.AssignAsync("0 16383 1 0", "");
         using StringWriter output = new();
-        int code = await Task.Run(() => Reshard.Run("reshard",
+        int code = await Task.Run(() => Tool.Run("reshard",
             [_groups[0].Address, "--slots", "0-16383", "--to", TestGroups.IdOf(1)], output));
         Assert.That(code, Is.EqualTo(ExitCode.Success), $"{output}");
         foreach (TestNode node in new[] { _groups[1], _groups[0] })

@@ -99,7 +99,7 @@ internal sealed class ReshardTests
     private static async Task<string> RunAsync(string command, string[] arguments)
     {
         using StringWriter output = new();
-        int code = await Task.Run(() => Reshard.Run(command, arguments, output));
+        int code = await Task.Run(() => Tool.Run(command, arguments, output));
         Assert.That(code, Is.EqualTo(ExitCode.Success), $"{output}");
         return $"{output}";
     }

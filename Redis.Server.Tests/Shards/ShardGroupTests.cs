@@ -256,7 +256,7 @@ internal sealed class ShardGroupTests
         Assert.That(await One.AskAsync("CONFIG", "SET", "raft.migration-debug", "none"), Is.EqualTo("+OK"));
 
         using StringWriter output = new();
-        Assert.That(Reshard.Run("reshard", [Other.Address, "--back"], output), Is.Zero, $"{output}");
+        Assert.That(Tool.Run("reshard", [Other.Address, "--back"], output), Is.Zero, $"{output}");
         Assert.That(await One.AskAsync("MGET", "key", "{key}1", "{key}2"), Is.EqualTo("[$v, $v, $v]"));
         Assert.That((await One.AskAsync("DBSIZE"), await Other.AskAsync("DBSIZE")), Is.EqualTo((":3", ":0")));
     }
@@ -265,7 +265,7 @@ internal sealed class ShardGroupTests
     public void Reshard_says_what_it_cannot_do(string arguments, string reason)
     {
         using StringWriter output = new();
-        Assert.That(Reshard.Run("reshard", [One.Address, .. arguments.Split(' ')], output), Is.EqualTo(ExitCode.CommandFailed));
+        Assert.That(Tool.Run("reshard", [One.Address, .. arguments.Split(' ')], output), Is.EqualTo(ExitCode.CommandFailed));
         Assert.That($"{output}", Does.Contain(reason));
     }
 
@@ -275,7 +275,7 @@ internal sealed class ShardGroupTests
         await One.AskAsync("SET", "key", "v");
         await _groups.AssignAsync("0 99 1 0, 12539 12539 3 7", "100 199 1 0, 12539 12539 2 7");
         using StringWriter output = new();
-        Assert.That(ClusterStatus.Run([Other.Address], output), Is.Zero);
+        Assert.That(Tool.Run("status", [Other.Address], output), Is.Zero);
         string[][] lines =
             [.. $"{output}".Split('\n').Select(line => line.Split(' ', StringSplitOptions.RemoveEmptyEntries))];
         Assert.That(lines.Single(words => words is [A, ..]),

@@ -30,7 +30,7 @@ internal static partial class Daemon
     /// local-cluster.
     /// </summary>
     public static bool IsWanted(ServerOptions options) => options.Daemonize
-        && new[] { Variable, ServiceNotification.SocketVariable, NodeProcess.StopWithParent }
+        && new[] { Variable, ServiceNotification.SocketVariable, LocalNode.StopWithParent }
             .All(name => string.IsNullOrEmpty(Environment.GetEnvironmentVariable(name)));
 
     /// <summary>Starts the node and answers the exit code of this process.</summary>

@@ -3,6 +3,7 @@ using System.Runtime.InteropServices;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
+using Redis.Server.Tools;
 
 namespace Redis.Server;
 
@@ -10,11 +11,6 @@ namespace Redis.Server;
 internal sealed class NodeProcess(
     ServerOptions options, Func<ServerOptions, ILoggerFactory, LogSink, INode> create, EarlyStop earlyStop)
 {
-    /// <summary>
-    /// Set in the environment of a node that is to stop when its standard input ends (local-cluster's children).
-    /// </summary>
-    public const string StopWithParent = "REDIS_RAFT_STOP_WITH_PARENT";
-
     private readonly TaskCompletionSource<string> _stopRequested =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -50,7 +46,7 @@ internal sealed class NodeProcess(
         using PosixSignalRegistration hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP,
             context => context.Cancel = true);
         earlyStop.Dispose();
-        if (Environment.GetEnvironmentVariable(StopWithParent) is { Length: > 0 })
+        if (Environment.GetEnvironmentVariable(LocalNode.StopWithParent) is { Length: > 0 })
             WatchStandardInput();
         try
         {

@@ -84,6 +84,11 @@ internal static class ClusterMap
         return [.. found.Values.OrderBy(group => group.Id, StringComparer.Ordinal)];
     }
 
+    /// <summary>Queries the leader of the one group that these nodes belong to.</summary>
+    /// <exception cref="IOException">The group has no leader, or its nodes do not reply.</exception>
+    public static MappedGroup AskGroup(NodeAccess access, IReadOnlyList<string> addresses) =>
+        AskLeader(access, new MappedGroup("", [.. addresses.Select(address => ("", address))], []), Patience)[0];
+
     /// <summary>What the leader of a group says, its own group first.</summary>
     private static IReadOnlyList<MappedGroup> AskLeader(NodeAccess access, MappedGroup known, TimeSpan patience)
     {

@@ -14,22 +14,34 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
-    /// <summary>Returns the exit code, 0 if there is a leader; with --watch it runs until it is stopped.</summary>
-    public static int Run(IReadOnlyList<string> arguments, TextWriter output)
+    public static Subcommand Subcommand => new("status", "Shows all members of a cluster.", Define);
+
+    private static void Define(SubcommandSyntax syntax)
     {
-        StatusArguments wanted = StatusArguments.Parse(arguments);
-        ClusterStatus status = new(wanted.Host, wanted.Port, wanted.Access);
-        if (wanted.ChecksStop)
-            return status.CanStop(output) ? ExitCode.Success : ExitCode.CommandFailed;
-        while (true)
+        syntax.Describe("The exit code is 0 if it has a leader, and 6 if not.");
+        Lazy<IReadOnlyList<string>> node = syntax.Positional("host:port", "Any node.", SubcommandSyntax.Address, max: 1);
+        Lazy<bool> watch = syntax.Flag("--watch", "Refresh every second.");
+        Lazy<bool> json = syntax.Flag("--json", "Write JSON.");
+        Lazy<bool> canStop = syntax.Flag(
+            "--can-stop", "Only check that node: exit with 6 if stopping it now would cost the majority.");
+        Lazy<NodeAccess> access = syntax.Connection();
+        syntax.Handle(context =>
         {
-            if (wanted.Watches && !wanted.IsJson)
-                output.Write("\e[H\e[2J"); // clears the screen
-            bool isLed = status.Show(output, wanted.IsJson);
-            if (!wanted.Watches)
-                return isLed ? ExitCode.Success : ExitCode.CommandFailed;
-            Thread.Sleep(WatchInterval);
-        }
+            if (canStop.Value && (watch.Value || json.Value))
+                throw syntax.Invalid("--can-stop cannot be combined with --watch or --json");
+
+            (string host, int port) = HostPort.Parse(node.Value[0]);
+            ClusterStatus status = new(host, port, access.Value);
+            while (watch.Value)
+            {
+                context.Output.Write(json.Value ? "" : "\e[H\e[2J"); // clears the screen
+                status.Show(context.Output, json.Value);
+                Thread.Sleep(WatchInterval);
+            }
+
+            bool succeeded = canStop.Value ? status.CanStop(context.Output) : status.Show(context.Output, json.Value);
+            return succeeded ? ExitCode.Success : ExitCode.CommandFailed;
+        });
     }
 
     /// <summary>--can-stop: whether the node that was named can be stopped now.</summary>

@@ -1,6 +1,4 @@
 using System.Globalization;
-using System.Runtime.InteropServices;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tools;
 
@@ -14,29 +12,36 @@ internal sealed class LocalCluster : IDisposable
 
     private readonly LocalClusterPlan _plan;
     private readonly TextWriter _output;
-    private readonly CancellationTokenSource _stop = new();
+    private readonly CancellationToken _stop;
     private readonly IReadOnlyList<(NodeGroup Group, RoleChanges Changes)> _groups;
 
-    private LocalCluster(LocalClusterPlan plan, TextWriter output)
+    private LocalCluster(LocalClusterPlan plan, TextWriter output, CancellationToken stop)
     {
-        (_plan, _output) = (plan, output);
+        (_plan, _output, _stop) = (plan, output, stop);
         _groups =
         [
             .. plan.EachGroup.Select(one =>
-                (new NodeGroup(one, output, _stop.Token),
+                (new NodeGroup(one, output, stop),
                     new RoleChanges(Enumerable.Range(1, one.Nodes).Select(n => (n, one.PortOf(n)))))),
         ];
     }
 
-    /// <summary>Runs until Ctrl-C or SIGTERM. Answers the exit code.</summary>
-    public static int Run(IReadOnlyList<string> arguments, TextWriter output)
+    public static Subcommand Subcommand => new("local-cluster", "Runs a cluster on this machine until Ctrl-C.", syntax =>
     {
-        LocalClusterPlan plan = LocalClusterPlan.Parse(arguments);
+        Func<ToolContext, LocalClusterPlan> plan = LocalClusterPlan.Define(syntax);
+        syntax.Handle(context => context.RunUntilSignal(stop => Run(plan(context), context.Output, stop)));
+    });
+
+    public void Dispose()
+    {
+        foreach ((NodeGroup group, _) in _groups) group.Dispose();
+    }
+
+    private static int Run(LocalClusterPlan plan, TextWriter output, CancellationToken stop)
+    {
         foreach (LocalClusterPlan group in plan.EachGroup)
             group.Prepare();
-        using LocalCluster cluster = new(plan, output);
-        using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, cluster.OnSignal);
-        using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, cluster.OnSignal);
+        using LocalCluster cluster = new(plan, output, stop);
         try
         {
             string groups = plan.Groups > 1 ? $"{plan.Groups} groups of " : "";
@@ -48,7 +53,7 @@ internal sealed class LocalCluster : IDisposable
             }
             if (plan.Groups > 1)
             {
-                GroupLink.Introduce(plan.Access,
+                GroupLinking.LinkAll(plan.Access,
                     [.. plan.EachGroup.Select(one => $"{LocalClusterPlan.Host}:{one.FirstPort}")]);
             }
 
@@ -70,18 +75,6 @@ internal sealed class LocalCluster : IDisposable
             output.WriteLine("Stopping all nodes");
             foreach ((NodeGroup group, _) in cluster._groups) group.Stop();
         }
-    }
-
-    public void Dispose()
-    {
-        foreach ((NodeGroup group, _) in _groups) group.Dispose();
-        _stop.Dispose();
-    }
-
-    private void OnSignal(PosixSignalContext context)
-    {
-        context.Cancel = true;
-        _stop.Cancel();
     }
 
     private void Describe()
@@ -119,7 +112,7 @@ internal sealed class LocalCluster : IDisposable
     private void Follow()
     {
         HashSet<LocalNode> gone = [];
-        while (!_stop.Token.WaitHandle.WaitOne(PollInterval))
+        while (!_stop.WaitHandle.WaitOne(PollInterval))
         {
             foreach ((LocalNode node, LocalClusterPlan plan, RoleChanges changes) in Watched())
             {

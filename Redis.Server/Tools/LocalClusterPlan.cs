@@ -39,55 +39,42 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     /// <summary>The server to start, and its first arguments; by default this executable.</summary>
     public IReadOnlyList<string> Program { get; init; } = ThisProgram();
 
-    /// <summary>Reads the arguments after "local-cluster".</summary>
-    /// <exception cref="ConfigurationException">An argument is wrong; also one that the nodes would refuse.</exception>
-    public static LocalClusterPlan Parse(IReadOnlyList<string> arguments)
+    /// <summary>Declares the arguments of local-cluster, and returns the function that makes a plan from them.</summary>
+    public static Func<ToolContext, LocalClusterPlan> Define(SubcommandSyntax syntax)
     {
-        LocalClusterPlan plan = new(3, 5001, "./local-cluster", [], "");
-        List<string> rest = [];
-        arguments = [.. arguments.SelectMany(WithValueApart)];
-        for (int i = 0; i < arguments.Count; i++)
+        Lazy<long?> nodes = syntax.Number("--nodes", "n", "Nodes in each group, an odd number. Default: 3.", 1, 99);
+        Lazy<long?> groups = syntax.Number("--groups", "n", "Groups that share the slots. Default: 1.", 1, 33);
+        Lazy<long?> port = syntax.Number("--port", "port", "The first of the nodes' ports. Default: 5001.", 1, 65535);
+        Lazy<string?> directory = syntax.Text("--dir", "directory", "The nodes' data. Default: ./local-cluster.");
+        Lazy<IReadOnlyList<string>> options = syntax.ServerArguments("Options for every node.");
+        return context => new LocalClusterPlan((int)(nodes.Value ?? 3), (int)(port.Value ?? 5001),
+            directory.Value is "" ? throw syntax.Invalid("--dir is empty") : directory.Value ?? "./local-cluster",
+            options.Value, "")
         {
-            string? value = i + 1 < arguments.Count ? arguments[i + 1] : null;
-            switch (arguments[i])
-            {
-                case "--nodes":
-                    plan = plan with { Nodes = Number("nodes", value, 1, 99) };
-                    i++;
-                    break;
-                case "--groups":
-                    plan = plan with { Groups = Number("groups", value, 1, 33) };
-                    i++;
-                    break;
-                case "--port":
-                    plan = plan with { FirstPort = Number("port", value, 1, 65535) };
-                    i++;
-                    break;
-                case "--dir":
-                    plan = plan with { Directory = value ?? throw Wrong("dir", "a directory must follow") };
-                    i++;
-                    break;
-                default:
-                    rest.Add(arguments[i]);
-                    break;
-            }
-        }
-        if (plan.Nodes % 2 == 0)
+            Groups = (int)(groups.Value ?? 1),
+        }.Resolve(context.Modules);
+    }
+
+    /// <summary>Validates the plan, and derives the password, TLS settings and metrics port from the nodes' options.</summary>
+    /// <exception cref="ConfigurationException">An argument is invalid, or the nodes would reject an option.</exception>
+    public LocalClusterPlan Resolve(IReadOnlyList<ServerModule> modules)
+    {
+        if (Nodes % 2 == 0)
         {
-            throw Wrong($"nodes {plan.Nodes}", $"use an odd number: {plan.Nodes} nodes survive no more failures than {plan.Nodes - 1}, "
-                + $"because a majority of {plan.Nodes} is {(plan.Nodes / 2) + 1}");
+            throw Wrong($"nodes {Nodes}", $"use an odd number: {Nodes} nodes survive no more failures than {Nodes - 1}, "
+                + $"because a majority of {Nodes} is {(Nodes / 2) + 1}");
         }
-        int processes = plan.Groups * plan.Nodes;
-        if (plan.FirstPort + processes - 1 > 65535)
-            throw Wrong($"port {plan.FirstPort}", "the ports would end beyond 65535");
-        // with the port that all nodes have, whatever it is
-        ServerOptions common = CommandLine.Parse(ModuleList.All, ["--port", "0", "--tls-port", "1", .. rest], TextReader.Null);
+        int processes = Groups * Nodes;
+        if (FirstPort + processes - 1 > 65535)
+            throw Wrong($"port {FirstPort}", "the ports would end beyond 65535");
+        // A placeholder port satisfies the options that require TLS to be enabled.
+        ServerOptions common =
+            CommandLine.Parse(modules, ["--port", "0", "--tls-port", "1", .. NodeOptions], TextReader.Null);
         if (common.Diagnostics.MetricsPort + processes - 1 > 65535)
             throw Wrong($"metrics-port {common.Diagnostics.MetricsPort}", "the ports would end beyond 65535");
-        plan = plan with
+        LocalClusterPlan plan = this with
         {
-            Directory = Path.GetFullPath(plan.Directory),
-            NodeOptions = rest,
+            Directory = Path.GetFullPath(Directory),
             Password = common.Security.RequirePass,
             MetricsPort = common.Diagnostics.MetricsPort
         };
@@ -122,13 +109,6 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
             throw Wrong("tls-cert-file", e.Message);
         }
     }
-
-    /// <summary>
-    /// Makes --nodes=3 into --nodes 3. Other options belong to the nodes, and are passed on as they are.
-    /// </summary>
-    private static string[] WithValueApart(string argument) =>
-        argument.Split('=', 2) is [("--nodes" or "--groups" or "--port" or "--dir") and var name, var value]
-            ? [name, value] : [argument];
 
     private LocalClusterPlan PlanOf(int group)
     {
@@ -225,12 +205,6 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
             throw Wrong($"{option} {port}", $"cannot be listened on ({e.Message}); choose other ports with --{option}");
         }
     }
-
-    private static int Number(string name, string? text, int min, int max) =>
-        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int number) && number >= min
-            && number <= max
-            ? number
-            : throw Wrong($"{name} {text}", $"a number from {min} to {max} must follow");
 
     private static ConfigurationException Wrong(string what, string reason) =>
         new("local-cluster's arguments", 0, what, reason);

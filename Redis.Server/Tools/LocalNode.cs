@@ -5,6 +5,9 @@ namespace Redis.Server.Tools;
 /// <summary>A node of local-cluster: a process of this executable that ends when this process does.</summary>
 internal sealed class LocalNode : IDisposable
 {
+    /// <summary>The environment variable that makes a node stop when its standard input is closed.</summary>
+    public const string StopWithParent = "REDIS_RAFT_STOP_WITH_PARENT";
+
     private readonly Process _process;
     private readonly NodeAccess _access;
     private readonly Queue<string> _lastLines = new();
@@ -39,7 +42,7 @@ internal sealed class LocalNode : IDisposable
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        start.Environment[NodeProcess.StopWithParent] = "1";
+        start.Environment[StopWithParent] = "1";
         return new LocalNode(plan, number, Process.Start(start)!);
     }
 

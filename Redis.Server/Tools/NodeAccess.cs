@@ -23,6 +23,9 @@ internal sealed record NodeAccess(string User, string Password, Func<string, Ssl
 
     public static NodeAccess Plain { get; } = new("", "", null);
 
+    /// <summary>The same settings as connection options, for running another subcommand.</summary>
+    public IReadOnlyList<string> Arguments { get; init; } = [];
+
     /// <summary>A connection for commands, logged in.</summary>
     /// <exception cref="NodeRefusalException">The node does not let this user in.</exception>
     /// <exception cref="IOException">There is no connection, or not in time.</exception>

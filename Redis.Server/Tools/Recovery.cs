@@ -8,82 +8,87 @@ namespace Redis.Server.Tools;
 /// recover: makes a new cluster of one node from what a survivor's disk holds, when the majority is lost for good. It
 /// works on a copy; the survivor's own files are put aside unchanged.
 /// </summary>
-internal sealed class Recovery(ServerOptions options, string[] arguments, Func<ServerOptions, RaftHost> createHost,
-    TextWriter output)
+internal sealed class Recovery(ServerOptions options, string[] arguments, ToolContext context)
 {
     private const string ScratchName = "recovering";
-    private const string Usage = "use: recover --dir DIRECTORY [--yes] [the node's other options]";
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly string _scratch = Path.Combine(options.Directory, ScratchName);
 
-    /// <summary>Answers the exit code.</summary>
-    public static async Task<int> RunAsync(IReadOnlyList<string> arguments, Func<ServerOptions, RaftHost> createHost,
-        TextReader input, TextWriter output)
-    {
-        bool isConfirmed = arguments.Contains("--yes");
-        string[] nodeArguments = [.. arguments.Where(argument => argument != "--yes")];
-        ServerOptions options = CommandLine.Parse(ModuleList.All, nodeArguments, TextReader.Null);
-        if (!nodeArguments.Any(argument => argument.Split(' ')[0] == "--dir") && options.ConfigFile is null)
-        {
-            throw new ConfigurationException("the command line", 0, $"recover {string.Join(' ', arguments)}".TrimEnd(),
-                Usage);
-        }
+    public static Subcommand Subcommand =>
+        new("recover", "Makes a stopped node the only member of a new cluster, after the majority was lost.", Define);
 
+    private TextWriter Output => context.Output;
+
+    private static void Define(SubcommandSyntax syntax)
+    {
+        syntax.Describe("Acknowledged writes that had not reached this node are lost.");
+        Lazy<string?> directory =
+            syntax.Text("--dir", "directory", "The node's data directory, unless its configuration file names it.");
+        Lazy<bool> yes = syntax.Flag("--yes", "Do not ask for confirmation.");
+        Lazy<IReadOnlyList<string>> rest = syntax.ServerArguments("The node's configuration file and other options.");
+        syntax.Handle(context =>
+        {
+            string[] arguments = directory.Value is { } path ? [.. rest.Value, "--dir", path] : [.. rest.Value];
+            ServerOptions options = CommandLine.Parse(context.Modules, arguments, TextReader.Null);
+            return options.ConfigFile is null && !arguments.Any(argument => argument.Split(' ')[0] == "--dir")
+                ? throw syntax.Invalid("name the data directory with --dir")
+                : new Recovery(options, arguments, context).RunAsync(yes.Value).GetAwaiter().GetResult();
+        });
+    }
+
+    private async Task<int> RunAsync(bool isConfirmed)
+    {
         try
         {
             // fails if a node runs on it
             using DataDirectory directory = DataDirectory.Open(options.Directory, new PosixDisk());
-            return await new Recovery(options, nodeArguments, createHost, output).RunAsync(directory, isConfirmed,
-                input).ConfigureAwait(false);
+            return await RunAsync(directory, isConfirmed).ConfigureAwait(false);
         }
         catch (DataDirectoryLockedException exception)
         {
-            output.WriteLine(exception.Message);
+            Output.WriteLine(exception.Message);
             return ExitCode.DirectoryLocked;
         }
         catch (StorageException exception)
         {
-            output.WriteLine(exception.Message);
+            Output.WriteLine(exception.Message);
             bool isOfTheDisk = exception.InnerException is IOException or UnauthorizedAccessException;
             return isOfTheDisk ? ExitCode.DirectoryUnusable : ExitCode.DataDamaged;
         }
     }
 
-    private async Task<int> RunAsync(DataDirectory directory, bool isConfirmed, TextReader input)
+    private async Task<int> RunAsync(DataDirectory directory, bool isConfirmed)
     {
         Metadata survivor;
         using (MetadataFile file = MetadataFile.Open(directory))
             survivor = file.Current;
         if (survivor.ClusterId.Length == 0)
         {
-            output.WriteLine($"There is no cluster's data in {options.Directory}.");
+            Output.WriteLine($"There is no cluster's data in {options.Directory}.");
             return ExitCode.CommandFailed;
         }
 
         Copy();
         string address;
-        using (RaftHost host = await OpenAsync(arguments).ConfigureAwait(false))
+        using (IIsolatedNode node = await OpenAsync(arguments).ConfigureAwait(false))
         {
-            RaftStatus status = host.Consensus.Read<RaftStatus?>((server, _) => server.Status(), null)
-                ?? throw new StorageException("The node's state could not be restored.");
+            RaftStatus status = node.Status ?? throw new StorageException("The node's state could not be restored.");
             Describe(survivor, status);
-            if (!isConfirmed && !Confirm(input))
+            if (!isConfirmed && !Confirm())
             {
-                output.WriteLine("Nothing was changed.");
+                Output.WriteLine("Nothing was changed.");
                 return ExitCode.CommandFailed;
             }
 
-            if (await host.RecoverAloneAsync().ConfigureAwait(false) is { } failure)
-                throw new StorageException(failure);
+            await node.RecoverAloneAsync().ConfigureAwait(false);
             address = options.Raft.Address.Length > 0 ? options.Raft.Address
                 : status.Configuration.Find(survivor.NodeId)?.Address ?? options.AdvertisedAddress;
         }
 
         string clusterId = await BeginAnewAsync(address).ConfigureAwait(false);
         string aside = Replace(survivor.ClusterId);
-        output.WriteLine($"Recovered: cluster {clusterId}, of this node alone, at {address}.");
-        output.WriteLine($"The old files are in {aside}. Start the node as usual, then let nodes with empty directories JOIN it.");
+        Output.WriteLine($"Recovered: cluster {clusterId}, of this node alone, at {address}.");
+        Output.WriteLine($"The old files are in {aside}. Start the node as usual, then let nodes with empty directories JOIN it.");
         return ExitCode.Success;
     }
 
@@ -98,45 +103,42 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, Func<S
 
     private void Describe(Metadata survivor, RaftStatus status)
     {
-        output.WriteLine($"cluster    {survivor.ClusterId}");
-        output.WriteLine($"node       {survivor.NodeId}");
-        output.WriteLine($"last entry {status.LastEntry.Index}, of term {status.LastEntry.Term}");
-        output.WriteLine($"snapshot   up to entry {status.Snapshot?.Last.Index ?? 0}");
-        output.WriteLine($"members    {string.Join(", ", status.Configuration.Members.Select(m => $"{m.Id} at {m.Address}{(m.IsVoter ? "" : " (no vote)")}"))}");
-        output.WriteLine();
-        output.WriteLine(
+        Output.WriteLine($"cluster    {survivor.ClusterId}");
+        Output.WriteLine($"node       {survivor.NodeId}");
+        Output.WriteLine($"last entry {status.LastEntry.Index}, of term {status.LastEntry.Term}");
+        Output.WriteLine($"snapshot   up to entry {status.Snapshot?.Last.Index ?? 0}");
+        Output.WriteLine($"members    {string.Join(", ", status.Configuration.Members.Select(m => $"{m.Id} at {m.Address}{(m.IsVoter ? "" : " (no vote)")}"))}");
+        Output.WriteLine();
+        Output.WriteLine(
             "This makes a NEW cluster of this node alone. What may be lost: every write that the lost majority acknowledged and");
-        output.WriteLine(
+        Output.WriteLine(
             "this node has not received. What may appear: writes at the end of its log whose clients were never told that they");
-        output.WriteLine(
+        Output.WriteLine(
             "succeeded. If several nodes survived, recover the one whose last entry has the highest term, then the highest index;");
-        output.WriteLine(
+        Output.WriteLine(
             "if together they are a majority, do not recover: start them. The other nodes must join with empty directories.");
     }
 
-    private bool Confirm(TextReader input)
+    private bool Confirm()
     {
-        output.Write("Type \"recover\" to go on: ");
-        output.Flush();
-        return input.ReadLine()?.Trim() == "recover";
+        Output.Write("Type \"recover\" to go on: ");
+        Output.Flush();
+        return context.Input.ReadLine()?.Trim() == "recover";
     }
 
     /// <summary>Restores a node from the copy, without connections to others.</summary>
-    private async Task<RaftHost> OpenAsync(IEnumerable<string> nodeArguments)
+    private async Task<IIsolatedNode> OpenAsync(IEnumerable<string> nodeArguments)
     {
-        RaftHost host = createHost(CommandLine.Parse(ModuleList.All, [.. nodeArguments, "--dir", _scratch], TextReader.Null));
+        IIsolatedNode node = context.CreateIsolatedNode(
+            CommandLine.Parse(context.Modules, [.. nodeArguments, "--dir", _scratch], TextReader.Null));
         try
         {
-            host.Open();
-            while (host.Admission.State == NodeState.Loading && !host.Ended.IsCompleted)
-                await Task.Delay(PollInterval).ConfigureAwait(false);
-            if (host.Ended.IsCompleted)
-                await host.Ended.ConfigureAwait(false);
-            return host;
+            await node.OpenAsync().ConfigureAwait(false);
+            return node;
         }
         catch
         {
-            host.Dispose();
+            node.Dispose();
             throw;
         }
     }
@@ -150,8 +152,8 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, Func<S
                 File.Delete(file);
         }
 
-        using RaftHost host = await OpenAsync([.. arguments, "--raft.addr", address]).ConfigureAwait(false);
-        return await host.States.InitAsync(null).ConfigureAwait(false);
+        using IIsolatedNode node = await OpenAsync([.. arguments, "--raft.addr", address]).ConfigureAwait(false);
+        return await node.BootstrapAsync().ConfigureAwait(false);
     }
 
     /// <summary>Puts the new files in the place of the old ones, which are moved to a directory beside them.</summary>

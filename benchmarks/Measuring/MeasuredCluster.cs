@@ -1,3 +1,4 @@
+using Redis.Server;
 using Redis.Server.Tests.Harness;
 using Redis.Server.Tools;
 
@@ -23,8 +24,8 @@ internal sealed class MeasuredCluster : IDisposable
     /// <exception cref="IOException">A node did not start.</exception>
     public static MeasuredCluster Start(string program, int nodes, string directory, IReadOnlyList<string> options)
     {
-        var plan = LocalClusterPlan.Parse(
-            [$"--nodes={nodes}", $"--port={FreePorts.Next(nodes)}", $"--dir={directory}", .. options]);
+        LocalClusterPlan plan =
+            new LocalClusterPlan(nodes, FreePorts.Next(nodes), directory, options, "").Resolve(ModuleList.All);
         return Start(plan with { Program = [program] });
     }
 

@@ -86,7 +86,7 @@ internal sealed class JoinTests() : FreshCluster(1)
     private static string Status(TestNode node)
     {
         using StringWriter output = new();
-        ClusterStatus.Run([node.Address], output);
+        Tool.Run("status", [node.Address], output);
         return $"{output}";
     }
 }

@@ -3,6 +3,7 @@ using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Redis.Server.Frontend;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Harness;
 
@@ -100,7 +101,7 @@ internal sealed class ServerProcess : IDisposable
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        start.Environment[NodeProcess.StopWithParent] = "1";
+        start.Environment[LocalNode.StopWithParent] = "1";
         foreach (string name in Unneeded)
             start.Environment[name] = "0";
         if (Published is not null && program is null)

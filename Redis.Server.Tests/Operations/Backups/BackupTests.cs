@@ -151,7 +151,7 @@ internal sealed class BackupTests() : SharedCluster(1)
     private string Status()
     {
         using StringWriter output = new();
-        ClusterStatus.Run([One.Address], output);
+        Tool.Run("status", [One.Address], output);
         return $"{output}";
     }
 }

@@ -121,7 +121,7 @@ internal sealed class MovingSlotsBackupTests
         _groups[0].AskAsync(["MIGRATE", "", "", "", "", "", "KEYS", .. keys]);
 
     private Task<int> ReshardAsync(params string[] arguments) =>
-        Task.Run(() => Reshard.Run("reshard", [_groups[0].Address, .. arguments], TestContext.Out));
+        Task.Run(() => Tool.Run("reshard", [_groups[0].Address, .. arguments], TestContext.Out));
 
     private Task<string> BackUpAsync() => Tool.RunAsync(ExitCode.Success, "backup", _groups[0].Address, "--to", Backups);
 

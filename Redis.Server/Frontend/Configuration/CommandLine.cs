@@ -59,6 +59,10 @@ internal static class CommandLine
         return options;
     }
 
+    /// <summary>Whether an argument names an option whose value is the next argument, whatever that looks like.</summary>
+    public static bool TakesNextArgument(string argument) =>
+        IsName(argument) && argument != "--save" && Words.Split(argument[2..]) is [_];
+
     private static IEnumerable<Directive> Named(IReadOnlyList<string> arguments)
     {
         int at = 0;

@@ -5,14 +5,7 @@ internal static class OptionHelp
 {
     private const string Usage = """
         Usage: redis-raft-server [/path/to/redis.conf] [options] [-]
-               redis-raft-server local-cluster [--nodes 3] [--groups 1] [--port 5001] [--dir ./local-cluster] [options for every node]
-               redis-raft-server status host:port [--watch] [--json] [--password PASSWORD]
-               redis-raft-server reshard host:port [host:port of a new group ...] [--slots 0-99 --to GROUP | --back]
-               redis-raft-server rebalance host:port [host:port of a new group ...] [--weight GROUP=1.5 ...] [--dry-run]
-               redis-raft-server backup host:port --to DIRECTORY|PROGRAM [--keep 7] | backup list --from DIRECTORY|PROGRAM
-               redis-raft-server restore host:port[,host:port ...] [...] --from DIRECTORY|PROGRAM|FILE [--replace] [--dry-run]
-               redis-raft-server recover --dir DIRECTORY [--yes] [options of the node]
-               redis-raft-server log show FILE|DIRECTORY... [--command NAME] [--grep TEXT] | log verify DIRECTORY
+               redis-raft-server SUBCOMMAND [arguments]
                redis-raft-server --check-config [/path/to/redis.conf] [options]
                redis-raft-server --version | --help | SUBCOMMAND --help
 
@@ -20,10 +13,15 @@ internal static class OptionHelp
         file. "-" as the first or last argument reads more lines from standard input. Sizes take k, kb, m, mb, g, gb.
         """;
 
-    public static void Write(IReadOnlyList<ServerModule> modules, TextWriter output)
+    public static void Write(IReadOnlyList<ServerModule> modules,
+        IEnumerable<(string Name, string Summary)> subcommands, TextWriter output)
     {
         OptionTable table = new ServerOptions(modules).Table;
         output.WriteLine(Usage);
+        output.WriteLine();
+        output.WriteLine("Subcommands");
+        foreach ((string name, string summary) in subcommands)
+            output.WriteLine($"  {name,-15}{summary}");
         foreach (IGrouping<OptionSection, Option> section in table.All.GroupBy(o => o.Section))
         {
             if (section.Key is OptionSection.Failures or OptionSection.Accepted)

@@ -1,95 +1,43 @@
 using System.Diagnostics;
-using System.Runtime.InteropServices;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>backup and restore, as an operator calls them.</summary>
+/// <summary>The subcommands <c>backup</c> and <c>backup list</c>.</summary>
 internal static class BackupTool
 {
-    /// <summary>Answers the exit code.</summary>
-    /// <param name="command">backup or restore.</param>
-    /// <param name="arguments">What stands behind it.</param>
-    /// <param name="output">For a person.</param>
-    public static int Run(string command, IReadOnlyList<string> arguments, TextWriter output)
+    public static Subcommand Subcommand =>
+        new("backup", "Writes a backup of all groups of a cluster, and verifies it.", Define);
+
+    private static void Define(SubcommandSyntax syntax)
     {
-        BackupArguments wanted = BackupArguments.Parse(command, arguments);
-        using CancellationTokenSource stop = new();
-        using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, OnSignal);
-        using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, OnSignal);
-        try
+        syntax.Add(new Subcommand("list", "Lists the backups at a destination.", DefineList));
+        Lazy<IReadOnlyList<IReadOnlyList<string>>> nodes =
+            syntax.Positional("host:port", "One or more nodes of a group.", StoreOptions.Addresses);
+        Lazy<string?> to = syntax.Text("--to", "directory|program", "Where backups are stored.", isRequired: true);
+        Lazy<long?> keep = syntax.Number("--keep", "n", "Keep only this cluster's newest n backups. Default: all.", 1);
+        Lazy<TimeSpan> timeout = syntax.ProgramTimeout();
+        Lazy<NodeAccess> access = syntax.Connection();
+        syntax.HandleStoreCommand("backup", (context, stop) =>
         {
-            if (wanted.Lists)
-                List(wanted, Say, stop.Token);
-            else if (command == "backup")
-                Backup(wanted, Say, stop.Token);
-            else
-                Restore(wanted, Say, stop.Token);
-
-            return ExitCode.Success;
-        }
-        catch (FormatException exception)
-        {
-            throw new ConfigurationException("the command line", 0, $"{command} {wanted.Place}", exception.Message);
-        }
-        catch (Exception exception) when (exception is IOException or InvalidDataException or OperationCanceledException)
-        {
-            Say(exception is OperationCanceledException ? "stopped" : $"{command} failed: {exception.Message}");
-            return ExitCode.CommandFailed;
-        }
-
-        void OnSignal(PosixSignalContext context)
-        {
-            context.Cancel = true;
-            stop.Cancel();
-        }
-
-        void Say(string line)
-        {
-            output.WriteLine(line);
-            output.Flush();
-        }
+            long start = Stopwatch.GetTimestamp();
+            BackupRun run = new(access.Value, [.. nodes.Value.SelectMany(addresses => addresses)],
+                BackupStores.Open(to.Value!, timeout.Value, stop), context.Report, stop);
+            (string name, BackupContents contents) = run.Run((int)(keep.Value ?? 0));
+            RestoreRun.Describe(contents, context.Report);
+            context.Report($"written and checked in {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s: {name}");
+        });
     }
 
-    private static void Backup(BackupArguments wanted, Action<string> output, CancellationToken stop)
+    private static void DefineList(SubcommandSyntax syntax)
     {
-        long start = Stopwatch.GetTimestamp();
-        IBackupStore store = BackupStores.Open(wanted.Place, wanted.Patience, stop);
-        (string name, BackupContents contents) = new BackupRun(wanted.Access, [.. wanted.Groups.SelectMany(nodes => nodes)],
-            store, output, stop).Run(wanted.Keep);
-        RestoreRun.Describe(contents, output);
-        output($"written and checked in {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s: {name}");
-    }
-
-    private static void List(BackupArguments wanted, Action<string> output, CancellationToken stop)
-    {
-        BackupCatalog catalog = new(BackupStores.Open(wanted.Place, wanted.Patience, stop));
-        foreach (string line in catalog.IsEmpty ? [$"there is no backup in {wanted.Place}"] : catalog.Lines())
-            output(line);
-    }
-
-    private static void Restore(BackupArguments wanted, Action<string> output, CancellationToken stop)
-    {
-        long start = Stopwatch.GetTimestamp();
-        (IBackupStore store, string? given) = BackupStores.Find(wanted.Place, wanted.Patience, stop);
-        RestorePreflight preflight = new(wanted, output);
-        string name = given ?? (wanted.Name.Length > 0 ? wanted.Name : null)
-            ?? new BackupCatalog(store).Choose(wanted.Cluster, () => wanted.IsDryRun ? [] : preflight.GroupIds, output)
-            ?? throw new IOException(
-                $"there is no backup {(wanted.Cluster.Length > 0 ? $"of cluster {wanted.Cluster} " : "")}in {wanted.Place}");
-        using RestoreRun restore = new(wanted, preflight, output, stop);
-        try
+        Lazy<string?> from = syntax.Text("--from", "directory|program", "Where backups are stored.", isRequired: true);
+        Lazy<TimeSpan> timeout = syntax.ProgramTimeout();
+        syntax.HandleStoreCommand("backup", (context, stop) =>
         {
-            if (wanted.IsDryRun)
-                restore.Verify(store, name);
-            else
-                restore.Run(store, name);
-        }
-        catch (InvalidDataException exception) when (new BackupCatalog(store).Before(name) is { } before)
-        {
-            throw new IOException($"{exception.Message}. The backup before it is {before}: see --name", exception);
-        }
-
-        output(wanted.IsDryRun ? $"{name} is whole; nothing was restored"
-            : $"restored in {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s");
+            BackupCatalog catalog = new(BackupStores.Open(from.Value!, timeout.Value, stop));
+            foreach (string line in catalog.IsEmpty ? [$"there is no backup in {from.Value}"] : catalog.Lines())
+                context.Report(line);
+        });
     }
 }

@@ -1,10 +1,13 @@
 using Redis.Server.Modules.RedisReplication;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>Scheduled backups, and the backup and restore subcommands.</summary>
-internal sealed class BackupsModule : ServerModule
+internal sealed class BackupsModule : ServerModule, ISubcommandSource
 {
+    public IEnumerable<Subcommand> Subcommands => [BackupTool.Subcommand, RestoreTool.Subcommand];
+
     public override IEnumerable<Command> Commands => BackupCommands.Rows;
 
     public override void AddOptions(ServerOptions options)

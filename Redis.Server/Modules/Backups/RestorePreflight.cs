@@ -13,7 +13,7 @@ internal sealed record RestorePlace(MappedGroup? Group, IReadOnlyList<string> Na
 /// Finds a place for each group of a backup, and checks all that could make the restore fail there. It only asks: a
 /// refused restore leaves every node as it was.
 /// </summary>
-internal sealed class RestorePreflight(BackupArguments wanted, Action<string> output)
+internal sealed class RestorePreflight(RestoreRequest wanted, Action<string> output)
 {
     private const long WorkingMemory = 64 << 20;
 

@@ -1,4 +1,3 @@
-using Redis.Server.Modules.Sharding;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
@@ -9,9 +8,9 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 /// <param name="wanted">What was asked for.</param>
 /// <param name="preflight">Checks the nodes.</param>
-/// <param name="output">For a person.</param>
+/// <param name="context">Receives the progress.</param>
 /// <param name="stop">Ends it; the groups keep what they had.</param>
-internal sealed class RestoreRun(BackupArguments wanted, RestorePreflight preflight, Action<string> output,
+internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflight, ToolContext context,
     CancellationToken stop) : IDisposable
 {
     public const string AllSlots = "0-16383";
@@ -20,6 +19,8 @@ internal sealed class RestoreRun(BackupArguments wanted, RestorePreflight prefli
     private readonly Dictionary<string, long> _memory = [];
     private SlotPlan? _plan;
     private bool _isDone;
+
+    private Action<string> Output => context.Report;
 
     /// <summary>Reads the whole backup, checks it, and describes it.</summary>
     /// <exception cref="InvalidDataException">It is damaged.</exception>
@@ -30,7 +31,7 @@ internal sealed class RestoreRun(BackupArguments wanted, RestorePreflight prefli
             if (!_memory.ContainsKey(group.Id))
                 _memory[group.Id] = Math.Max(group.Size, UsedMemoryOf(piece));
         });
-        Describe(contents, output);
+        Describe(contents, Output);
         return contents;
     }
 
@@ -38,7 +39,7 @@ internal sealed class RestoreRun(BackupArguments wanted, RestorePreflight prefli
     /// <exception cref="IOException">Nothing was restored; the message says why.</exception>
     public void Run(IBackupStore store, string name)
     {
-        output($"restoring {name}");
+        Output($"restoring {name}");
         BackupContents contents = Verify(store, name);
         IReadOnlyList<RestorePlace> places = preflight.Check(contents, _memory);
         stop.ThrowIfCancellationRequested();
@@ -61,7 +62,7 @@ internal sealed class RestoreRun(BackupArguments wanted, RestorePreflight prefli
         string[] keys = Task.WhenAll(ending).GetAwaiter().GetResult();
         _isDone = true;
         foreach ((RestoreTarget target, string count) in _targets.Zip(keys))
-            output($"  {target.Group.Id[..8]} ({target.Group.Addresses[0]}): {count} keys");
+            Output($"  {target.Group.Id[..8]} ({target.Group.Addresses[0]}): {count} keys");
 
         if (_plan?.Unfinished is [_, ..] moves)
             FinishMoves(moves);
@@ -112,7 +113,7 @@ internal sealed class RestoreRun(BackupArguments wanted, RestorePreflight prefli
         BackupContents? contents = null;
         TransferProgress? progress = null;
         store.Read(name, stream => contents = BackupArchive.Read(stream,
-            announced => progress = new TransferProgress(verb, announced.Size, output), (group, piece) =>
+            announced => progress = new TransferProgress(verb, announced.Size, Output), (group, piece) =>
             {
                 stop.ThrowIfCancellationRequested();
                 take(group, piece);
@@ -124,7 +125,7 @@ internal sealed class RestoreRun(BackupArguments wanted, RestorePreflight prefli
     /// <summary>Forms the groups that do not exist yet, and begins the restore in all, in the backup's order.</summary>
     private void Prepare(BackupContents contents, IReadOnlyList<RestorePlace> places)
     {
-        GroupFounding founding = new(wanted.Access, output);
+        GroupFounding founding = new(wanted.Access, Output);
         string[] ids = [.. places.Select(place => place.Named.Count > 0 ? founding.Ensure(place.Named) : place.Group!.Id)];
         IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(wanted.Access, wanted.Groups);
         if (!groups.Select(group => group.Id).Order(StringComparer.Ordinal).SequenceEqual(ids.Order(StringComparer.Ordinal)))
@@ -165,10 +166,11 @@ internal sealed class RestoreRun(BackupArguments wanted, RestorePreflight prefli
     private void FinishMoves(IReadOnlyList<SlotBatch> moves)
     {
         using StringWriter said = new();
-        ReshardArguments finish =
-            ReshardArguments.ToFinish(wanted.Access, _targets[moves[0].To].Group, moves[0].Slots[0]);
+        MappedGroup target = _targets[moves[0].To].Group;
+        int exitCode = (context with { Output = said, Stop = stop }).Run("reshard",
+            [target.Addresses[0], "--slots", $"{moves[0].Slots[0]}", "--to", target.Id, .. wanted.Access.Arguments]);
         int count = moves.Sum(move => move.Slots.Count);
-        output(Reshard.Run(finish, said, stop) == ExitCode.Success
+        Output(exitCode == ExitCode.Success
             ? $"{count} slots that were on their way have arrived"
             : $"{count} slots are still on their way; rebalance or reshard goes on with them:\n{said}".TrimEnd());
     }

@@ -1,8 +1,12 @@
+using Redis.Server.Tools;
+
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>Spreads the hash slots over several Raft groups.</summary>
-internal sealed class ShardingModule : ServerModule
+internal sealed class ShardingModule : ServerModule, ISubcommandSource
 {
+    public IEnumerable<Subcommand> Subcommands => ReshardArguments.Subcommands;
+
     public override IEnumerable<Command> Commands => ShardCommands.Rows;
 
     public override void AddOptions(ServerOptions options) => _ = options.Sharding;

@@ -5,42 +5,34 @@ namespace Redis.Server.Tools;
 /// <summary>"log show" and "log verify". They change nothing, and take no lock.</summary>
 internal static class LogCommand
 {
-    private const string Usage = "use: log show FILE|DIRECTORY... [--command NAME] [--grep TEXT], "
-        + "or log verify DIRECTORY [--dbfilename NAME]";
-
-    /// <summary>Returns the exit code.</summary>
-    /// <exception cref="ConfigurationException">The arguments are wrong.</exception>
-    public static int Run(string[] arguments, TextWriter output) => arguments switch
+    public static Subcommand Subcommand => new("log", "Shows or verifies a node's files, and changes nothing.", syntax =>
     {
-        ["show", ..] => Show(arguments, output),
-        ["verify", var directory] => Verify(directory, null, output),
-        ["verify", var directory, "--dbfilename", var name] => Verify(directory, name, output),
-        ["verify", "--dbfilename", var name, var directory] => Verify(directory, name, output),
-        _ => throw Wrong(arguments),
-    };
+        syntax.Describe("The exit code is 3 if they are damaged.");
+        syntax.Add(new Subcommand("show", "Prints the log's entries with their times and commands.", DefineShow));
+        syntax.Add(new Subcommand("verify", "Checks the metadata, log and snapshot of a data directory.", DefineVerify));
+    });
 
-    private static int Verify(string directory, string? snapshotName, TextWriter output) =>
-        DirectoryCheck.Run(directory, snapshotName, output) ? ExitCode.Success : ExitCode.DataDamaged;
-
-    private static int Show(string[] arguments, TextWriter output)
+    private static void DefineVerify(SubcommandSyntax syntax)
     {
-        List<string> paths = [];
-        (string command, string text) = ("", "");
-        for (int i = 1; i < arguments.Length; i++)
-        {
-            if (arguments.AsSpan(i) is ["--command", { Length: > 0 }, ..])
-                command = arguments[++i];
-            else if (arguments.AsSpan(i) is ["--grep", { Length: > 0 }, ..])
-                text = arguments[++i];
-            else
-                paths.Add(arguments[i].StartsWith("--", StringComparison.Ordinal) ? throw Wrong(arguments) : arguments[i]);
-        }
+        Lazy<IReadOnlyList<string>> path = syntax.Positional("directory", "A data directory.", text => text, max: 1);
+        Lazy<string?> snapshot = syntax.Text("--dbfilename", "name", "The snapshot's name, if it is ambiguous.");
+        syntax.Handle(context =>
+            DirectoryCheck.Run(path.Value[0], snapshot.Value, context.Output) ? ExitCode.Success : ExitCode.DataDamaged);
+    }
 
-        if (paths.Count == 0)
-            throw Wrong(arguments);
+    private static void DefineShow(SubcommandSyntax syntax)
+    {
+        Lazy<IReadOnlyList<string>> paths = syntax.Positional("path", "Log segments or data directories.", text => text);
+        Lazy<string?> command = syntax.Text("--command", "name", "Only entries with this command.");
+        Lazy<string?> text = syntax.Text("--grep", "text", "Only commands that contain this text, ignoring case.");
+        syntax.Handle(context => command.Value is "" || text.Value is ""
+            ? throw syntax.Invalid("the text to search for is empty")
+            : Show(paths.Value, new EntryText(command.Value ?? "", ByteText.Bytes(text.Value ?? "")), context.Output));
+    }
 
-        EntryText entries = new(command, ByteText.Bytes(text));
-        if (!paths.TrueForAll(path => Show(path, entries, output)))
+    private static int Show(IReadOnlyList<string> paths, EntryText entries, TextWriter output)
+    {
+        if (!paths.All(path => Show(path, entries, output)))
             return ExitCode.DataDamaged;
 
         if (entries.IsSearch)
@@ -66,7 +58,4 @@ internal static class LogCommand
             return false;
         }
     }
-
-    private static ConfigurationException Wrong(string[] arguments) =>
-        new("the command line", 0, string.Join(' ', ["log", .. arguments]), Usage);
 }

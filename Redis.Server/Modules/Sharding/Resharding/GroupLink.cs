@@ -102,30 +102,6 @@ internal sealed class GroupLink : IDisposable
         }
     }
 
-    /// <summary>Tells groups of each other, as far as they do not know it.</summary>
-    /// <exception cref="IOException">One of them does not answer, or objects.</exception>
-    public static void Introduce(NodeAccess access, IReadOnlyList<string> addresses)
-    {
-        List<GroupLink> groups = [];
-        try
-        {
-            groups.AddRange(addresses.Select(address => new GroupLink(access, address)));
-            foreach (GroupLink group in groups)
-            {
-                string known = group.Call("CLUSTER", "NODES").Text;
-                foreach (GroupLink other in groups.Where(
-                    other => !known.Contains(other.Group.Id, StringComparison.Ordinal)))
-                {
-                    group.Meet(other);
-                }
-            }
-        }
-        finally
-        {
-            groups.ForEach(group => group.Dispose());
-        }
-    }
-
     /// <summary>Whether a name means this group: the beginning of its id, or the address of a node.</summary>
     public bool IsCalled(string name) =>
         Group.Id.StartsWith(name, StringComparison.Ordinal)

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Globalization;
-using System.Runtime.InteropServices;
 
 namespace Redis.Server.Modules.Sharding;
 
@@ -30,25 +29,6 @@ internal sealed class Reshard
     {
         (_wanted, _groups, _output, _stop) = (wanted, groups, output, stop);
         _plan = PlanOnceAgreed();
-    }
-
-    /// <summary>Runs until all is done, or Ctrl-C.</summary>
-    /// <param name="command">reshard or rebalance.</param>
-    /// <param name="arguments">What stands behind it.</param>
-    /// <param name="output">For a person.</param>
-    public static int Run(string command, IReadOnlyList<string> arguments, TextWriter output)
-    {
-        ReshardArguments wanted = ReshardArguments.Parse(command, arguments);
-        using CancellationTokenSource stop = new();
-        using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, OnSignal);
-        using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, OnSignal);
-        return Run(wanted, output, stop.Token);
-
-        void OnSignal(PosixSignalContext context)
-        {
-            context.Cancel = !stop.IsCancellationRequested; // a second signal ends it at once, which does no harm
-            stop.Cancel();
-        }
     }
 
     /// <summary>Answers the exit code: 0 once all slots are where they were wanted, and all groups know it.</summary>

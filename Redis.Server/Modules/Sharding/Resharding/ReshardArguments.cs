@@ -1,5 +1,4 @@
 using System.Globalization;
-using Raft.Storage;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Sharding;
@@ -9,13 +8,11 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="Command">Which of the two.</param>
 internal sealed record ReshardArguments(string Command)
 {
-    public const string ReshardUsage =
-        "use: reshard host:port [host:port of a new group ...] [--slots 0-99,200 --to GROUP | --back] " + CommonUsage;
-
-    public const string RebalanceUsage =
-        "use: rebalance host:port [host:port of a new group ...] [--weight GROUP=1.5 ...] " + CommonUsage;
-
-    private const string CommonUsage = "[--keys-a-second N] [--dry-run] " + AccessArguments.Usage;
+    public static IEnumerable<Subcommand> Subcommands =>
+    [
+        new("reshard", "Moves slots to a group, or finishes the moves that are in progress.", DefineReshard),
+        new("rebalance", "Spreads the slots evenly over all groups.", DefineRebalance),
+    ];
 
     /// <summary>Nodes of groups; the first one knows the others, unless they are new.</summary>
     public IReadOnlyList<string> Addresses { get; private init; } = [];
@@ -41,78 +38,52 @@ internal sealed record ReshardArguments(string Command)
     /// <summary>Whether it is only said what would be done.</summary>
     public bool IsDryRun { get; private init; }
 
-    /// <summary>To end all moves that are under way, of which that of one slot to a group is one.</summary>
-    public static ReshardArguments ToFinish(NodeAccess access, MappedGroup group, int slot) =>
-        new("reshard") { Access = access, Addresses = [group.Addresses[0]], Slots = [slot], To = group.Id };
-
-    /// <exception cref="ConfigurationException">Something in it is unknown or wrong.</exception>
-    public static ReshardArguments Parse(string command, IReadOnlyList<string> arguments)
+    private static void DefineReshard(SubcommandSyntax syntax)
     {
-        bool isReshard = command == "reshard";
-        AccessArguments access = new();
-        ReshardArguments wanted = new(command);
-        for (int i = 0; i < arguments.Count; i++)
-        {
-            string? value = i + 1 < arguments.Count ? arguments[i + 1] : null;
-            ReshardArguments? next = arguments[i] switch
+        Lazy<IReadOnlyList<int[]>> slots = syntax.Values("--slots", "0-99,200", "The slots to move.", ParseSlots);
+        Lazy<string?> to = syntax.Text("--to", "group", "Their new group: a prefix of its id, or a node's address.");
+        Lazy<bool> back = syntax.Flag("--back", "Undo the moves that are in progress.");
+        Define(syntax, () => (slots.Value.Count > 0) == string.IsNullOrEmpty(to.Value)
+            ? throw syntax.Invalid("--slots and --to must be given together")
+            : slots.Value.Count > 0 && back.Value ? throw syntax.Invalid("--back cannot be combined with --slots")
+            : new("reshard")
             {
-                "--slots" when isReshard && SlotScanCommand.TryParseSlots(value ?? "", out var ranges) => wanted with
-                {
-                    Slots = [.. ranges.SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1))
-                        .Distinct()],
-                },
-                "--to" when isReshard && value is not null => wanted with { To = value },
-                "--weight" when !isReshard && TryWeight(value, out (string, double) weight) =>
-                    wanted with { Weights = [.. wanted.Weights, weight] },
-                "--keys-a-second" when int.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture,
-                    out int keys) && keys > 0 => wanted with { KeysASecond = keys },
-                _ => null,
-            };
-            if (next is not null)
-            {
-                wanted = next;
-                i++;
-            }
-            else if (arguments[i] == "--back" && isReshard)
-            {
-                wanted = wanted with { TurnsBack = true };
-            }
-            else if (arguments[i] == "--dry-run")
-            {
-                wanted = wanted with { IsDryRun = true };
-            }
-            else if (HostPort.TryParse(arguments[i], out _, out _))
-            {
-                wanted = wanted with { Addresses = [.. wanted.Addresses, arguments[i]] };
-            }
-            else if (!access.TryTake(arguments, ref i))
-            {
-                throw wanted.Wrong(arguments);
-            }
-        }
-
-        bool isGiven = wanted.Slots.Count > 0;
-        if (wanted.Addresses.Count == 0 || isGiven != wanted.To.Length > 0 || (isGiven && wanted.TurnsBack))
-            throw wanted.Wrong(arguments);
-        try
-        {
-            return wanted with { Access = access.ToAccess() };
-        }
-        catch (FormatException e)
-        {
-            throw wanted.Wrong(arguments, e.Message);
-        }
+                Slots = slots.Value is [.., var last] ? last : [],
+                To = to.Value ?? "",
+                TurnsBack = back.Value,
+            });
     }
 
-    private static bool TryWeight(string? text, out (string Group, double Weight) weight)
+    private static void DefineRebalance(SubcommandSyntax syntax)
     {
-        int sign = text?.LastIndexOf('=') ?? -1;
-        weight = (sign > 0 ? text![..sign] : "", 0);
-        return sign > 0 && double.TryParse(text.AsSpan(sign + 1), NumberStyles.AllowDecimalPoint,
-            CultureInfo.InvariantCulture, out weight.Weight);
+        Lazy<IReadOnlyList<(string, double)>> weights = syntax.Values("--weight", "group=1.5",
+            "A group's share of the slots, relative to the default of 1; 0 empties it. May be repeated.", ParseWeight);
+        Define(syntax, () => new("rebalance") { Weights = weights.Value });
     }
 
-    private ConfigurationException Wrong(IReadOnlyList<string> arguments, string? reason = null) =>
-        new("the command line", 0, $"{Command} {string.Join(' ', arguments)}".TrimEnd(),
-            reason ?? (Command == "reshard" ? ReshardUsage : RebalanceUsage));
+    /// <summary>Declares what both subcommands have in common.</summary>
+    private static void Define(SubcommandSyntax syntax, Func<ReshardArguments> specific)
+    {
+        Lazy<IReadOnlyList<string>> addresses = syntax.Positional(
+            "host:port", "A node of the cluster, followed by a node of each new group.", SubcommandSyntax.Address);
+        Lazy<long?> rate = syntax.Number("--keys-a-second", "n", "Move at most this many keys per second.", 1);
+        Lazy<bool> dryRun = syntax.Flag("--dry-run", "Only show what would move.");
+        Lazy<NodeAccess> access = syntax.Connection();
+        syntax.Handle(context => context.RunUntilSignal(stop => Reshard.Run(specific() with
+        {
+            Addresses = addresses.Value,
+            Access = access.Value,
+            KeysASecond = (int)(rate.Value ?? 0),
+            IsDryRun = dryRun.Value,
+        }, context.Output, stop)));
+    }
+
+    private static int[] ParseSlots(string text) => SlotScanCommand.TryParseSlots(text, out var ranges)
+        ? [.. ranges.SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1)).Distinct()]
+        : throw new FormatException("expected slots such as 0-99,200");
+
+    private static (string Group, double Weight) ParseWeight(string text) =>
+        text.LastIndexOf('=') is > 0 and int sign && double.TryParse(
+            text.AsSpan(sign + 1), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double weight)
+            ? (text[..sign], weight) : throw new FormatException("expected GROUP=WEIGHT");
 }

@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// The outermost header of a payload: the proposal id, which identifies the node whose client sent the request. It

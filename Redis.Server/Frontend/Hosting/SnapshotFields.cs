@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text;
 using Raft.Core;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// What a snapshot file contains for Raft besides the data, in auxiliary fields of the RDB file, which Redis ignores.

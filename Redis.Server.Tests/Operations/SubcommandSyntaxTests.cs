@@ -1,0 +1,97 @@
+using NUnit.Framework;
+using Redis.Server.Frontend;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Tests.Operations;
+
+/// <summary>How the arguments of subcommands are parsed, rejected and described.</summary>
+[TestFixture]
+internal sealed class SubcommandSyntaxTests
+{
+    private const string Connection = "--user --password --tls --cacert --cacertdir --cert --key --insecure";
+
+    [TestCase("status", $"--watch --json --can-stop {Connection}")]
+    [TestCase("local-cluster --nodes 3", "--nodes --groups --port --dir")]
+    [TestCase("reshard", $"--slots --to --back --keys-a-second --dry-run {Connection}")]
+    [TestCase("rebalance", $"--weight --keys-a-second --dry-run {Connection}")]
+    [TestCase("backup node1:6379", $"--to --keep --timeout --patience {Connection}")]
+    [TestCase("backup list", "--from --timeout")]
+    [TestCase("restore", $"--from --name --cluster --replace --dry-run --timeout --patience {Connection}")]
+    [TestCase("recover", "--dir --yes")]
+    [TestCase("log show", "--command --grep")]
+    [TestCase("log verify", "--dbfilename")]
+    public void Help_NamesEveryReleasedOption(string line, string options)
+    {
+        string[] words = line.Split(' ');
+        foreach (string help in (string[])["--help", "-h"])
+        {
+            using StringWriter output = new();
+            Assert.That(Tool.Run(words[0], [.. words[1..], help], output), Is.Zero);
+            Assert.That($"{output}", Does.Contain($"redis-raft-server {words[0]} "));
+            Assert.That(options.Split(' '), Is.SubsetOf($"{output}".Split(' ', ',').Distinct()));
+        }
+    }
+
+    [TestCase("status", "Required argument missing")]
+    [TestCase("status nowhere", "expected host:port")]
+    [TestCase("status a:1 b:2", "b:2")]
+    [TestCase("status a:1 --can-stop --json", "cannot be combined")]
+    [TestCase("status a:1 --tls --cacert no.crt", "cannot be read")]
+    [TestCase("reshard a:1 --slots 1", "--slots and --to")]
+    [TestCase("reshard a:1 --to b", "--slots and --to")]
+    [TestCase("reshard a:1 --slots x --to b", "expected slots")]
+    [TestCase("reshard a:1 --slots 1 --to b --back", "cannot be combined")]
+    [TestCase("rebalance a:1 --weight 2", "expected GROUP=WEIGHT")]
+    [TestCase("backup a:1", "'--to' is required")]
+    [TestCase("backup a:1 --to . --keep 0", "expected a number from 1")]
+    [TestCase("backup a:1 --to . --pasword secret", "'--pasword': unknown option")]
+    [TestCase("restore --from .", "name the nodes")]
+    [TestCase("recover --yes", "--dir")]
+    [TestCase("log", "Required command")]
+    [TestCase("log show", "Required argument missing")]
+    public void InvalidArguments_AreNamed(string line, string reason)
+    {
+        string[] words = line.Split(' ');
+        string report = Assert.Throws<ConfigurationException>(() => Tool.Run(words[0], words[1..], TextWriter.Null))!.Report;
+        Assert.That(report, Does.Contain(reason).And.Contain("--help").And.Not.Contain("secret"));
+    }
+
+    [Test]
+    public void AValue_IsTakenLiterally()
+    {
+        string[] passwords = ["-h", "--help", "--", "--tls", "--user=x", "@file", "a=b:c", "=", " a b ", "\"a\"", "", "a\udcff"];
+        foreach (string password in passwords)
+        {
+            Assert.That(Parse("--password", password, "--user", "me").Password, Is.EqualTo(password));
+            Assert.That(Parse($"--password={password}", "--user", "me").Password, Is.EqualTo(password));
+            Assert.That(Parse([.. Parse("--password", password).Arguments]).Password, Is.EqualTo(password));
+        }
+    }
+
+    [Test]
+    public void OfRepeatedOptions_TheLastCounts() =>
+        Assert.That(Parse("--insecure", "--user", "a", "--insecure", "--user=b").User, Is.EqualTo("b"));
+
+    [Test]
+    public void APositionalArgumentWithAnAtSign_IsAPath()
+    {
+        using StringWriter output = new();
+        Assert.That(Tool.Run("log", ["show", "@missing"], output), Is.EqualTo(ExitCode.DataDamaged));
+        Assert.That($"{output}", Does.Contain("@missing"));
+    }
+
+    private static NodeAccess Parse(params string[] arguments)
+    {
+        NodeAccess? parsed = null;
+        SubcommandSyntax.Run(new Subcommand("test", "", syntax =>
+        {
+            Lazy<NodeAccess> access = syntax.Connection();
+            syntax.Handle(_ =>
+            {
+                parsed = access.Value;
+                return ExitCode.Success;
+            });
+        }), arguments, Redis.Server.Program.Tools(TextReader.Null, TextWriter.Null));
+        return parsed!;
+    }
+}

@@ -1,0 +1,36 @@
+using Microsoft.Extensions.Logging.Abstractions;
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Tools;
+
+namespace Redis.Server;
+
+/// <summary>A replica without connections, for subcommands that replay a data directory.</summary>
+internal sealed class IsolatedNode(ServerOptions options) : IIsolatedNode
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
+
+    private readonly RaftHost _host = Node.CreateIsolated(options, NullLoggerFactory.Instance);
+
+    public RaftStatus? Status => _host.Consensus.Read<RaftStatus?>((server, _) => server.Status(), null);
+
+    public async Task OpenAsync()
+    {
+        _host.Open();
+        while (_host.Admission.State == NodeState.Loading && !_host.Ended.IsCompleted)
+            await Task.Delay(PollInterval).ConfigureAwait(false);
+
+        if (_host.Ended.IsCompleted)
+            await _host.Ended.ConfigureAwait(false);
+    }
+
+    public async Task RecoverAloneAsync()
+    {
+        if (await _host.RecoverAloneAsync().ConfigureAwait(false) is { } failure)
+            throw new StorageException(failure);
+    }
+
+    public Task<string> BootstrapAsync() => _host.States.InitAsync(null);
+
+    public void Dispose() => _host.Dispose();
+}

@@ -1,0 +1,21 @@
+using Raft.Core;
+
+namespace Redis.Server.Tools;
+
+/// <summary>A node that works on a data directory without listening or connecting to peers. The host implements it.</summary>
+internal interface IIsolatedNode : IDisposable
+{
+    /// <summary>The Raft state after <see cref="OpenAsync"/>; null if the directory belongs to no cluster.</summary>
+    RaftStatus? Status { get; }
+
+    /// <summary>Opens the data directory and loads its snapshot.</summary>
+    /// <exception cref="Raft.Storage.StorageException">The directory is in use or damaged.</exception>
+    Task OpenAsync();
+
+    /// <summary>Forces a configuration of this node alone, applies the whole log, and writes a snapshot.</summary>
+    /// <exception cref="Raft.Storage.StorageException">The log cannot be applied, or the snapshot not written.</exception>
+    Task RecoverAloneAsync();
+
+    /// <summary>Bootstraps a new cluster from the directory's RDB file, and returns the cluster id.</summary>
+    Task<string> BootstrapAsync();
+}

@@ -1,0 +1,52 @@
+namespace Redis.Server.Tools;
+
+/// <summary>The options with which a subcommand connects and authenticates to nodes. The names are redis-cli's.</summary>
+internal static class ConnectionOptions
+{
+    private static readonly (string Name, string ValueName, string ServerOption, string Description)[] Files =
+    [
+        ("--cacert", "file", "tls-ca-cert-file", "The certificate authorities to trust. Default: the system's."),
+        ("--cacertdir", "directory", "tls-ca-cert-dir", "A directory of certificate authorities to trust."),
+        ("--cert", "file", "tls-cert-file", "The client certificate."),
+        ("--key", "file", "tls-key-file", "The private key of the client certificate."),
+    ];
+
+    /// <summary>Declares the options. Reading the value throws if a TLS file is missing or invalid.</summary>
+    public static Lazy<NodeAccess> Connection(this SubcommandSyntax syntax)
+    {
+        Lazy<string?> user = syntax.Text("--user", "user", "Authenticate as this user.");
+        Lazy<string?> password = syntax.Text("--password", "password", "Default: the variable REDISCLI_AUTH.");
+        Lazy<bool> tls = syntax.Flag("--tls", "Connect with TLS.");
+        Lazy<string?>[] paths = [.. Files.Select(file => syntax.Text(file.Name, file.ValueName, file.Description))];
+        Lazy<bool> insecure = syntax.Flag("--insecure", "Accept any server certificate.");
+        return new(() =>
+        {
+            string secret = password.Value ?? Environment.GetEnvironmentVariable("REDISCLI_AUTH") ?? "";
+            List<string> arguments = ["--user", user.Value ?? "", "--password", secret];
+            arguments.AddRange(tls.Value ? ["--tls"] : []);
+            arguments.AddRange(insecure.Value ? ["--insecure"] : []);
+            try
+            {
+                ServerOptions options = new(modules: []);
+                for (int i = 0; i < Files.Length; i++)
+                {
+                    if (paths[i].Value is { } path)
+                    {
+                        options.Table.Find(Files[i].ServerOption)!.Set([path]);
+                        arguments.AddRange([Files[i].Name, path]);
+                    }
+                }
+
+                return new NodeAccess(
+                    user.Value ?? "", secret, tls.Value ? TlsSettings.OfTool(options, insecure.Value) : null)
+                {
+                    Arguments = arguments,
+                };
+            }
+            catch (FormatException exception)
+            {
+                throw syntax.Invalid(exception.Message);
+            }
+        });
+    }
+}

@@ -1,0 +1,214 @@
+using System.Globalization;
+using Raft.Storage;
+using Cli = System.CommandLine;
+
+namespace Redis.Server.Tools;
+
+/// <summary>
+/// Declares the arguments of a subcommand, which System.CommandLine parses and describes in <c>--help</c>. Each
+/// declaration returns a value that the handler reads. If an option is repeated, the last value counts.
+/// </summary>
+internal sealed class SubcommandSyntax
+{
+    private const string ProgramName = "redis-raft-server";
+
+    private readonly Cli.Command _command;
+    private readonly Invocation _invocation;
+
+    private SubcommandSyntax(Cli.Command command, Invocation invocation) =>
+        (_command, _invocation) = (command, invocation);
+
+    private Cli.ParseResult Result => _invocation.Result!;
+
+    /// <summary>Parses the arguments that follow a subcommand's name, runs it, and returns the exit code.</summary>
+    /// <exception cref="ConfigurationException">An argument is unknown, missing or invalid.</exception>
+    public static int Run(Subcommand subcommand, IReadOnlyList<string> arguments, ToolContext context)
+    {
+        // Not a RootCommand, which would add --version and directives, and take its name from the executable.
+        Cli.Command program = new(ProgramName) { new Cli.Help.HelpOption("--help", "-h") };
+        Invocation invocation = new(context);
+        new SubcommandSyntax(program, invocation).Add(subcommand);
+
+        Cli.ParseResult result = invocation.Result = program.Parse(
+            [subcommand.Name, .. Normalize(arguments, invocation)],
+            new Cli.ParserConfiguration { EnablePosixBundling = false, ResponseFileTokenReplacer = null });
+        return result.Errors.Count > 0
+            ? throw invocation.Invalid(string.Join('\n', result.Errors.Select(error => error.Message).Distinct()))
+            : result.Invoke(new() { Output = context.Output, EnableDefaultExceptionHandler = false });
+    }
+
+    /// <summary>Adds a nested subcommand, such as <c>show</c> of <c>log</c>.</summary>
+    public void Add(Subcommand subcommand)
+    {
+        Cli.Command command = new(subcommand.Name, subcommand.Summary);
+        _command.Add(command);
+        subcommand.Define(new SubcommandSyntax(command, _invocation));
+    }
+
+    /// <summary>Adds text that the subcommand's own help shows after the summary.</summary>
+    public void Describe(string details) => _command.Description += $" {details}";
+
+    /// <summary>Sets the handler, which returns the exit code.</summary>
+    public void Handle(Func<ToolContext, int> handler) => _command.SetAction(_ => handler(_invocation.Context));
+
+    /// <summary>The exception that a handler throws for arguments that are invalid together.</summary>
+    public ConfigurationException Invalid(string reason) => _invocation.Invalid(reason);
+
+    /// <summary>An option without a value.</summary>
+    public Lazy<bool> Flag(string name, string description)
+    {
+        Cli.Option<bool> option = new(name) { Description = description, Arity = Cli.ArgumentArity.Zero };
+        Declare(option, hasValue: false);
+        return new(() => Result.GetResult(option) is { Implicit: false });
+    }
+
+    /// <summary>An option with any text as its value; null if it is absent.</summary>
+    /// <param name="names">The name, followed by aliases, separated by '|'.</param>
+    /// <param name="valueName">The placeholder in the help.</param>
+    /// <param name="description">The text in the help.</param>
+    /// <param name="isRequired">Whether the option must be given.</param>
+    public Lazy<string?> Text(string names, string valueName, string description, bool isRequired = false)
+    {
+        Lazy<IReadOnlyList<string>> values = Values(names, valueName, description, text => text, isRequired);
+        return new(() => values.Value is [.., var last] ? last : null);
+    }
+
+    /// <summary>An option whose value is an integer within a range; null if it is absent.</summary>
+    public Lazy<long?> Number(string names, string valueName, string description, long min, long max = int.MaxValue)
+    {
+        Lazy<IReadOnlyList<long>> values = Values(names, valueName, description, text =>
+            long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number)
+                && number >= min && number <= max
+                ? number : throw new FormatException($"expected a number from {min} to {max}"));
+        return new(() => values.Value is [.., var last] ? last : null);
+    }
+
+    /// <summary>All values of an option. <paramref name="parse"/> rejects one with a FormatException.</summary>
+    public Lazy<IReadOnlyList<T>> Values<T>(
+        string names, string valueName, string description, Func<string, T> parse, bool isRequired = false)
+    {
+        string[] all = names.Split('|');
+        Cli.Option<string[]> option = new(all[0], all[1..])
+        {
+            Description = description,
+            HelpName = valueName,
+            Required = isRequired,
+            Arity = Cli.ArgumentArity.OneOrMore,
+            CustomParser = result => Validate(result, $"{all[0]} ", parse),
+        };
+        Declare(option, hasValue: true);
+        return new(() => [.. (Result.GetValue(option) ?? []).Select(parse)]);
+    }
+
+    /// <summary>The positional arguments. <paramref name="parse"/> rejects one with a FormatException.</summary>
+    public Lazy<IReadOnlyList<T>> Positional<T>(
+        string name, string description, Func<string, T> parse, int min = 1, int max = 100_000) =>
+        AddArgument(name, description, new Cli.ArgumentArity(min, max), text =>
+            text.StartsWith("--", StringComparison.Ordinal) ? throw new FormatException("unknown option") : parse(text));
+
+    /// <summary>Everything that is not an option of this subcommand, unchanged: server options in Redis's syntax.</summary>
+    public Lazy<IReadOnlyList<string>> ServerArguments(string description)
+    {
+        _invocation.PassesThrough = true;
+        return AddArgument("server options", description, Cli.ArgumentArity.ZeroOrMore, text => text);
+    }
+
+    /// <summary>A parser for arguments of the form host:port.</summary>
+    public static string Address(string text) =>
+        HostPort.TryParse(text, out _, out _) ? text : throw new FormatException("expected host:port");
+
+    private static string[] Validate<T>(Cli.Parsing.ArgumentResult result, string prefix, Func<string, T> parse)
+    {
+        string[] texts = [.. result.Tokens.Select(token => token.Value)];
+        foreach (string text in texts)
+        {
+            try
+            {
+                _ = parse(text);
+            }
+            catch (FormatException exception)
+            {
+                result.AddError($"'{prefix}{text}': {exception.Message}");
+                break; // what follows an unknown option may be its value, such as a password
+            }
+        }
+
+        return texts;
+    }
+
+    /// <summary>
+    /// Keeps System.CommandLine from interpreting values. A password may look like an option or be "--", so each value
+    /// is attached to its option with '='. Server options are moved after a "--", where they are taken literally.
+    /// </summary>
+    private static List<string> Normalize(IReadOnlyList<string> arguments, Invocation invocation)
+    {
+        List<string> own = [];
+        List<string> passed = [];
+        for (int i = 0; i < arguments.Count; i++)
+        {
+            string argument = arguments[i];
+            bool hasNext = i + 1 < arguments.Count;
+            if (invocation.HasValue.GetValueOrDefault(argument) && hasNext)
+            {
+                own.AddRange(arguments[++i] is "" ? [argument, ""] : [$"{argument}={arguments[i]}"]);
+            }
+            else if (argument.Split('=', 2) is [var name, ""] && invocation.HasValue.GetValueOrDefault(name))
+            {
+                own.AddRange([name, ""]);
+            }
+            else if (!invocation.PassesThrough || invocation.HasValue.ContainsKey(argument.Split('=')[0]))
+            {
+                own.Add(argument);
+            }
+            else
+            {
+                passed.Add(argument);
+                if (hasNext && CommandLine.TakesNextArgument(argument))
+                    passed.Add(arguments[++i]);
+            }
+        }
+
+        return passed.Count > 0 ? [.. own, "--", .. passed] : own;
+    }
+
+    private Lazy<IReadOnlyList<T>> AddArgument<T>(
+        string name, string description, Cli.ArgumentArity arity, Func<string, T> parse)
+    {
+        Cli.Argument<string[]> argument = new(name)
+        {
+            Description = description,
+            Arity = arity,
+            CustomParser = result => Validate(result, "", parse),
+        };
+        _command.Add(argument);
+        return new(() => [.. (Result.GetValue(argument) ?? []).Select(parse)]);
+    }
+
+    private void Declare(Cli.Option option, bool hasValue)
+    {
+        _command.Add(option);
+        foreach (string name in option.Aliases.Append(option.Name))
+            _invocation.HasValue[name] = hasValue;
+    }
+
+    /// <summary>The state that a subcommand shares with its nested subcommands.</summary>
+    private sealed class Invocation(ToolContext context)
+    {
+        public ToolContext Context => context;
+
+        /// <summary>For each declared option, whether it takes a value.</summary>
+        public Dictionary<string, bool> HasValue { get; } = new() { ["--help"] = false, ["-h"] = false };
+
+        public bool PassesThrough { get; set; }
+
+        public Cli.ParseResult? Result { get; set; }
+
+        /// <summary>The message does not repeat the arguments, which may contain a password.</summary>
+        public ConfigurationException Invalid(string reason)
+        {
+            string path = string.Join(' ', Result!.Tokens
+                .Where(token => token.Type == Cli.Parsing.TokenType.Command).Select(token => token.Value));
+            return new("the command line", 0, path, $"{reason}\nSee '{ProgramName} {path} --help'.");
+        }
+    }
+}

@@ -1,0 +1,56 @@
+using System.Runtime.InteropServices;
+
+namespace Redis.Server.Tools;
+
+/// <summary>What a subcommand gets from the host program, and the entry point that runs one.</summary>
+/// <param name="Modules">The modules of this build.</param>
+/// <param name="CreateIsolatedNode">Creates a node that connects to nothing.</param>
+/// <param name="Input">Standard input.</param>
+/// <param name="Output">Standard output.</param>
+internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules,
+    Func<ServerOptions, IIsolatedNode> CreateIsolatedNode, TextReader Input, TextWriter Output)
+{
+    /// <summary>Stops a subcommand that runs in <see cref="RunUntilSignal"/>, as a signal does.</summary>
+    public CancellationToken Stop { get; init; }
+
+    /// <summary>The built-in subcommands, followed by those of the modules.</summary>
+    public static List<Subcommand> SubcommandsOf(IReadOnlyList<ServerModule> modules)
+    {
+        List<Subcommand> all =
+            [LocalCluster.Subcommand, ClusterStatus.Subcommand, Recovery.Subcommand, LogCommand.Subcommand];
+        foreach (ServerModule module in modules)
+            all.AddRange((module as ISubcommandSource)?.Subcommands ?? []);
+
+        return all;
+    }
+
+    /// <summary>Runs the subcommand with this name and returns its exit code.</summary>
+    /// <exception cref="ConfigurationException">There is no such subcommand, or an argument is invalid.</exception>
+    public int Run(string name, IReadOnlyList<string> arguments) => SubcommandSyntax.Run(
+        SubcommandsOf(Modules).Find(subcommand => subcommand.Name == name)
+            ?? throw new ConfigurationException("the command line", 0, name, "this build has no such subcommand"),
+        arguments, this);
+
+    /// <summary>Runs work that SIGINT or SIGTERM cancels. A second signal ends the process at once.</summary>
+    public int RunUntilSignal(Func<CancellationToken, int> work)
+    {
+        int signals = 0;
+        using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(Stop);
+        using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, OnSignal);
+        using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, OnSignal);
+        return work(stop.Token);
+
+        void OnSignal(PosixSignalContext context)
+        {
+            context.Cancel = Interlocked.Increment(ref signals) == 1;
+            stop.Cancel();
+        }
+    }
+
+    /// <summary>Writes a line and flushes it, so that progress is visible through a pipe.</summary>
+    public void Report(string line)
+    {
+        Output.WriteLine(line);
+        Output.Flush();
+    }
+}
