@@ -1,4 +1,3 @@
-using System.Net;
 using BenchmarkDotNet.Attributes;
 using Raft.Core;
 using Raft.Storage;
@@ -64,31 +63,19 @@ public class PeerFrames
     }
 
     /// <summary>A connection that takes everything at once.</summary>
-    private sealed class Sink : Transport
+    private sealed class Sink : ISendTarget
     {
         private readonly byte[] _last = new byte[64 * 1024];
 
         public byte[] Last => _last;
 
-        public override EndPoint? Remote => null;
-
-        public override EndPoint? Local => null;
-
-        public override long Handle => 0;
-
-        public override ValueTask<int> ReceiveAsync(Memory<byte> buffer) => new(0);
-
-        public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+        public ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
         {
             bytes.Span.CopyTo(_last);
             return default;
         }
 
-        public override void Shutdown()
-        {
-        }
-
-        public override void Close()
+        public void Shutdown()
         {
         }
     }

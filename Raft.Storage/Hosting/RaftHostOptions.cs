@@ -124,7 +124,7 @@ public sealed class RaftHostOptions
         chain.RemoveAt(0); // the node's own
         return node with
         {
-            Certificate = StoredKeys.With(certificate),
+            Certificate = TlsHandshake.PrepareCertificate(certificate),
             CertificateChain = chain,
             Authorities = authorities,
         };

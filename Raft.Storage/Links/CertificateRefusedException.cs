@@ -1,8 +1,14 @@
-namespace Raft.Storage;
+using System.Diagnostics.CodeAnalysis;
 
-/// <summary>This node did not accept the certificate that the other side showed, or that it showed none.</summary>
-internal sealed class CertificateRefusedException(string objection, Exception cause)
-    : IOException($"TLS handshake: {objection}", cause)
+namespace Raft.Storage.LowLevel;
+
+/// <summary>A TLS handshake failed because the peer's certificate is missing or not trusted.</summary>
+[Experimental(LowLevelApi.Id)]
+public sealed class CertificateRefusedException : IOException
 {
-    public string Objection => objection;
+    internal CertificateRefusedException(string reason, Exception cause)
+        : base($"TLS handshake: {reason}", cause) => Reason = reason;
+
+    /// <summary>What is wrong with the certificate, for the operator.</summary>
+    public string Reason { get; }
 }

@@ -2,20 +2,19 @@ using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
-/// <summary>Linux's list of sockets with something new to tell: epoll(7), edge-triggered.</summary>
+/// <summary>An edge-triggered epoll(7) instance.</summary>
 internal sealed partial class Epoll
 {
-    /// <summary>What to tell of a socket: bytes, and the end of what it receives.</summary>
-    private const uint Wanted = Input | PeerClosed | EdgeTriggered;
+    private const uint ReadEvents = Input | PeerClosed | EdgeTriggered;
 
     private const uint Input = 0x1;
     private const uint Output = 0x4;
     private const uint PeerClosed = 0x2000;
     private const uint EdgeTriggered = 1u << 31;
-    private const int Add = 1;
-    private const int Modify = 3;
+    private const int AddOperation = 1;
+    private const int ModifyOperation = 3;
     private const int CloseOnExec = 0x80000;
     private const int LargestEvent = 16;
 
@@ -26,33 +25,34 @@ internal sealed partial class Epoll
     private readonly SafeFileHandle _file;
     private readonly byte[] _events;
 
-    /// <param name="most">How many sockets <see cref="Wait"/> names at once.</param>
-    public Epoll(int most)
+    /// <param name="maxEvents">The most events that one <see cref="Wait"/> returns.</param>
+    public Epoll(int maxEvents)
     {
         int descriptor = Create(CloseOnExec);
         _file = descriptor >= 0 ? new SafeFileHandle(descriptor, ownsHandle: true) : throw LibC.LastError("epoll", "");
-        _events = GC.AllocateArray<byte>(most * EventSize, pinned: true);
+        _events = GC.AllocateArray<byte>(maxEvents * EventSize, pinned: true);
     }
 
-    /// <summary>Watches a socket until it is closed.</summary>
-    public void Watch(SafeHandle socket, long key) => Control(Add, socket, key, Wanted);
+    /// <summary>Reports incoming data and the end of the stream, until the socket is closed.</summary>
+    public void Add(SafeHandle socket, long key) => Control(AddOperation, socket, key, ReadEvents);
 
     /// <summary>
-    /// Has news of a new socket at once, and none of what it gets: who waits says <see cref="Begin"/> to that. So new
-    /// sockets are named in the order in which they came, whatever they brought.
+    /// Reports one immediate event (a new socket is writable), but no data until <see cref="WatchReadable"/>. So
+    /// accepted sockets are reported in the order of their arrival, whether or not they have data.
     /// </summary>
-    public void WatchNew(SafeHandle socket, long key) => Control(Add, socket, key, Output | EdgeTriggered);
+    public void AddAccepted(SafeHandle socket, long key) => Control(AddOperation, socket, key, Output | EdgeTriggered);
 
-    /// <summary>From now on tells what <see cref="Watch"/> would, also of what is there already.</summary>
-    public void Begin(SafeHandle socket, long key) => Control(Modify, socket, key, Wanted);
+    /// <summary>Reports what <see cref="Add"/> does, including data that has already arrived.</summary>
+    public void WatchReadable(SafeHandle socket, long key) => Control(ModifyOperation, socket, key, ReadEvents);
 
     /// <summary>
-    /// From now on tells of room to send as well. Not from the beginning: there is room then, and a socket with such news
-    /// would be named before others that got bytes earlier.
+    /// Also reports free space in the send buffer. This is enabled only after a send has blocked: an early event would
+    /// put the socket ahead of others whose data arrived first.
     /// </summary>
-    public void WatchRoom(SafeHandle socket, long key) => Control(Modify, socket, key, Wanted | Output);
+    public void WatchWritable(SafeHandle socket, long key) =>
+        Control(ModifyOperation, socket, key, ReadEvents | Output);
 
-    /// <summary>Sleeps until there is news. Answers how many sockets have some.</summary>
+    /// <summary>Blocks until there are events, and returns their number.</summary>
     public int Wait()
     {
         int count = (int)LibC.Uninterrupted(
@@ -60,27 +60,27 @@ internal sealed partial class Epoll
         return count >= 0 ? count : throw LibC.LastError("epoll_wait", "");
     }
 
-    /// <summary>One of the news of the last <see cref="Wait"/>.</summary>
-    public SocketNews this[int index]
+    /// <summary>An event of the last <see cref="Wait"/>.</summary>
+    public SocketEvent this[int index]
     {
         get
         {
-            ReadOnlySpan<byte> one = _events.AsSpan(index * EventSize, EventSize);
-            uint what = BinaryPrimitives.ReadUInt32LittleEndian(one);
-            return new SocketNews(
-                BinaryPrimitives.ReadInt64LittleEndian(one[KeyOffset..]),
-                MayReceive: (what & ~Output) != 0,
-                MaySend: (what & ~Input) != 0,
-                HasEnded: (what & ~(Input | Output)) != 0);
+            ReadOnlySpan<byte> entry = _events.AsSpan(index * EventSize, EventSize);
+            uint events = BinaryPrimitives.ReadUInt32LittleEndian(entry);
+            return new SocketEvent(
+                BinaryPrimitives.ReadInt64LittleEndian(entry[KeyOffset..]),
+                IsReadable: (events & ~Output) != 0,
+                IsWritable: (events & ~Input) != 0,
+                HasEnded: (events & ~(Input | Output)) != 0);
         }
     }
 
-    private void Control(int operation, SafeHandle socket, long key, uint what)
+    private void Control(int operation, SafeHandle socket, long key, uint events)
     {
-        Span<byte> wanted = stackalloc byte[LargestEvent];
-        BinaryPrimitives.WriteUInt32LittleEndian(wanted, what);
-        BinaryPrimitives.WriteInt64LittleEndian(wanted[KeyOffset..], key);
-        if (Control(_file, operation, socket, wanted) < 0)
+        Span<byte> request = stackalloc byte[LargestEvent];
+        BinaryPrimitives.WriteUInt32LittleEndian(request, events);
+        BinaryPrimitives.WriteInt64LittleEndian(request[KeyOffset..], key);
+        if (Control(_file, operation, socket, request) < 0)
             throw LibC.LastError("epoll_ctl", "");
     }
 
@@ -88,15 +88,15 @@ internal sealed partial class Epoll
     private static partial int Create(int flags);
 
     [LibraryImport("libc", EntryPoint = "epoll_ctl", SetLastError = true)]
-    private static partial int Control(SafeFileHandle epoll, int operation, SafeHandle file, Span<byte> what);
+    private static partial int Control(SafeFileHandle epoll, int operation, SafeHandle file, Span<byte> events);
 
     [LibraryImport("libc", EntryPoint = "epoll_wait", SetLastError = true)]
     private static partial int WaitOnce(SafeFileHandle epoll, byte[] events, int count, int milliseconds);
 }
 
-/// <summary>What has changed at a socket.</summary>
-/// <param name="Key">The socket.</param>
-/// <param name="MayReceive">There are bytes, an end or an error to receive.</param>
-/// <param name="MaySend">There is room for bytes, or an error to hear of.</param>
-/// <param name="HasEnded">The other side sends no more, or the connection failed.</param>
-internal readonly record struct SocketNews(long Key, bool MayReceive, bool MaySend, bool HasEnded);
+/// <summary>The readiness of one socket.</summary>
+/// <param name="Key">Identifies the socket.</param>
+/// <param name="IsReadable">A read would return data, the end of the stream or an error.</param>
+/// <param name="IsWritable">A send would make progress or return an error.</param>
+/// <param name="HasEnded">The peer has shut down its side, or the connection has failed.</param>
+internal readonly record struct SocketEvent(long Key, bool IsReadable, bool IsWritable, bool HasEnded);

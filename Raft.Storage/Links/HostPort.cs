@@ -1,11 +1,14 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
-/// <summary>Addresses written host:port; an IPv6 host may stand in brackets.</summary>
-internal static class HostPort
+/// <summary>Parses and compares addresses of the form host:port. An IPv6 host may be in brackets.</summary>
+[Experimental(LowLevelApi.Id)]
+public static class HostPort
 {
+    /// <summary>Splits an address; false if it is malformed.</summary>
     public static bool TryParse(string text, out string host, out int port)
     {
         int colon = text.LastIndexOf(':');
@@ -18,21 +21,21 @@ internal static class HostPort
             && port is > 0 and <= 65535;
     }
 
-    /// <summary>The parts of an address that was checked before.</summary>
+    /// <summary>Splits an address. A malformed one is returned as the host, with port 0.</summary>
     public static (string Host, int Port) Parse(string text) =>
         TryParse(text, out string host, out int port) ? (host, port) : (text, 0);
 
-    /// <summary>As Redis writes addresses and its clients read them: an IPv6 host without brackets.</summary>
+    /// <summary>Formats an address as Redis does, without brackets around an IPv6 host.</summary>
     public static string Plain(string text) =>
         TryParse(text, out string host, out int port)
             ? string.Create(CultureInfo.InvariantCulture, $"{host}:{port}")
             : text;
 
-    /// <summary>Whether two addresses are one, however they are written.</summary>
+    /// <summary>Compares two addresses, ignoring case and brackets. Names are not resolved.</summary>
     public static bool AreSame(string one, string other) =>
         string.Equals(Plain(one), Plain(other), StringComparison.OrdinalIgnoreCase);
 
-    /// <summary>For settings: null, or what is wrong.</summary>
+    /// <summary>Validates a setting, which may be empty. Returns an error message, or null.</summary>
     public static string? Check(string text) =>
         text.Length == 0 || TryParse(text, out _, out _) ? null : "argument must be an address of the form host:port";
 }

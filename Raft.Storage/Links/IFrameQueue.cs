@@ -1,13 +1,16 @@
-namespace Raft.Storage;
+using System.Diagnostics.CodeAnalysis;
 
-/// <summary>Fills exactly the span it is given.</summary>
-internal delegate void SpanWriter<TState>(Span<byte> destination, in TState state)
+namespace Raft.Storage.LowLevel;
+
+/// <summary>Fills all of <paramref name="destination"/> from <paramref name="state"/>.</summary>
+[Experimental(LowLevelApi.Id)]
+public delegate void SpanWriter<TState>(Span<byte> destination, in TState state)
     where TState : allows ref struct;
 
-/// <summary>Where frames go that are on their way to another node.</summary>
+/// <summary>The outgoing frames for one node.</summary>
 internal interface IFrameQueue
 {
-    /// <summary>Appends what <paramref name="write"/> puts into <paramref name="length"/> reserved bytes.</summary>
+    /// <summary>Reserves <paramref name="length"/> bytes at the end, and has <paramref name="write"/> fill them.</summary>
     void Append<TState>(int length, in TState state, SpanWriter<TState> write)
         where TState : allows ref struct;
 }

@@ -1,46 +1,47 @@
-namespace Raft.Storage;
+using System.Diagnostics.CodeAnalysis;
 
-/// <summary>What a connection to another member is for.</summary>
-internal enum PeerLane
+namespace Raft.Storage.LowLevel;
+
+/// <summary>The purpose of a connection to another member.</summary>
+[Experimental(LowLevelApi.Id)]
+public enum PeerLane
 {
-    /// <summary>All messages.</summary>
+    /// <summary>All ordinary messages.</summary>
     Main,
 
-    /// <summary>Long frames, which would hold up the rest.</summary>
+    /// <summary>Large frames, which would delay the heartbeats on the main connection.</summary>
     Long,
 }
 
-/// <summary>A connection to another member, whose handshake is done.</summary>
-/// <param name="Transport">It.</param>
-/// <param name="Version">What both sides speak.</param>
-/// <param name="Inlet">What the other side sends on it; null where it never does.</param>
-internal readonly record struct PeerConnection(Transport Transport, int Version, PeerInlet? Inlet = null);
+/// <summary>An outbound connection to another member, after the handshake.</summary>
+/// <param name="Transport">The connection.</param>
+/// <param name="Version">The negotiated protocol version.</param>
+/// <param name="Receiver">Handles the frames that the peer sends on it; null if the protocol is one-way.</param>
+[Experimental(LowLevelApi.Id)]
+public readonly record struct PeerConnection(Transport Transport, int Version, IPeerReceiver? Receiver = null);
 
-/// <param name="Receiver">Takes the frames.</param>
-/// <param name="First">What came behind the handshake.</param>
-internal sealed record PeerInlet(IPeerReceiver Receiver, ReadOnlyMemory<byte> First);
-
-/// <summary>What the links to other members ask of their own. Any thread.</summary>
-internal interface IPeerHost
+/// <summary>Supplies the handshake and the addresses that a <see cref="PeerMesh"/> needs. Must be thread-safe.</summary>
+[Experimental(LowLevelApi.Id)]
+public interface IPeerHost
 {
-    /// <summary>Rest between two attempts to connect.</summary>
+    /// <summary>The delay between two attempts to connect.</summary>
     TimeSpan ReconnectInterval { get; }
 
-    /// <summary>More addresses at which members may be.</summary>
+    /// <summary>Addresses from the operator, which are tried when a member is not at its known address.</summary>
     IReadOnlyList<string> NamedAddresses { get; }
 
-    /// <summary>Where other members reach this one; null when the system does not tell.</summary>
+    /// <summary>The address at which other members reach this node, or null if it is unknown.</summary>
     string? OwnAddress { get; }
 
-    /// <summary>Connects to a member and shakes hands.</summary>
-    /// <exception cref="RemovedException">This node was removed from the cluster.</exception>
-    /// <exception cref="System.Net.Sockets.SocketException">Nobody is there.</exception>
-    /// <exception cref="IOException">That member is not there; the message says what is.</exception>
+    /// <summary>Connects to a member and runs the handshake.</summary>
+    /// <exception cref="NodeRemovedException">This node has been removed from the cluster.</exception>
+    /// <exception cref="System.Net.Sockets.SocketException">The address cannot be reached.</exception>
+    /// <exception cref="IOException">The handshake failed, or another node answered.</exception>
     Task<PeerConnection> ConnectAsync(int nodeId, string address, PeerLane lane, CancellationToken cancellation);
 
-    /// <summary>Whether members of a version take <see cref="PeerLane.Long"/>.</summary>
+    /// <summary>Whether members with this protocol version accept <see cref="PeerLane.Long"/>.</summary>
     bool HasLanes(int version);
 
-    /// <summary>Another node says that this one is no member any more.</summary>
+    /// <summary>Called when a peer reports that this node has been removed from the cluster.</summary>
     void Retire();
 }

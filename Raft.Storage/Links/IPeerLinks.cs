@@ -1,46 +1,45 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
-/// <summary>The ways to the other members, as consensus uses them: under its lock, but for <see cref="Flush"/>.</summary>
+/// <summary>The links to the other members, as consensus uses them. All but Flush need the consensus lock.</summary>
 internal interface IPeerLinks
 {
-    /// <summary>The way to a node; null when it is nobody's.</summary>
+    /// <summary>The link to a node, or null if it is neither a member nor connected.</summary>
     IPeerLink? LinkTo(int nodeId);
 
-    /// <summary>The members changed.</summary>
+    /// <summary>Opens and closes links to match a new configuration.</summary>
     void Adjust(ClusterConfiguration configuration, int self);
 
-    /// <summary>Sends what was queued. Any thread.</summary>
+    /// <summary>Sends the queued frames. Thread-safe.</summary>
     void Flush();
 }
 
-/// <summary>The way to one other member.</summary>
+/// <summary>The link to one other member.</summary>
 internal interface IPeerLink
 {
-    /// <summary>Where frames go now; null drops them: Raft repeats what matters.</summary>
+    /// <summary>The queue for outgoing frames. While it is null they are dropped, and Raft retries.</summary>
     IFrameQueue? Queue { get; }
 
-    /// <summary>Sorts out what would hold up the rest.</summary>
+    /// <summary>Routes large appends to a second connection.</summary>
     LongAppends Appends { get; }
 
     /// <summary>
-    /// A longer proposal takes a connection of its own, so that this node's answers to the leader do not wait behind it.
+    /// The size above which a forwarded proposal uses a separate connection, so that it does not delay this node's
+    /// acknowledgements to the leader.
     /// </summary>
     int LongProposal { get; }
 
-    /// <summary>A second connection, for what would hold up the rest; null where that member takes none.</summary>
+    /// <summary>Opens a separate connection for large frames; null if the member does not accept one.</summary>
     IFrameLane? OpenLane();
 }
 
-/// <summary>
-/// A connection that carries long frames in order. Nothing is sent twice: when it ends, what it had is lost.
-/// </summary>
+/// <summary>A connection that sends large frames in order, at most once. If it ends, its queued frames are lost.</summary>
 internal interface IFrameLane : IDisposable
 {
-    /// <summary>Whether nothing is sent any more. Any thread.</summary>
+    /// <summary>Whether the connection has ended. Thread-safe.</summary>
     bool HasEnded { get; }
 
-    /// <summary>Queues a frame in three parts, of which the payload is not copied.</summary>
+    /// <summary>Queues a frame that consists of three parts. The payload is not copied.</summary>
     void Send(byte[] head, ReadOnlyMemory<byte> payload, byte[] tail);
 }

@@ -1,15 +1,15 @@
 using System.Net.Sockets;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
-/// <summary>How connections to other nodes end without a mistake of this program's.</summary>
+/// <summary>Tells the expected failures of peer connections from bugs.</summary>
 internal static class LinkFailures
 {
-    /// <summary>Whether the other side, or the way to it, is the cause.</summary>
-    public static bool IsOne(Exception exception) => exception is IOException or SocketException
+    /// <summary>Whether the peer or the network caused the exception.</summary>
+    public static bool IsExpected(Exception exception) => exception is IOException or SocketException
         or ObjectDisposedException or OperationCanceledException or FormatException;
 
-    /// <summary>For the operator.</summary>
+    /// <summary>The reason, for the log.</summary>
     public static string ReasonOf(Exception exception) => exception switch
     {
         OperationCanceledException => "no answer in time",

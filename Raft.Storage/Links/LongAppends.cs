@@ -1,32 +1,34 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Sends long appends over a second connection to the same node, so that heartbeats, votes and confirmations of reads
-/// do not wait behind them. To Raft both connections are one ordered link: until a long append is acknowledged, later
-/// ones follow it on the second connection, and the first one carries a heartbeat in place of each, which names the
-/// entry before it. A heartbeat that names its last entry goes behind it, too: the acknowledgement may be lost.
+/// Sends large appends over a second connection (a lane), so that they do not delay heartbeats, votes and read
+/// confirmations. Called under the consensus lock.
 /// </summary>
 /// <remarks>
-/// Under the consensus lock. If the second connection ends the next heartbeat tells Raft what is missing.
+/// Raft must still see one ordered link: a later append that overtook the large one would be rejected, and the leader
+/// would send everything again. So until the large append is answered, every later append follows it on the lane, and
+/// the main connection carries a substitute heartbeat that refers to the entry before the large append. Heartbeats go
+/// over the lane, too, because their reply replaces a lost acknowledgement. If the lane breaks, the reply to the next
+/// heartbeat shows Raft what is missing.
 /// </remarks>
-/// <param name="open">Makes the second connection; null where the other side takes none.</param>
-/// <param name="length">From how many bytes on an append is long.</param>
+/// <param name="open">Opens the lane; returns null if the peer does not accept one.</param>
+/// <param name="length">The frame size from which an append is large.</param>
 internal sealed class LongAppends(Func<IFrameLane?> open, int length) : IDisposable
 {
     private IFrameLane? _lane;
     private AppendRequest _first;
     private EntryId _last;
 
-    /// <summary>Whether a long append is on its way.</summary>
+    /// <summary>Whether a large append is in flight.</summary>
     private bool IsUnderWay => _last != EntryId.None && _lane is { HasEnded: false };
 
     /// <summary>
-    /// Takes an append if it is long, or behind one that is; answers what is to be sent on the first connection.
+    /// Sends an append over the lane if it is large or follows a large one. Returns what the main connection sends.
     /// </summary>
-    /// <param name="message">What is to be sent.</param>
-    /// <param name="saveTurn">Goes with it (<see cref="PeerCodec"/>).</param>
+    /// <param name="message">The append that Raft wants to send.</param>
+    /// <param name="saveTurn">The node that may save a snapshot; sent with every append.</param>
     public AppendRequest Sort(in AppendRequest message, long saveTurn)
     {
         if (IsUnderWay && message.Term == _first.Term && message.Previous.Index >= _first.Previous.Index)
@@ -41,7 +43,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int length) : IDisposa
 
         if (IsUnderWay || _lane is not { HasEnded: false })
         {
-            _lane?.Dispose(); // what it still carries is outdated
+            _lane?.Dispose(); // its queued frames are obsolete
             _lane = open();
         }
 
@@ -54,10 +56,10 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int length) : IDisposa
         return HeartbeatFor(message, _first.Previous);
     }
 
-    /// <summary>The node answered an append: it has the long one, or cannot take it.</summary>
+    /// <summary>Returns to the main connection once a reply shows that the large append has been processed.</summary>
     public void Answered(in AppendReply reply)
     {
-        // Whether it has what came behind the long one, or refuses it: it has dealt with the long one.
+        // The follower has either stored the large append or rejected it.
         if (_last != EntryId.None && reply.Term >= _first.Term
             && (reply.Match >= _last.Index || (!reply.Success && reply.Match == _first.Previous.Index)))
         {

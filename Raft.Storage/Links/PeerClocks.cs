@@ -1,90 +1,93 @@
 using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The clocks of the other nodes, which votes and answers to a leader contain. So a leader knows from its first entry
-/// on whether its own clock is wrong. This matters because keys expire on every node by the times that it stamps
-/// entries with.
+/// Compares this node's wall clock with those of its peers, which they send with votes and append replies. So a leader
+/// knows before its first entry whether its clock is wrong. That matters because entry timestamps decide expiry on all
+/// nodes. The queries are thread-safe.
 /// </summary>
-/// <param name="calendar">This node's own, in milliseconds since the Unix epoch; may jump.</param>
-/// <param name="elapsed">Milliseconds that never jump.</param>
-internal sealed class PeerClocks(Func<long> calendar, Func<long> elapsed)
+/// <param name="wallClock">This node's wall clock, in milliseconds since the Unix epoch. It may jump.</param>
+/// <param name="monotonicClock">A monotonic clock, in milliseconds.</param>
+[Experimental(LowLevelApi.Id)]
+public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
 {
-    /// <summary>Differences up to this are ignored, because messages take time.</summary>
+    /// <summary>Smaller differences, in milliseconds, are ignored, because messages take time.</summary>
     public const long Tolerance = 5000;
 
-    private const long Noticeable = 1000;
+    // A smaller change of a clock does not cause a new comparison.
+    private const long MinChange = 1000;
 
-    /// <summary>What each calendar said when <c>elapsed</c> was 0: changes only when one is set.</summary>
+    /// <summary>Each peer's wall clock minus the monotonic clock. It changes only when a clock is set.</summary>
     private readonly ConcurrentDictionary<int, long> _epochs = [];
-    private volatile Verdict _verdict = new(ClusterConfiguration.Empty, 0, 0);
+    private volatile Comparison _comparison = new(ClusterConfiguration.Empty, 0, 0);
 
-    /// <summary>What this node's calendar says. Any thread, as for all that follows.</summary>
-    public long Own => calendar();
+    /// <summary>This node's wall clock.</summary>
+    public long Own => wallClock();
 
-    /// <summary>The same; but where a majority's calendars differ from it, what they say.</summary>
+    /// <summary>This node's wall clock plus <see cref="Correction"/>.</summary>
     public long Agreed
     {
         get
         {
-            long own = calendar();
-            return own + Judge(own - elapsed()).Correction;
+            long own = wallClock();
+            return own + Compare(own - monotonicClock()).Correction;
         }
     }
 
-    /// <summary>What has to be added to this node's calendar to get the majority's; 0 within the tolerance.</summary>
-    public long Correction => Judge(calendar() - elapsed()).Correction;
+    /// <summary>The majority's time minus this node's, in milliseconds; 0 within the tolerance.</summary>
+    public long Correction => Compare(wallClock() - monotonicClock()).Correction;
 
     /// <summary>
-    /// By how much a node's calendar is ahead of the majority's; 0 within the tolerance, or when it is not known.
+    /// How many milliseconds a peer's clock is ahead of the majority's; 0 within the tolerance, or if it is unknown.
     /// </summary>
     public long Error(int nodeId)
     {
-        long own = calendar() - elapsed();
-        long error = _epochs.TryGetValue(nodeId, out long epoch) ? epoch - own - Judge(own).Correction : 0;
+        long own = wallClock() - monotonicClock();
+        long error = _epochs.TryGetValue(nodeId, out long epoch) ? epoch - own - Compare(own).Correction : 0;
         return Math.Abs(error) < Tolerance ? 0 : error;
     }
 
-    /// <summary>A node said what time it is.</summary>
-    /// <param name="from">The node.</param>
-    /// <param name="time">Its calendar; 0 from a version that does not say.</param>
-    /// <param name="members">The members in effect.</param>
-    public void Note(int from, long time, ClusterConfiguration members)
+    /// <summary>Records the time that a peer has sent.</summary>
+    /// <param name="from">The peer.</param>
+    /// <param name="time">Its wall clock; 0 from a release that does not send it.</param>
+    /// <param name="members">The current configuration.</param>
+    internal void Note(int from, long time, ClusterConfiguration members)
     {
-        long epoch = time - elapsed();
-        bool isNews = time != 0 && !(_epochs.TryGetValue(from, out long known) && Math.Abs(epoch - known) < Noticeable);
-        if (isNews)
+        long epoch = time - monotonicClock();
+        bool hasChanged = time != 0 && !(_epochs.TryGetValue(from, out long known) && Math.Abs(epoch - known) < MinChange);
+        if (hasChanged)
             _epochs[from] = epoch;
 
-        if (isNews || !ReferenceEquals(members, _verdict.Members))
-            _verdict = Judge(members, calendar() - elapsed());
+        if (hasChanged || !ReferenceEquals(members, _comparison.Members))
+            _comparison = Compare(members, wallClock() - monotonicClock());
     }
 
-    /// <summary>No other node answers any more, so what is known becomes outdated.</summary>
-    public void Forget()
+    /// <summary>Discards the samples, which become stale when this node no longer receives replies.</summary>
+    internal void Forget()
     {
         _epochs.Clear();
-        _verdict = new Verdict(ClusterConfiguration.Empty, 0, 0);
+        _comparison = new Comparison(ClusterConfiguration.Empty, 0, 0);
     }
 
-    /// <summary>A voter whose calendar is that of the majority; 0 when none is known.</summary>
+    /// <summary>Returns a voter whose clock agrees with the majority, or 0 if none is known.</summary>
     public int RightVoter(ClusterConfiguration members) =>
         _epochs.Keys.Order().FirstOrDefault(id => members.Find(id) is { IsVoter: true } && Error(id) == 0);
 
-    private Verdict Judge(long own)
+    private Comparison Compare(long own)
     {
-        Verdict verdict = _verdict;
-        return Math.Abs(own - verdict.Own) < Noticeable || verdict.Members.Members.Count == 0
-            ? verdict : _verdict = Judge(verdict.Members, own);
+        Comparison last = _comparison;
+        return Math.Abs(own - last.Own) < MinChange || last.Members.Members.Count == 0
+            ? last : _comparison = Compare(last.Members, own);
     }
 
     /// <summary>
-    /// What a majority is ahead by at least, or behind. Who has not said counts as having this node's time, as it does
-    /// itself.
+    /// Finds the largest offset by which a majority of the voters is ahead of this node, or behind it. This node, and
+    /// voters without a sample, have the offset 0.
     /// </summary>
-    private Verdict Judge(ClusterConfiguration members, long own)
+    private Comparison Compare(ClusterConfiguration members, long own)
     {
         long[] ahead =
             [.. members.Members.Where(member => member.IsVoter).Select(member => AheadOf(member.Id, own)).Order()];
@@ -92,7 +95,7 @@ internal sealed class PeerClocks(Func<long> calendar, Func<long> elapsed)
         long correction = ahead.Length == 0 ? 0
             : ahead[^majority] > 0 ? ahead[^majority]
             : Math.Min(ahead[majority - 1], 0);
-        return new Verdict(members, own, correction);
+        return new Comparison(members, own, correction);
     }
 
     private long AheadOf(int nodeId, long own)
@@ -101,8 +104,8 @@ internal sealed class PeerClocks(Func<long> calendar, Func<long> elapsed)
         return Math.Abs(ahead) < Tolerance ? 0 : ahead;
     }
 
-    /// <param name="Members">Among whom.</param>
-    /// <param name="Own">Where this node's calendar stood.</param>
+    /// <param name="Members">The configuration that was compared.</param>
+    /// <param name="Own">This node's wall clock minus the monotonic clock, at that time.</param>
     /// <param name="Correction">See <see cref="PeerClocks.Correction"/>.</param>
-    private sealed record Verdict(ClusterConfiguration Members, long Own, long Correction);
+    private sealed record Comparison(ClusterConfiguration Members, long Own, long Correction);
 }

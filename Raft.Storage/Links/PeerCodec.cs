@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Kinds of frame between nodes. On the wire: the numbers never change. The first nine are Raft's messages, then comes

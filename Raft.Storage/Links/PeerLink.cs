@@ -1,108 +1,118 @@
+using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The way out to one other node: dials until it holds a connection, and dials again when that ends. Messages are
-/// dropped while there is none: Raft repeats what matters. It knows several places where the node may be; the handshake
-/// says who is there.
+/// The outbound link to one other node. It reconnects until it is disposed, and drops messages while it is
+/// disconnected, because Raft retries. It tries several candidate addresses; the handshake shows which node answers.
 /// </summary>
-internal sealed class PeerLink : IPeerLink, IDisposable
+[Experimental(LowLevelApi.Id)]
+public sealed class PeerLink : IPeerLink, IDisposable
 {
-    // More than the largest window of appends: beyond it the peer does not read, and Raft's own limits have failed.
-    private const int MaxWaiting = 256 * 1024 * 1024;
+    // Above the largest window of appends. It is reached only if the peer does not read and Raft's flow control fails.
+    private const int MaxQueuedBytes = 256 * 1024 * 1024;
 
-    // Twice what a message of ordinary entries holds, by default.
-    private const int LongAppend = 4 * 1024 * 1024;
+    // Twice the default size limit of an append with ordinary entries.
+    private const int LongAppendBytes = 4 * 1024 * 1024;
 
-    // How long, in milliseconds, a node may take to start again and to be connected: meanwhile it is looked for at its
-    // old address only.
-    private const int Patience = 1000;
+    // The time that a restart may take. Until then only the node's likely addresses are tried.
+    private const int RestartMilliseconds = 1000;
 
     private readonly IPeerHost _host;
     private readonly PeerMesh _mesh;
     private readonly RaftTracing _tracing;
     private readonly ILogger _logger;
-    private readonly Redialing _dialing;
+    private readonly ReconnectLoop _reconnect;
+    private readonly LongAppends _appends;
     private readonly CancellationTokenSource _stop = new();
     private volatile CancellationTokenSource _attempt = new();
     private volatile IReadOnlyList<string> _addresses = [];
-    private volatile SendQueue? _queue;
-    private volatile SendQueue? _back;
-    private volatile Transport? _held;
-    private volatile bool _hasNews;
-    private long _connectedSince;
-    private long _missedSince;
+    private volatile SendQueue? _outbound;
+    private volatile SendQueue? _inbound;
+    private volatile Transport? _transport;
+    private volatile bool _isReconnectRequested;
+    private long _stateChangedAt;
+    private long _disconnectedAt;
     private long _attempts;
 
-    public PeerLink(int nodeId, IPeerHost host, PeerMesh mesh, RaftTracing tracing, ILogger logger)
+    internal PeerLink(int nodeId, IPeerHost host, PeerMesh mesh, RaftTracing tracing, ILogger logger)
     {
         NodeId = nodeId;
         _host = host;
         _mesh = mesh;
         _tracing = tracing;
         _logger = logger;
-        _dialing = new Redialing(nodeId, logger);
-        Appends = new LongAppends(OpenLane, LongAppend);
+        _reconnect = new ReconnectLoop(nodeId, logger);
+        _appends = new LongAppends(((IPeerLink)this).OpenLane, LongAppendBytes);
     }
 
+    /// <summary>The peer's node id.</summary>
     public int NodeId { get; }
 
-    /// <summary>Where it is, or is looked for at the moment.</summary>
-    public string Address => _dialing.Address;
+    /// <summary>The address of the current connection or attempt.</summary>
+    public string Address => _reconnect.Address;
 
-    /// <summary>What both sides spoke on the last connection; 0 before the first.</summary>
+    /// <summary>The protocol version of the latest outbound connection; 0 before the first.</summary>
     public int Version { get; private set; }
 
-    public bool IsConnected => Way is not null;
+    /// <summary>Whether frames can be sent to the peer.</summary>
+    public bool IsConnected => ActiveQueue is not null;
 
-    /// <summary>Whether this side holds a connection that it has made itself: the node is at <see cref="Address"/>.</summary>
-    public bool IsReached => _queue is not null;
-
-    /// <summary>
-    /// The connection that the node made itself, where frames go both ways on one: it serves while this side has none.
-    /// </summary>
-    public SendQueue? Back
-    {
-        get => _back;
-        set => _back = value;
-    }
-
-    /// <summary>Whether the node has been away for longer than it takes to start again. Any thread.</summary>
+    /// <summary>Whether the peer has been disconnected for longer than a restart takes.</summary>
     public bool IsMissed =>
-        !IsConnected && Volatile.Read(ref _missedSince) is > 0 and long since
-            && Platform.TickCount - since > Patience;
+        !IsConnected && Volatile.Read(ref _disconnectedAt) is > 0 and long since
+            && Platform.TickCount - since > RestartMilliseconds;
 
+    /// <summary>The number of successful handshakes.</summary>
     public long ConnectionsMade { get; private set; }
 
+    /// <summary>The number of failed attempts and lost connections.</summary>
     public long ConnectionsFailed { get; private set; }
 
-    /// <summary>Seconds since the link was last made or lost; -1 before the first attempt ended.</summary>
-    public long SecondsInState => _connectedSince == 0 ? -1 : (Platform.TickCount - _connectedSince) / 1000;
+    /// <summary>The seconds since an attempt last succeeded or ended; -1 before the first.</summary>
+    public long SecondsInState => _stateChangedAt == 0 ? -1 : (Platform.TickCount - _stateChangedAt) / 1000;
 
-    /// <summary>Bytes that wait to be sent.</summary>
-    public long Waiting => Way?.Waiting ?? 0;
+    /// <summary>The bytes that wait to be sent.</summary>
+    public long Waiting => ActiveQueue?.Waiting ?? 0;
 
-    public IFrameQueue? Queue => Way is { Waiting: < MaxWaiting } queue ? queue : null;
+    /// <summary>Whether an outbound connection is open, which proves that the peer is at <see cref="Address"/>.</summary>
+    internal bool IsReached => _outbound is not null;
 
-    public LongAppends Appends { get; }
-
-    public int LongProposal => 1024 * 1024;
-
-    private SendQueue? Way => _queue ?? _back;
-
-    public IFrameLane? OpenLane() => _host.HasLanes(Version) ? new AppendLane(ConnectLaneAsync) : null;
-
-    public void Flush()
+    /// <summary>The peer's own connection, if the protocol is two-way. Used while there is no outbound one.</summary>
+    internal SendQueue? Inbound
     {
-        _queue?.Flush();
-        _back?.Flush();
+        set => _inbound = value;
+    }
+
+    IFrameQueue? IPeerLink.Queue => ActiveQueue is { Waiting: < MaxQueuedBytes } queue ? queue : null;
+
+    LongAppends IPeerLink.Appends => _appends;
+
+    int IPeerLink.LongProposal => 1024 * 1024;
+
+    private SendQueue? ActiveQueue => _outbound ?? _inbound;
+
+    IFrameLane? IPeerLink.OpenLane() => _host.HasLanes(Version) ? new FrameLane(ConnectLaneAsync) : null;
+
+    void IDisposable.Dispose()
+    {
+        _stop.Cancel();
+        _attempt.Cancel();
+        _appends.Dispose();
+    }
+
+    internal void Flush()
+    {
+        _outbound?.Flush();
+        _inbound?.Flush();
     }
 
     /// <summary>
-    /// Where the node may be, the likeliest place first; nowhere: it is only heard. A connection that there is stays.
+    /// Sets the candidate addresses, the most likely first. An open connection is kept. The link does not dial until it
+    /// has an address.
     /// </summary>
-    public void LookAt(IReadOnlyList<string> addresses)
+    internal void SetAddresses(IReadOnlyList<string> addresses)
     {
         if (addresses.Count == 0 || _addresses.SequenceEqual(addresses))
             return;
@@ -110,50 +120,43 @@ internal sealed class PeerLink : IPeerLink, IDisposable
         bool isFirst = _addresses.Count == 0;
         _addresses = addresses;
         _attempts = 0;
-        _attempt.Cancel(); // it may wait for an answer from where nobody is any more
+        _attempt.Cancel(); // it may be waiting for an outdated address to answer
         if (isFirst)
         {
-            _dialing.Address = addresses[0];
-            _ = _dialing.RunAsync(TryAsync, () => _host.ReconnectInterval, _host.Retire, _stop.Token);
+            _reconnect.Address = addresses[0];
+            _ = _reconnect.RunAsync(RunConnectionAsync, () => _host.ReconnectInterval, _host.Retire, _stop.Token);
         }
     }
 
-    /// <summary>Connects anew, because a node says only then where it is. Raft repeats what is lost.</summary>
-    public void IntroduceAnew()
+    /// <summary>Reconnects, because only the handshake announces this node's address.</summary>
+    internal void Reconnect()
     {
-        _hasNews = true;
-        _held?.Close();
+        _isReconnectRequested = true;
+        _transport?.Close();
     }
 
-    public void Dispose()
-    {
-        _stop.Cancel();
-        _attempt.Cancel();
-        Appends.Dispose();
-    }
-
-    /// <summary>An attempt, and the connection that comes of it, to its end.</summary>
-    private async Task TryAsync()
+    /// <summary>Makes one attempt to connect, and completes when the resulting connection has ended.</summary>
+    private async Task RunConnectionAsync()
     {
         Transport? transport = null;
         CancellationTokenSource attempt = new();
         _attempt = attempt;
         try
         {
-            _stop.Token.ThrowIfCancellationRequested(); // perhaps before there was this attempt to cancel
-            _dialing.Address = NextAddress();
-            _hasNews = false;
+            _stop.Token.ThrowIfCancellationRequested(); // Dispose may have cancelled the previous attempt instead
+            _reconnect.Address = NextAddress();
+            _isReconnectRequested = false;
             _tracing.Write(RaftTrace.Connection, $"connecting to node {NodeId} at {Address}");
             PeerConnection connection = await _host.ConnectAsync(
                 NodeId, Address, PeerLane.Main, attempt.Token).ConfigureAwait(false);
             transport = connection.Transport;
             Version = connection.Version;
-            await HoldAsync(transport, connection.Inlet).ConfigureAwait(false);
+            await UseConnectionAsync(transport, connection.Receiver).ConfigureAwait(false);
         }
-        catch (Exception exception) when (exception is not RemovedException
-            && (_hasNews || (attempt.IsCancellationRequested && transport is null)))
+        catch (Exception exception) when (exception is not NodeRemovedException
+            && (_isReconnectRequested || (attempt.IsCancellationRequested && transport is null)))
         {
-            // This side gave it up, to dial anew.
+            // This node ended the attempt on purpose, so it does not count as a failure.
         }
         catch (Exception exception)
         {
@@ -164,59 +167,54 @@ internal sealed class PeerLink : IPeerLink, IDisposable
         }
         finally
         {
-            _held = null;
-            _queue?.Close();
-            _queue = null;
-            _connectedSince = Platform.TickCount;
+            _transport = null;
+            _outbound?.Close();
+            _outbound = null;
+            _stateChangedAt = Platform.TickCount;
             transport?.Close();
+            transport?.Reader.Complete();
         }
     }
 
     private async Task<Transport> ConnectLaneAsync(CancellationToken cancellation) => (await _host.ConnectAsync(
         NodeId, Address, PeerLane.Long, cancellation).ConfigureAwait(false)).Transport;
 
-    private async Task HoldAsync(Transport transport, PeerInlet? inlet)
+    private async Task UseConnectionAsync(Transport transport, IPeerReceiver? receiver)
     {
         using CancellationTokenRegistration closing = _stop.Token.Register(transport.Close);
         ConnectionsMade++;
-        _tracing.Write(
-            RaftTrace.Connection, $"connected to node {NodeId} at {Address}, for the {ConnectionsMade}. time");
-        _connectedSince = Platform.TickCount;
-        Volatile.Write(ref _missedSince, 0);
+        _tracing.Write(RaftTrace.Connection, $"connected to node {NodeId} at {Address} (connection {ConnectionsMade})");
+        _stateChangedAt = Platform.TickCount;
+        Volatile.Write(ref _disconnectedAt, 0);
         _attempts = 0;
-        _dialing.Succeeded();
+        _reconnect.OnConnected();
         _logger.LogInformation("Connected to node {NodeId} at {Address}", NodeId, Address);
-        _held = transport;
-        if (_hasNews) // since the handshake
+        _transport = transport;
+        if (_isReconnectRequested) // the handshake may have announced the old address
             return;
 
-        _queue = new SendQueue(transport, _ => transport.Close());
-
-        if (inlet is not null)
+        _outbound = new SendQueue(transport, _ => transport.Close());
+        if (receiver is not null)
         {
-            await new PeerSession(transport, NodeId, inlet.Receiver, _logger).RunAsync(Task.FromResult(inlet.First))
-                .ConfigureAwait(false);
+            await PeerSession.RunAsync(transport, NodeId, receiver, _logger).ConfigureAwait(false);
             throw new IOException("the connection has ended");
         }
 
-        // The other side never sends on this connection: the next thing to receive is its end.
-        byte[] nothing = new byte[1];
-        if (await transport.ReceiveAsync(nothing).ConfigureAwait(false) == 0)
-            throw new IOException("closed by the other side");
-
-        throw new IOException("sent something that no node sends");
+        // The peer never sends on a one-way connection, so this read only detects its end.
+        bool hasSent = await transport.Reader.ReadAsync().ConfigureAwait(false);
+        throw new IOException(hasSent ? "unexpected data on a one-way connection" : "closed by the other side");
     }
 
-    /// <summary>The likely places in turn, and when it is missed for some time the others as well.</summary>
+    /// <summary>Cycles through the likely addresses, and through all known ones after a longer outage.</summary>
     private string NextAddress()
     {
-        if (_missedSince == 0)
-            Volatile.Write(ref _missedSince, Platform.TickCount);
+        if (_disconnectedAt == 0)
+            Volatile.Write(ref _disconnectedAt, Platform.TickCount);
 
-        IReadOnlyList<string> places = _addresses;
+        IReadOnlyList<string> candidates = _addresses;
         if (IsMissed)
-            places = [.. places, .. _mesh.Elsewhere(this).Except(places)];
+            candidates = [.. candidates, .. _mesh.FallbackAddresses(this).Except(candidates)];
 
-        return places[(int)(_attempts++ % places.Count)];
+        return candidates[(int)(_attempts++ % candidates.Count)];
     }
 }

@@ -1,19 +1,27 @@
+using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// One link to each other member. Changed and used by consensus only, but <see cref="Flush"/> by anyone.
+/// Keeps one <see cref="PeerLink"/> to each other member, and to each non-member with an inbound connection. Changes
+/// and the queries about inbound connections need the consensus lock; the links can be read by any thread.
 /// </summary>
-internal sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger) : IPeerLinks, IDisposable
+[Experimental(LowLevelApi.Id)]
+public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger) : IPeerLinks, IDisposable
 {
-    private readonly Dictionary<int, PeerGuest> _guests = [];
-    private volatile MemberPlaces _places = MemberPlaces.None;
+    private readonly Dictionary<int, InboundPeer> _inbound = [];
+    private volatile PeerAddressBook _addresses = PeerAddressBook.Empty;
     private volatile PeerLink[] _links = [];
 
+    /// <summary>The current links.</summary>
     public IReadOnlyList<PeerLink> Links => _links;
 
+    /// <summary>This node's address as of the last configuration change, or null if it is unknown.</summary>
+    public string? OwnAddress => _addresses.Own;
+
+    /// <summary>The link to a node, or null if there is none.</summary>
     public PeerLink? LinkTo(int nodeId)
     {
         foreach (PeerLink link in _links)
@@ -25,130 +33,122 @@ internal sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logg
         return null;
     }
 
-    IPeerLink? IPeerLinks.LinkTo(int nodeId) => LinkTo(nodeId);
-
-    /// <summary>Whether this node holds a connection to another.</summary>
+    /// <summary>Whether frames can be sent to a node.</summary>
     public bool IsConnected(int nodeId) => LinkTo(nodeId) is { IsConnected: true };
 
-    /// <summary>Where a node says that it is; null while it holds no connection to this one, or does not say.</summary>
-    public string? AnnouncedBy(int nodeId) => _guests.GetValueOrDefault(nodeId)?.Address;
+    /// <summary>The address that a node announced on its inbound connection, or null.</summary>
+    public string? AnnouncedBy(int nodeId) => _inbound.GetValueOrDefault(nodeId)?.Address;
 
-    /// <summary>Whether a node holds a connection to this one.</summary>
-    public bool IsGuest(int nodeId) => _guests.ContainsKey(nodeId);
+    /// <summary>Whether a node has a connection to this one.</summary>
+    public bool HasInbound(int nodeId) => _inbound.ContainsKey(nodeId);
 
-    /// <summary>Where this node is, as of the last change of the members; null when it cannot tell.</summary>
-    public string? OwnAddress => _places.Own;
+    /// <summary>Announces this node's new address, by reconnecting every link.</summary>
+    public void IntroduceAnew(ClusterConfiguration configuration, int self)
+    {
+        Adjust(configuration, self);
+        foreach (PeerLink link in _links)
+            link.Reconnect();
+    }
 
-    /// <summary>Sends what was queued.</summary>
-    public void Flush()
+    /// <summary>
+    /// Records an inbound connection. A non-member gets a link while it is connected, because a joining node must
+    /// answer a leader that is not in its configuration yet.
+    /// </summary>
+    /// <param name="nodeId">The peer.</param>
+    /// <param name="address">The address that it announced in the handshake, if any.</param>
+    /// <param name="replies">The connection's send queue, if the protocol is two-way.</param>
+    public void AddInbound(int nodeId, string? address, SendQueue? replies = null)
+    {
+        InboundPeer peer = _inbound.GetValueOrDefault(nodeId, new InboundPeer(null, []));
+        _inbound[nodeId] = new InboundPeer(address ?? peer.Address, [.. peer.Connections, replies]);
+        Rebuild();
+    }
+
+    /// <summary>Records the end of an inbound connection.</summary>
+    /// <param name="nodeId">The peer.</param>
+    /// <param name="replies">The queue that was passed to <see cref="AddInbound"/>.</param>
+    public void RemoveInbound(int nodeId, SendQueue? replies = null)
+    {
+        if (!_inbound.TryGetValue(nodeId, out InboundPeer? peer))
+            return;
+
+        // The peer may have reconnected before the end of its old connection is detected.
+        List<SendQueue?> remaining = [.. peer.Connections];
+        remaining.Remove(replies);
+        if (remaining.Count > 0)
+            _inbound[nodeId] = peer with { Connections = remaining };
+        else
+            _inbound.Remove(nodeId);
+
+        Rebuild();
+    }
+
+    /// <summary>Closes all links.</summary>
+    public void Dispose()
+    {
+        _addresses = PeerAddressBook.Empty;
+        _inbound.Clear();
+        Rebuild();
+    }
+
+    IPeerLink? IPeerLinks.LinkTo(int nodeId) => LinkTo(nodeId);
+
+    void IPeerLinks.Adjust(ClusterConfiguration configuration, int self) => Adjust(configuration, self);
+
+    void IPeerLinks.Flush() => Flush();
+
+    internal void Flush()
     {
         foreach (PeerLink link in _links)
             link.Flush();
     }
 
-    /// <summary>Makes the links those of the members, leaving alone what did not change.</summary>
-    public void Adjust(ClusterConfiguration configuration, int self)
+    internal void Adjust(ClusterConfiguration configuration, int self)
     {
-        _places = configuration.Members.Count == 0
-            ? MemberPlaces.None
-            : new MemberPlaces(configuration.Members, self, host.OwnAddress ?? "");
+        _addresses = configuration.Members.Count == 0
+            ? PeerAddressBook.Empty
+            : new PeerAddressBook(configuration.Members, self, host.OwnAddress ?? "");
         Rebuild();
     }
 
-    /// <summary>This node listens elsewhere now: the others hear it from each link.</summary>
-    public void IntroduceAnew(ClusterConfiguration configuration, int self)
+    /// <summary>Records an address that a connected node announced after its handshake.</summary>
+    internal void SetAnnouncedAddress(int nodeId, string address)
     {
-        Adjust(configuration, self);
-        foreach (PeerLink link in _links)
-            link.IntroduceAnew();
-    }
-
-    /// <summary>
-    /// A node that is not (yet) known as a member has introduced itself: a leader that adds this one, above all. It
-    /// gets a link for as long as it holds its own connection. A member may say that it is elsewhere now.
-    /// </summary>
-    /// <param name="nodeId">Who.</param>
-    /// <param name="address">Where it is; null: it does not say, or has said it before.</param>
-    /// <param name="back">Leads back on its own connection, where that goes both ways.</param>
-    public void Welcome(int nodeId, string? address, SendQueue? back = null)
-    {
-        PeerGuest guest = _guests.GetValueOrDefault(nodeId, new PeerGuest(null, []));
-        _guests[nodeId] = new PeerGuest(address ?? guest.Address, [.. guest.Connections, back]);
-        Rebuild();
-    }
-
-    /// <summary>A node that holds a connection says where it is.</summary>
-    public void Locate(int nodeId, string address)
-    {
-        if (_guests.TryGetValue(nodeId, out PeerGuest? guest) && guest.Address != address)
+        if (_inbound.TryGetValue(nodeId, out InboundPeer? peer) && peer.Address != address)
         {
-            _guests[nodeId] = guest with { Address = address };
+            _inbound[nodeId] = peer with { Address = address };
             Rebuild();
         }
     }
 
-    /// <summary>A node's own connection ended.</summary>
-    /// <param name="nodeId">Whose.</param>
-    /// <param name="back">As in <see cref="Welcome"/>.</param>
-    public void Farewell(int nodeId, SendQueue? back = null)
-    {
-        if (!_guests.TryGetValue(nodeId, out PeerGuest? guest))
-            return;
-
-        // The end of a connection may be noticed after its successor has begun.
-        List<SendQueue?> left = [.. guest.Connections];
-        left.Remove(back);
-        if (left.Count > 0)
-            _guests[nodeId] = guest with { Connections = left };
-        else
-            _guests.Remove(nodeId);
-
-        Rebuild();
-    }
-
-    /// <summary>Where a node may be that is not found where it should be. Any thread.</summary>
-    public IReadOnlyList<string> Elsewhere(PeerLink lost) => _places.All(
+    /// <summary>The addresses to try for a node that is at none of its likely ones. Thread-safe.</summary>
+    internal IReadOnlyList<string> FallbackAddresses(PeerLink lost) => _addresses.All(
         host.NamedAddresses, _links.Where(link => link != lost && link.IsConnected).Select(link => link.Address));
-
-    public void Dispose()
-    {
-        _places = MemberPlaces.None;
-        _guests.Clear();
-        Rebuild();
-    }
 
     private void Rebuild()
     {
-        MemberPlaces places = _places;
-        Dictionary<int, IReadOnlyList<string>> wanted = places.Others.ToDictionary(
-            member => member.Id, member => places.Of(member, AnnouncedBy(member.Id)));
-        foreach ((int id, PeerGuest guest) in _guests)
-        {
-            wanted.TryAdd(id, guest.Address is { } address ? [address] : []);
-        }
+        PeerAddressBook book = _addresses;
+        Dictionary<int, IReadOnlyList<string>> wanted = book.Others.ToDictionary(
+            member => member.Id, member => book.Of(member, AnnouncedBy(member.Id)));
+        foreach ((int id, InboundPeer peer) in _inbound)
+            wanted.TryAdd(id, peer.Address is { } address ? [address] : []);
 
         List<PeerLink> links = [];
         foreach ((int id, IReadOnlyList<string> addresses) in wanted)
         {
-            PeerLink? kept = LinkTo(id);
-            if (kept is null)
-            {
-                kept = new PeerLink(id, host, this, tracing, logger);
-            }
-
-            kept.LookAt(addresses);
-            kept.Back = _guests.GetValueOrDefault(id)?.Connections[^1]; // an older one may be dead
-            links.Add(kept);
+            PeerLink link = LinkTo(id) ?? new PeerLink(id, host, this, tracing, logger);
+            link.SetAddresses(addresses);
+            link.Inbound = _inbound.GetValueOrDefault(id)?.Connections[^1]; // an older connection may be dead
+            links.Add(link);
         }
 
         PeerLink[] before = _links;
         _links = [.. links];
-        foreach (PeerLink link in before.Except(links))
-            link.Dispose();
+        foreach (IDisposable obsolete in before.Except(links))
+            obsolete.Dispose();
     }
 
-    /// <summary>A node that holds connections to this one.</summary>
-    /// <param name="Address">Where it says that it is, if it does.</param>
-    /// <param name="Connections">The way back on each, if there is one; the newest last.</param>
-    private sealed record PeerGuest(string? Address, IReadOnlyList<SendQueue?> Connections);
+    /// <param name="Address">The address that the node announced, if any.</param>
+    /// <param name="Connections">The send queue of each connection (null if it is one-way), the newest last.</param>
+    private sealed record InboundPeer(string? Address, IReadOnlyList<SendQueue?> Connections);
 }

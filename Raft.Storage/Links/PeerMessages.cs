@@ -1,28 +1,27 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Converts between Raft's messages and frames: sends what the server says to the connection of that node, and gives
-/// the server what a frame says.
+/// Connects a <see cref="RaftServer"/> to the wire format: encodes its outgoing messages into the peers' queues, and
+/// decodes incoming frames for it.
 /// </summary>
 internal abstract class PeerMessages
 {
-    /// <summary>Milliseconds since the Unix epoch, for a receiver that compares clocks.</summary>
+    /// <summary>The wall clock in Unix milliseconds, sent with replies for <see cref="PeerClocks"/>.</summary>
     protected abstract long Calendar { get; }
 
-    /// <summary>The time with which this node would stamp an entry; 0: it does not say.</summary>
+    /// <summary>The timestamp that this node would give an entry now, or 0 to send none.</summary>
     protected virtual long EntryTime => 0;
 
-    /// <summary>What a leader should know of this node.</summary>
+    /// <summary>The status flags that this node reports to its leader.</summary>
     protected virtual PeerSigns Signs => PeerSigns.None;
 
-    /// <summary>Which node may save a snapshot; 0: each may.</summary>
+    /// <summary>The node that may save a snapshot now, or 0 if all may.</summary>
     protected virtual long SaveTurn => 0;
 
-    /// <summary>Hands the message in a frame to Raft; the frame's bytes are valid during the call.</summary>
-    /// <exception cref="FormatException">It is damaged, or no message of Raft's: Raft has seen nothing of
-    /// it.</exception>
+    /// <summary>Decodes a frame and passes it to Raft. The frame's bytes are valid only during the call.</summary>
+    /// <exception cref="FormatException">The frame is malformed or no Raft message. Raft is unchanged.</exception>
     public static void Hand(RaftServer server, int from, PeerFrame kind, ref ByteReader reader,
         PeerFrameScratch scratch)
     {
@@ -82,7 +81,7 @@ internal abstract class PeerMessages
     {
         if (QueueTo(to, PeerFrame.AppendReply) is { } queue)
         {
-            // A leader that is to know something must not be told to be quiet.
+            // While there is a status to report, the leader must keep sending heartbeats to be answered.
             PeerSigns signs = Signs;
             PeerCodec.Write(queue, message with { IsQuiet = message.IsQuiet && signs == 0 }, Calendar, signs);
         }
@@ -118,6 +117,6 @@ internal abstract class PeerMessages
             PeerCodec.Write(queue, message, EntryTime);
     }
 
-    /// <summary>Where a message to a node goes; null drops it: Raft repeats what matters.</summary>
+    /// <summary>The queue for a message to a node. If it is null the message is dropped, and Raft retries.</summary>
     protected abstract IFrameQueue? QueueTo(int node, PeerFrame kind);
 }

@@ -1,70 +1,71 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
-/// <summary>Takes what other nodes send.</summary>
-internal interface IPeerReceiver
+/// <summary>Handles the frames that other nodes send.</summary>
+[Experimental(LowLevelApi.Id)]
+public interface IPeerReceiver
 {
-    /// <summary>Handles one frame; its bytes are valid during the call.</summary>
-    /// <exception cref="FormatException">The frame is damaged or of an unknown kind.</exception>
+    /// <summary>Handles one frame. Its bytes are valid only during the call.</summary>
+    /// <exception cref="FormatException">The frame is malformed or of an unknown kind.</exception>
     void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch);
 
     /// <summary>
-    /// Completes when more may be received. Until then nothing is read, so the other side's connection fills up and
-    /// holds it back.
+    /// Completes when the receiver can take more frames. Nothing is read until then, which applies backpressure to the
+    /// sender.
     /// </summary>
     ValueTask ReadyAsync() => ValueTask.CompletedTask;
 
-    /// <summary>A node's connection ended.</summary>
+    /// <summary>Called when a node's connection has ended.</summary>
     void Disconnected(int from);
 }
 
-/// <summary>Storage that one incoming connection reuses for the entries of its frames.</summary>
-internal sealed class PeerFrameScratch
+/// <summary>State that an incoming connection reuses for each of its frames.</summary>
+[Experimental(LowLevelApi.Id)]
+public sealed class PeerFrameScratch
 {
-    public LogEntry[] Entries = new LogEntry[64];
+    /// <summary>Storage for the decoded entries of an append.</summary>
+    internal LogEntry[] Entries = new LogEntry[64];
 
-    /// <summary>
-    /// The frame has an array of its own, so whoever takes it may keep the bytes instead of copying them.
-    /// </summary>
-    public bool MayKeepFrame { get; set; }
+    internal PeerFrameScratch()
+    {
+    }
+
+    /// <summary>Whether the frame has its own array, so that the receiver may keep it instead of copying it.</summary>
+    public bool MayKeepFrame { get; internal set; }
 }
 
-/// <summary>The way in from one other node: a client connection whose handshake said that it is a peer.</summary>
-internal sealed class PeerSession(Transport transport, int from, IPeerReceiver receiver, ILogger logger)
+/// <summary>Reads the frames of a connection from another node, after the handshake.</summary>
+[Experimental(LowLevelApi.Id)]
+public static class PeerSession
 {
-    private const int InitialCapacity = 64 * 1024;
-    private const int KeptCapacity = 4 * 1024 * 1024;
+    private const int MinCapacity = 64 * 1024;
 
-    private readonly PeerFrameScratch _scratch = new();
-    private byte[] _buffer = [];
-    private int _length;
-    private SocketTurn _turn;
+    // A larger frame is handed over together with its array.
+    private const int MaxReusedCapacity = 4 * 1024 * 1024;
 
-    /// <summary>Reads frames until the connection ends.</summary>
-    /// <param name="first">Bytes that came behind the handshake.</param>
-    public async Task RunAsync(Task<ReadOnlyMemory<byte>> first)
+    /// <summary>
+    /// Passes frames to the receiver until the connection ends or a frame is malformed. Then closes the connection and
+    /// calls <see cref="IPeerReceiver.Disconnected"/>.
+    /// </summary>
+    public static async Task RunAsync(Transport transport, int from, IPeerReceiver receiver, ILogger logger)
     {
+        TransportReader input = transport.Reader;
+        input.ExpectFrames(MinCapacity, MaxReusedCapacity);
+        PeerFrameScratch scratch = new();
         try
         {
-            ReadOnlyMemory<byte> bytes = await first.ConfigureAwait(false);
-            Move(0, Math.Max(bytes.Length, InitialCapacity));
-            bytes.CopyTo(_buffer);
-            _length = bytes.Length;
-            while (true)
+            int needed;
+            do
             {
-                await _turn.GoOnAsync(_length).ConfigureAwait(false);
-                MakeRoom(HandleFrames());
+                await input.YieldIfBusyAsync().ConfigureAwait(false);
+                needed = DispatchFrames(input, from, receiver, scratch);
                 await receiver.ReadyAsync().ConfigureAwait(false);
-                int received = await _turn.Await(transport.ReceiveAsync(_buffer.AsMemory(_length)))
-                    .ConfigureAwait(false);
-                if (received == 0)
-                    break;
-
-                _length += received;
             }
+            while (input.Accept(await input.ReceiveAsync(needed).ConfigureAwait(false)));
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
         {
@@ -77,52 +78,24 @@ internal sealed class PeerSession(Transport transport, int from, IPeerReceiver r
         finally
         {
             transport.Close();
+            input.Complete();
             receiver.Disconnected(from);
         }
     }
 
-    /// <summary>
-    /// Handles the complete frames; returns how long the next one is, or 0 when that is not known yet.
-    /// </summary>
-    private int HandleFrames()
+    /// <summary>Dispatches the complete frames. Returns the length of the next one, or 0 if it is unknown.</summary>
+    private static int DispatchFrames(TransportReader input, int from, IPeerReceiver receiver, PeerFrameScratch scratch)
     {
-        int start = 0;
-        int next;
-        while ((next = PeerCodec.FrameLength(_buffer.AsSpan(start, _length - start))) > 0 && next <= _length - start)
+        while (true)
         {
-            _scratch.MayKeepFrame = next > KeptCapacity;
-            receiver.Receive(from, _buffer.AsMemory(start, next), _scratch);
-            start += next;
-            if (_scratch.MayKeepFrame)
-            {
-                Move(start, Math.Max(_length - start, InitialCapacity));
-                start = 0;
-            }
+            ReadOnlyMemory<byte> unread = input.Unread;
+            int length = PeerCodec.FrameLength(unread.Span);
+            if (length == 0 || length > unread.Length)
+                return length;
+
+            input.Consume(length);
+            scratch.MayKeepFrame = length > MaxReusedCapacity && input.TryDetachConsumed();
+            receiver.Receive(from, unread[..length], scratch);
         }
-
-        _length -= start;
-        _buffer.AsSpan(start, _length).CopyTo(_buffer);
-        return next;
-    }
-
-    /// <summary>
-    /// Makes room for more of a frame, at most three times what has arrived: a node that only announces a long frame
-    /// gets no memory.
-    /// </summary>
-    private void MakeRoom(int frameLength)
-    {
-        int wanted = (int)Math.Max(Math.Min(frameLength, _length * 4L), InitialCapacity);
-        bool isFull = _length == _buffer.Length;
-        if (isFull || (_buffer.Length > KeptCapacity && frameLength < KeptCapacity))
-            Move(0, Math.Max(wanted, _length + 1));
-    }
-
-    /// <summary>Goes on with what follows <paramref name="start"/> in another array.</summary>
-    private void Move(int start, int capacity)
-    {
-        byte[] other = GC.AllocateUninitializedArray<byte>(capacity);
-        _length -= start;
-        _buffer.AsSpan(start, _length).CopyTo(other);
-        _buffer = other;
     }
 }

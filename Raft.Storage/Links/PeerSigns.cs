@@ -1,16 +1,16 @@
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// What a node says of itself with each answer to its leader. On the wire: the numbers never change.
+/// The status that a follower reports with each append reply. The values are part of the wire format.
 /// </summary>
 [Flags]
 internal enum PeerSigns : long
 {
     None = 0,
 
-    /// <summary>Its disk has no room for more data.</summary>
+    /// <summary>The node's disk is full.</summary>
     DiskIsFull = 1,
 
-    /// <summary>It wants to save a snapshot, or is saving one (<see cref="SaveTurns"/>).</summary>
+    /// <summary>The node is saving a snapshot, or asks for permission to.</summary>
     WantsToSave = 2,
 }

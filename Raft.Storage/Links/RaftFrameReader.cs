@@ -3,26 +3,25 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Reads what <see cref="RaftFrameWriter"/> wrote, for hosts of a <see cref="RaftServer"/> with a transport of their own.
-/// One for each server, whose host gives it one input at a time.
+/// Decodes the frames of a <see cref="RaftFrameWriter"/>, for programs that host a <see cref="RaftServer"/> on their
+/// own transport. Use one reader per server; it is not thread-safe.
 /// </summary>
 public sealed class RaftFrameReader
 {
     private readonly PeerFrameScratch _scratch = new();
 
     /// <summary>
-    /// Length of the frame at the start of what came; 0 when more bytes are needed to tell. The whole frame is there
-    /// when as many bytes are.
+    /// Returns the total length of the frame that starts at the first byte, or 0 if its header is incomplete.
     /// </summary>
-    /// <exception cref="FormatException">No frame has such a length: the bytes are none, or damaged.</exception>
+    /// <exception cref="FormatException">The length is invalid: the bytes are corrupt, or not a frame.</exception>
     public static int LengthOf(ReadOnlySpan<byte> received) => PeerCodec.FrameLength(received);
 
-    /// <summary>Gives a server the message in a frame.</summary>
-    /// <param name="server">The server: this is one of its inputs.</param>
-    /// <param name="from">The sender, as the transport knows it.</param>
-    /// <param name="frame">The whole frame. The log keeps parts of it, so its bytes must not change any more.</param>
-    /// <exception cref="FormatException">It is damaged, or of a kind that this version does not know: the server has
-    /// seen nothing of it.</exception>
+    /// <summary>Decodes a frame and passes its message to a server.</summary>
+    /// <param name="server">The server. No other input may run on it at the same time.</param>
+    /// <param name="from">The sender's node id.</param>
+    /// <param name="frame">One whole frame. The log keeps references to it, so it must never change.</param>
+    /// <exception cref="FormatException">The frame is malformed or of an unknown kind. The server is
+    /// unchanged.</exception>
     public void Deliver(RaftServer server, int from, ReadOnlyMemory<byte> frame)
     {
         ArgumentNullException.ThrowIfNull(server);

@@ -4,16 +4,16 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Writes Raft's messages as bytes, for hosts of a <see cref="RaftServer"/> with a transport of their own: one frame a
-/// message, which <see cref="RaftFrameReader"/> reads. Nodes of all versions understand each other: a later one may only
-/// add fields behind those there are, and an earlier one does not look there.
+/// Encodes each Raft message as one frame, for programs that host a <see cref="RaftServer"/> on their own transport.
+/// <see cref="RaftFrameReader"/> decodes them. All releases interoperate: a later one only appends fields, which an
+/// earlier one ignores.
 /// </summary>
-/// <param name="destination">Where the frames go, one behind the other.</param>
+/// <param name="destination">Receives the frames.</param>
 public sealed class RaftFrameWriter(IBufferWriter<byte> destination)
 {
     private readonly Queue _queue = new(destination);
 
-    /// <summary>Writes a message, with all that it refers to.</summary>
+    /// <summary>Writes a message, including a copy of its payloads.</summary>
     public void Write(in VoteRequest message) => PeerCodec.Write(_queue, message);
 
     /// <inheritdoc cref="Write(in VoteRequest)"/>

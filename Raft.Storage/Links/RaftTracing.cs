@@ -1,42 +1,49 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
-/// <summary>Logs the steps of consensus that are wanted. One that is not costs a branch.</summary>
-/// <param name="wanted">Which, at the moment.</param>
-/// <param name="logger">For the operator.</param>
-internal sealed class RaftTracing(Func<RaftTrace> wanted, ILogger logger)
+/// <summary>Logs trace lines by category. A line of a disabled category is not formatted.</summary>
+/// <param name="enabled">Returns the categories that are enabled now.</param>
+/// <param name="logger">Receives the lines at trace level.</param>
+[Experimental(LowLevelApi.Id)]
+public sealed class RaftTracing(Func<RaftTrace> enabled, ILogger logger)
 {
-    public bool Shows(RaftTrace kind) => (wanted() & kind) != 0;
+    /// <summary>Whether a category is enabled.</summary>
+    public bool Shows(RaftTrace kind) => (enabled() & kind) != 0;
 
+    /// <summary>Logs an interpolated string if its category is enabled.</summary>
     public void Write(RaftTrace kind, [InterpolatedStringHandlerArgument("", nameof(kind))] ref Line line)
     {
-        if (line.IsWanted)
+        if (line.IsEnabled)
             logger.LogTrace("{Kind}: {What}", kind, line.Take());
     }
 
-    /// <summary>A line whose text is made only if it is logged.</summary>
+    /// <summary>An interpolated string handler that formats its text only if it will be logged.</summary>
     [InterpolatedStringHandler]
     public ref struct Line
     {
         private DefaultInterpolatedStringHandler _text;
 
-        public Line(int literalLength, int formattedCount, RaftTracing tracing, RaftTrace kind, out bool isWanted)
+        /// <summary>Called by the compiler.</summary>
+        public Line(int literalLength, int formattedCount, RaftTracing tracing, RaftTrace kind, out bool isEnabled)
         {
-            IsWanted = isWanted = tracing.Shows(kind);
-            _text = isWanted
+            IsEnabled = isEnabled = tracing.Shows(kind);
+            _text = isEnabled
                 ? new DefaultInterpolatedStringHandler(literalLength, formattedCount, CultureInfo.InvariantCulture)
                 : default;
         }
 
-        public bool IsWanted { get; }
+        internal bool IsEnabled { get; }
 
+        /// <summary>Called by the compiler.</summary>
         public void AppendLiteral(string text) => _text.AppendLiteral(text);
 
+        /// <summary>Called by the compiler.</summary>
         public void AppendFormatted<T>(T value) => _text.AppendFormatted(value);
 
-        public string Take() => _text.ToStringAndClear();
+        internal string Take() => _text.ToStringAndClear();
     }
 }

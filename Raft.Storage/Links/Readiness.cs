@@ -1,11 +1,12 @@
 using System.Threading.Tasks.Sources;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Whether trying is worth while, and who waits until it is. One waits at a time; any thread says that it is.
+/// An allocation-free event that says whether a socket operation may make progress. It has one waiter at a time; any
+/// thread may set it.
 /// </summary>
-/// <param name="isReady">Whether it is at first.</param>
+/// <param name="isReady">The initial state.</param>
 internal sealed class Readiness(bool isReady) : IValueTaskSource
 {
     private const int Idle = 0;
@@ -15,17 +16,17 @@ internal sealed class Readiness(bool isReady) : IValueTaskSource
     private ManualResetValueTaskSourceCore<bool> _waiting;
     private int _state = isReady ? Ready : Idle;
 
-    /// <summary>Whether it was ready. From here on it is not, unless it is said again.</summary>
-    public bool TryTake() => Interlocked.CompareExchange(ref _state, Idle, Ready) == Ready;
+    /// <summary>Resets the event, and returns whether it was set.</summary>
+    public bool TryReset() => Interlocked.CompareExchange(ref _state, Idle, Ready) == Ready;
 
-    /// <summary>It is ready. Who waits goes on at once, on this thread.</summary>
+    /// <summary>Sets the event. A waiter continues inline.</summary>
     public void Set()
     {
         if (Interlocked.Exchange(ref _state, Ready) == Awaited)
             _waiting.SetResult(true);
     }
 
-    /// <summary>Waits until it is ready.</summary>
+    /// <summary>Waits until the event is set, and leaves it set.</summary>
     public ValueTask WaitAsync()
     {
         _waiting.Reset();

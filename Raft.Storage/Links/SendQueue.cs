@@ -1,27 +1,49 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Net.Sockets;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
+
+/// <summary>The connection that a <see cref="SendQueue"/> writes to.</summary>
+[Experimental(LowLevelApi.Id)]
+public interface ISendTarget
+{
+    /// <summary>Sends all of the bytes. Only one send may be pending at a time.</summary>
+    ValueTask SendAsync(ReadOnlyMemory<byte> bytes);
+
+    /// <summary>Ends the connection gracefully.</summary>
+    void Shutdown();
+}
 
 /// <summary>
-/// Bytes on their way out of one connection, in blocks. Writers append at any time; one send is under way at a time and
-/// takes all that gathered meanwhile, so a busy connection costs one system call a batch.
+/// The output queue of one connection. Any thread may append without waiting. One send is pending at a time, and the
+/// next takes all that was appended meanwhile, so a busy connection costs one system call per batch.
 /// </summary>
-internal sealed class SendQueue(Transport transport, Action<Exception> failed) : IFrameQueue
+/// <remarks>
+/// A pipe's writer cannot do this job: it allows one producer, and no writes during a flush, while consensus and the
+/// apply loop must never wait for a slow receiver. Callers enforce their limits through <see cref="Waiting"/>. The
+/// pipe of a socket passes the queue's blocks on without copying them.
+/// </remarks>
+/// <param name="transport">The connection.</param>
+/// <param name="onFailure">Called after a failed send or allocation has closed the queue.</param>
+[Experimental(LowLevelApi.Id)]
+public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure) : IFrameQueue
 {
     /// <summary>
-    /// Length of a block, and of a send: progress with a slow receiver can be seen before a large batch is through.
+    /// The largest single send, so that <see cref="Waiting"/> shows the progress of a slow receiver.
     /// </summary>
     public const int BlockSize = 256 * 1024;
 
     private const int InitialCapacity = 1024;
 
-    // What an idle connection may keep. A burst's buffers are given back.
-    private const int KeptCapacity = 64 * 1024;
+    // Larger buffers return to the pool after use.
+    private const int MaxIdleCapacity = 64 * 1024;
 
-    // One thread serves all connections. A long reply leaves it after this many bytes, so that others get their turn.
-    private const int MostInTurn = 1024 * 1024;
+    // A large reply yields its thread after this many bytes, because that thread also serves other connections.
+    private const int MaxBytesWithoutYield = 1024 * 1024;
 
     private readonly Lock _lock = new();
+
+    // The order of the bytes is: _sending[_sent.._toSend], the blocks in _full, _filling[.._filled].
     private readonly Queue<Block> _full = new(0);
     private byte[] _filling = [];
     private byte[] _sending = [];
@@ -31,47 +53,47 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
     private long _waiting;
     private long _capacity;
     private long _appended;
-    private bool _busy;
-    private bool _closed;
-    private bool _endWhenSent;
+    private bool _isSending;
+    private bool _isClosed;
+    private bool _shutsDownWhenSent;
     private Completion? _emptied;
 
-    /// <summary>Bytes appended and not yet sent. Any thread.</summary>
+    /// <summary>The bytes appended and not yet sent.</summary>
     public long Waiting => Volatile.Read(ref _waiting);
 
-    /// <summary>Memory of the buffers. Any thread.</summary>
+    /// <summary>The memory held in buffers, in bytes.</summary>
     public long Capacity => Volatile.Read(ref _capacity);
 
-    /// <summary>Bytes sent since the start.</summary>
+    /// <summary>The total bytes sent.</summary>
     public long BytesSent { get; private set; }
 
-    /// <summary>Bytes appended since the start. Any thread.</summary>
+    /// <summary>The total bytes appended.</summary>
     public long BytesAppended => Volatile.Read(ref _appended);
 
-    /// <summary>Sends since the start.</summary>
+    /// <summary>The total number of sends.</summary>
     public long Sends { get; private set; }
 
-    /// <summary>Whether nothing is accepted any more. Any thread.</summary>
-    public bool IsClosed => Volatile.Read(ref _closed);
+    /// <summary>Whether the queue is closed, and discards what is appended.</summary>
+    public bool IsClosed => Volatile.Read(ref _isClosed);
 
-    /// <summary>Appends bytes; nothing is sent before <see cref="Flush"/>.</summary>
-    /// <remarks>Where there is no memory for what is appended, the connection ends, and nothing else.</remarks>
+    /// <summary>Appends a copy of the bytes. Sending starts with <see cref="Flush"/>.</summary>
+    /// <remarks>If memory runs out, only this connection fails.</remarks>
     public void Append(ReadOnlySpan<byte> bytes)
     {
         try
         {
             lock (_lock)
             {
-                // What is longer than a block goes into several, which are all used again.
-                while (!_closed && bytes.Length > BlockSize)
+                // Split large data into blocks, which the pool can reuse.
+                while (!_isClosed && bytes.Length > BlockSize)
                 {
-                    int room = _filling.Length - _filled;
-                    int part = room > 0 ? Math.Min(room, bytes.Length) : BlockSize;
+                    int free = _filling.Length - _filled;
+                    int part = free > 0 ? Math.Min(free, bytes.Length) : BlockSize;
                     bytes[..part].CopyTo(ReserveLocked(part));
                     bytes = bytes[part..];
                 }
 
-                if (!_closed)
+                if (!_isClosed)
                     bytes.CopyTo(ReserveLocked(bytes.Length));
             }
         }
@@ -82,20 +104,21 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
     }
 
     /// <summary>
-    /// Appends a buffer of <see cref="Buffers"/> without copying it: it belongs to the queue from now on.
+    /// Appends a buffer without copying it, and takes ownership. A buffer of up to 4 MiB must have been rented from
+    /// <see cref="System.Buffers.ArrayPool{T}.Shared"/>.
     /// </summary>
     public void Append(byte[] buffer, int length)
     {
         lock (_lock)
         {
-            if (_closed)
+            if (_isClosed)
             {
                 Buffers.Return(buffer);
                 return;
             }
 
             if (_filled > 0)
-                SetAsideLocked();
+                SealBlockLocked();
 
             _full.Enqueue(new Block(buffer, length));
             _capacity += buffer.Length;
@@ -104,7 +127,7 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
         }
     }
 
-    /// <inheritdoc/>
+    /// <summary>Reserves <paramref name="length"/> bytes at the end, and has <paramref name="write"/> fill them.</summary>
     public void Append<TState>(int length, in TState state, SpanWriter<TState> write)
         where TState : allows ref struct
     {
@@ -112,7 +135,7 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
         {
             lock (_lock)
             {
-                if (!_closed)
+                if (!_isClosed)
                     write(ReserveLocked(length), state);
             }
         }
@@ -122,28 +145,28 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
         }
     }
 
-    /// <summary>Starts sending unless a send is under way, which will take these bytes too.</summary>
+    /// <summary>Starts sending. If a send is pending, the queued bytes follow it automatically.</summary>
     public void Flush()
     {
         ReadOnlyMemory<byte> part;
         lock (_lock)
         {
-            if (_busy || _closed || _waiting == 0)
+            if (_isSending || _isClosed || _waiting == 0)
                 return;
 
-            _busy = true;
+            _isSending = true;
             part = NextLocked();
         }
 
         _ = PumpAsync(part);
     }
 
-    /// <summary>Completes once nothing waits to be sent, or the connection has ended.</summary>
+    /// <summary>Completes when the queue is empty or closed.</summary>
     public Task EmptiedAsync()
     {
         lock (_lock)
         {
-            if (_closed || _waiting == 0)
+            if (_isClosed || _waiting == 0)
                 return Task.CompletedTask;
 
             _emptied ??= new Completion();
@@ -157,7 +180,7 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
         bool isSent;
         lock (_lock)
         {
-            _endWhenSent = true;
+            _shutsDownWhenSent = true;
             isSent = _waiting == 0;
         }
 
@@ -167,57 +190,57 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
             Flush();
     }
 
-    /// <summary>Gives back the buffers of a connection that has nothing to send and may not have for long.</summary>
-    public void Rest()
+    /// <summary>Releases the buffers if the queue is idle.</summary>
+    public void TrimExcess()
     {
         lock (_lock)
         {
-            if (_busy || _filled > 0 || _capacity == 0)
+            if (_isSending || _filled > 0 || _capacity == 0)
                 return;
 
             foreach (byte[] buffer in new ReadOnlySpan<byte[]>([_filling, _sending]))
             {
                 if (buffer.Length > 0)
-                    GiveBackLocked(buffer);
+                    ReleaseLocked(buffer);
             }
 
             (_filling, _sending) = ([], []);
         }
     }
 
-    /// <summary>Drops what is queued; nothing is accepted any more.</summary>
+    /// <summary>Discards the queued bytes, and all that are appended later.</summary>
     public void Close()
     {
         lock (_lock)
         {
-            _closed = true;
+            _isClosed = true;
             _filled = 0;
             _waiting = 0;
             while (_full.TryDequeue(out Block block))
-                GiveBackLocked(block.Buffer);
+                ReleaseLocked(block.Buffer);
 
-            EmptiedLocked();
+            SignalEmptyLocked();
         }
     }
 
     private async Task PumpAsync(ReadOnlyMemory<byte> part)
     {
-        int inTurn = 0;
+        int sentWithoutYield = 0;
         try
         {
             while (!part.IsEmpty)
             {
                 ValueTask sending = transport.SendAsync(part);
-                inTurn = sending.IsCompleted ? inTurn + part.Length : 0;
+                sentWithoutYield = sending.IsCompleted ? sentWithoutYield + part.Length : 0;
                 await sending.ConfigureAwait(false);
                 bool ends;
-                (part, ends) = Sent(part.Length);
+                (part, ends) = OnSent(part.Length);
                 if (ends)
                     transport.Shutdown();
 
-                if (inTurn >= MostInTurn && !part.IsEmpty)
+                if (sentWithoutYield >= MaxBytesWithoutYield && !part.IsEmpty)
                 {
-                    inTurn = 0;
+                    sentWithoutYield = 0;
                     await Platform.Yield();
                 }
             }
@@ -232,35 +255,35 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
     private void Fail(Exception exception)
     {
         Close();
-        failed(exception);
+        onFailure(exception);
     }
 
-    /// <summary>A part has left: answers the next one, and whether the connection is to end because there is none.</summary>
-    private (ReadOnlyMemory<byte> Next, bool Ends) Sent(int length)
+    /// <summary>Records a finished send. Returns the next part or, if there is none, whether to shut down.</summary>
+    private (ReadOnlyMemory<byte> Next, bool Ends) OnSent(int length)
     {
         lock (_lock)
         {
             BytesSent += length;
             Sends++;
             _sent += length;
-            _waiting = Math.Max(0, _waiting - length); // 0 already if it was closed meanwhile
+            _waiting = Math.Max(0, _waiting - length); // already 0 if the queue was closed during the send
             if (_waiting > 0)
                 return (NextLocked(), false);
 
-            _busy = false;
-            GiveBackBlockLocked();
-            EmptiedLocked();
-            return (default, _endWhenSent);
+            _isSending = false;
+            ReleaseLargeSendBufferLocked();
+            SignalEmptyLocked();
+            return (default, _shutsDownWhenSent);
         }
     }
 
-    private void EmptiedLocked()
+    private void SignalEmptyLocked()
     {
         _emptied?.SetResult();
         _emptied = null;
     }
 
-    /// <summary>What is to be sent next; there must be something.</summary>
+    /// <summary>Returns the next part to send. The queue must not be empty.</summary>
     private ReadOnlyMemory<byte> NextLocked()
     {
         if (_sent == _toSend)
@@ -269,13 +292,13 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
             if (_full.TryDequeue(out Block block))
             {
                 if (_sending.Length > 0)
-                    GiveBackLocked(_sending);
+                    ReleaseLocked(_sending);
 
                 (_sending, _toSend) = (block.Buffer, block.Length);
             }
             else
             {
-                GiveBackBlockLocked();
+                ReleaseLargeSendBufferLocked();
                 (_filling, _sending) = (_sending, _filling);
                 _toSend = _filled;
                 _filled = 0;
@@ -288,7 +311,7 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
     private Span<byte> ReserveLocked(int length)
     {
         if (length > _filling.Length - _filled)
-            MakeRoomLocked(length);
+            GrowLocked(length);
 
         Span<byte> reserved = _filling.AsSpan(_filled, length);
         _filled += length;
@@ -297,13 +320,13 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
         return reserved;
     }
 
-    /// <summary>Lets the buffer grow up to a block's size, and begins another after that.</summary>
-    private void MakeRoomLocked(int length)
+    /// <summary>Grows the current buffer up to the block size, and then starts a new one.</summary>
+    private void GrowLocked(int length)
     {
         long needed = (long)_filled + length;
         if (needed > BlockSize && _filled > 0)
         {
-            SetAsideLocked();
+            SealBlockLocked();
             needed = length;
         }
 
@@ -312,27 +335,27 @@ internal sealed class SendQueue(Transport transport, Action<Exception> failed) :
         _capacity += larger.Length;
         _filling.AsSpan(0, _filled).CopyTo(larger);
         if (_filling.Length > 0)
-            GiveBackLocked(_filling);
+            ReleaseLocked(_filling);
 
         _filling = larger;
     }
 
-    private void SetAsideLocked()
+    private void SealBlockLocked()
     {
         _full.Enqueue(new Block(_filling, _filled));
         (_filling, _filled) = ([], 0);
     }
 
-    private void GiveBackBlockLocked()
+    private void ReleaseLargeSendBufferLocked()
     {
-        if (_sending.Length > KeptCapacity)
+        if (_sending.Length > MaxIdleCapacity)
         {
-            GiveBackLocked(_sending);
+            ReleaseLocked(_sending);
             _sending = [];
         }
     }
 
-    private void GiveBackLocked(byte[] buffer)
+    private void ReleaseLocked(byte[] buffer)
     {
         _capacity -= buffer.Length;
         Buffers.Return(buffer);

@@ -1,150 +1,152 @@
 using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net.Sockets;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
-/// <summary>What is done once for all that came in one turn of a <see cref="SocketLoop"/>.</summary>
-internal interface ITurnEnd
+/// <summary>Work that runs once at the end of a <see cref="SocketLoop"/> iteration, for all of its events.</summary>
+internal interface IDeferredWork
 {
-    void EndTurn();
+    void RunDeferred();
 }
 
 /// <summary>
-/// One thread that serves plain sockets on Linux, a turn at a time: it sleeps until something came, lets every
-/// connection take what it got, and then does once for all of them what each would otherwise do for itself. The more
-/// there is to do, the more a turn holds, and the less each request costs.
+/// The fast path for plain sockets on Linux: an epoll event loop on a dedicated thread. Each iteration reads all ready
+/// connections, and then runs the deferred work (replicating, flushing) once for all of them. The higher the load, the
+/// larger the batch. The runtime's sockets complete each read separately, and so offer no point at which to batch.
 /// </summary>
 /// <remarks>
-/// The runtime's own sockets do not tell where a turn ends, and ask each socket twice. The thread may be lent to work of
-/// unknown cost (<see cref="Lend"/>); if that takes long, a new thread takes the loop over.
+/// The loop's thread may run work of unknown cost inline (<see cref="BeginInlineWork"/>). If that takes too long, a new
+/// thread takes over the loop, so that heartbeats still flow.
 /// </remarks>
-internal sealed class SocketLoop
+[Experimental(LowLevelApi.Id)]
+public sealed class SocketLoop
 {
-    /// <summary>The runtime's own setting of how many threads serve sockets, where the default is not wanted.</summary>
+    /// <summary>The runtime's environment variable for its number of socket threads. It also sets the loops'.</summary>
     public const string CountVariable = "DOTNET_SYSTEM_NET_SOCKETS_THREAD_COUNT";
 
-    private const int SocketsATurn = 512;
+    /// <summary>If this environment variable is 0, Linux uses the portable path on System.IO.Pipelines, too.</summary>
+    internal const string SwitchVariable = "RAFT_EPOLL";
 
-    // Nobody waits longer for the end of a turn, however much others send.
-    private static readonly TimeSpan LongestTurn = TimeSpan.FromMilliseconds(1);
+    private const int MaxEventsPerIteration = 512;
+
+    // Bounds the latency that batching adds, however much the other connections send.
+    private static readonly TimeSpan MaxDeferral = TimeSpan.FromMilliseconds(1);
 
     private static readonly Lazy<SocketLoop[]> All = new(StartAll);
-    private static int _served;
+    private static int _registered;
 
+    // The loop that this thread runs; null on other threads, and during inline work.
     [ThreadStatic]
-    private static SocketLoop? _own;
+    private static SocketLoop? _current;
 
-    private readonly Epoll _epoll = new(SocketsATurn);
-    private readonly Queue<ITurnEnd> _ends = [];
+    private readonly Queue<IDeferredWork> _deferred = [];
     private readonly Lock _lock = new();
-    private readonly Stack<int> _free = [];
-    private LoopTransport?[] _transports = new LoopTransport?[64];
-    private int _used;
-    private long _added;
-    private long _turns;
-    private long _busy;
-    private long _began;
-    private long _lentSince;
-    private int _events;
+    private readonly Stack<int> _freeSlots = [];
+    private EpollTransport?[] _slots = new EpollTransport?[64];
+    private int _usedSlots;
+    private long _generation;
+    private long _iterations;
+    private long _busyTicks;
+    private long _batchStartedAt;
+    private long _inlineSince;
+    private int _eventCount;
     private int _nextEvent;
-    private bool _isEnding;
+    private bool _isRunningDeferred;
+
+    private SocketLoop()
+    {
+    }
 
     /// <summary>
-    /// One, or more on large machines: consensus takes one step at a time, and a second thread mostly waits for the
-    /// first.
+    /// The default number of loops: one per eight processors. Consensus runs one step at a time, so further threads
+    /// mostly wait for each other.
     /// </summary>
     public static int DefaultCount => Math.Max(1, Environment.ProcessorCount / 8);
 
-    /// <summary>Whether this system has what a loop needs.</summary>
-    public static bool IsSupported { get; } = OperatingSystem.IsLinux();
-
-    /// <summary>Turns of all loops since the start, and how long they took. Any thread.</summary>
-    public static (long Turns, TimeSpan Busy) Work =>
+    /// <summary>The iterations of all loops so far, and the time spent in them. Thread-safe.</summary>
+    public static (long Iterations, TimeSpan Busy) Statistics =>
     (
-        Running.Sum(static loop => Volatile.Read(ref loop._turns)),
-        Stopwatch.GetElapsedTime(0, Running.Sum(static loop => Volatile.Read(ref loop._busy))));
+        Running.Sum(static loop => Volatile.Read(ref loop._iterations)),
+        Stopwatch.GetElapsedTime(0, Running.Sum(static loop => Volatile.Read(ref loop._busyTicks))));
 
-    private static SocketLoop Next =>
-        All.Value[(uint)Interlocked.Increment(ref _served) % All.Value.Length];
+    internal static bool IsEnabled { get; } =
+        OperatingSystem.IsLinux() && Environment.GetEnvironmentVariable(SwitchVariable) != "0";
+
+    internal Epoll Epoll { get; } = new(MaxEventsPerIteration);
+
+    private static SocketLoop Next => All.Value[(uint)Interlocked.Increment(ref _registered) % All.Value.Length];
 
     private static SocketLoop[] Running => All.IsValueCreated ? All.Value : [];
 
-    /// <summary>Takes a connected socket over.</summary>
-    public static Transport Serve(Socket socket) => Next.Add(socket, begin: null);
-
     /// <summary>
-    /// Takes a socket over that was just accepted, and begins on the loop's thread. Were it served on another one, a
-    /// client that asks later could come before one that asked already.
+    /// Marks work that may take long, until the result is disposed. Meanwhile <see cref="ReplaceStalledThreads"/> may
+    /// give this thread's loop to a new thread. Has no effect on other threads.
     /// </summary>
-    /// <param name="socket">It.</param>
-    /// <param name="begin">Must neither wait nor throw.</param>
-    public static void Serve(Socket socket, Action<Transport> begin) => Next.Add(socket, begin);
-
-    /// <summary>
-    /// Puts work off to the end of the turn in which this thread is. False: it is in none, or has been for long, and
-    /// the work is to be done now, for all who put it off as well.
-    /// </summary>
-    public static bool PutOff(ITurnEnd work)
+    public static InlineWorkScope BeginInlineWork()
     {
-        if (_own is not { _isEnding: false } loop)
-            return Platform.Simulation?.TryDefer(work) == true;
-
-        long now = Stopwatch.GetTimestamp();
-        if (Stopwatch.GetElapsedTime(loop._began, now) > LongestTurn)
-        {
-            loop._began = now;
-            return false;
-        }
-
-        if (!loop._ends.Contains(work))
-            loop._ends.Enqueue(work);
-
-        return true;
-    }
-
-    /// <summary>
-    /// Until the result is disposed this thread does work that may take long, and is not the loop's. Nothing happens on
-    /// other threads.
-    /// </summary>
-    public static Loan Lend()
-    {
-        if (_own is not { } loop)
+        if (_current is not { } loop)
             return default;
 
-        _own = null;
+        _current = null;
         long since = Stopwatch.GetTimestamp();
-        Volatile.Write(ref loop._lentSince, since);
-        return new Loan(loop, since);
+        Volatile.Write(ref loop._inlineSince, since);
+        return new InlineWorkScope(loop, since);
     }
 
     /// <summary>
-    /// Gives a new thread to each loop whose own has been lent for longer than <paramref name="limit"/>. It continues
-    /// the turn where that stopped; the old one ends when its work is done. Any thread.
+    /// Starts a new thread for each loop whose inline work has lasted longer than <paramref name="limit"/>. The new
+    /// thread resumes the iteration; the old one exits after its work. Thread-safe.
     /// </summary>
     public static void ReplaceStalledThreads(TimeSpan limit)
     {
         foreach (SocketLoop loop in Running)
         {
-            long since = Volatile.Read(ref loop._lentSince);
-            if (since != 0 && Stopwatch.GetElapsedTime(since) > limit && loop.TryEndLoan(since))
+            long since = Volatile.Read(ref loop._inlineSince);
+            if (since != 0 && Stopwatch.GetElapsedTime(since) > limit && loop.TryClaim(since))
                 loop.StartThread();
         }
     }
 
-    /// <summary>A transport wants to know when there is room to send.</summary>
-    public void WatchRoom(SafeSocketHandle socket, long key) => _epoll.WatchRoom(socket, key);
+    /// <summary>Takes ownership of a connected socket.</summary>
+    internal static EpollTransport Register(Socket socket) => Next.Add(socket, onAccepted: null);
 
-    /// <summary>A transport has begun, and wants to know what comes from now on.</summary>
-    public void Begin(SafeSocketHandle socket, long key) => _epoll.Begin(socket, key);
+    /// <summary>
+    /// Takes ownership of a socket that was just accepted, and runs the callback on the loop's thread. On another
+    /// thread, its first request could overtake an earlier one of another connection.
+    /// </summary>
+    internal static void Register(Socket socket, Action<Transport> onAccepted) => Next.Add(socket, onAccepted);
 
-    /// <summary>A transport is closed.</summary>
-    public void Forget(long key)
+    /// <summary>
+    /// Defers work to the end of the current iteration. Returns false if this thread is in no iteration, or the batch
+    /// is already too old; the caller must then do the work now, which also covers those who deferred it before.
+    /// </summary>
+    internal static bool TryDefer(IDeferredWork work)
+    {
+        if (_current is not { _isRunningDeferred: false } loop)
+            return Platform.Simulation?.TryDefer(work) == true;
+
+        long now = Stopwatch.GetTimestamp();
+        if (Stopwatch.GetElapsedTime(loop._batchStartedAt, now) > MaxDeferral)
+        {
+            loop._batchStartedAt = now;
+            return false;
+        }
+
+        if (!loop._deferred.Contains(work))
+            loop._deferred.Enqueue(work);
+
+        return true;
+    }
+
+    /// <summary>Frees the slot of a closed socket.</summary>
+    internal void Unregister(long key)
     {
         lock (_lock)
         {
-            _transports[PlaceIn(key)] = null;
-            _free.Push(PlaceIn(key));
+            _slots[SlotOf(key)] = null;
+            _freeSlots.Push(SlotOf(key));
         }
     }
 
@@ -162,79 +164,85 @@ internal sealed class SocketLoop
         return loops;
     }
 
-    private LoopTransport Add(Socket socket, Action<Transport>? begin)
+    /// <summary>A key has the slot in its low half, and in its high half a generation that makes it unique.</summary>
+    private static int SlotOf(long key) => (int)key;
+
+    private EpollTransport Add(Socket socket, Action<Transport>? onAccepted)
     {
-        LoopTransport transport;
+        EpollTransport transport;
         lock (_lock)
         {
-            int place = _free.TryPop(out int free) ? free : _used++;
-            if (place == _transports.Length)
-                Array.Resize(ref _transports, place * 2);
+            int slot = _freeSlots.TryPop(out int free) ? free : _usedSlots++;
+            if (slot == _slots.Length)
+                Array.Resize(ref _slots, slot * 2);
 
-            transport = new LoopTransport(this, (_added++ << 32) | (uint)place, socket, begin);
-            _transports[place] = transport;
+            transport = new EpollTransport(this, (_generation++ << 32) | (uint)slot, socket, onAccepted);
+            _slots[slot] = transport;
         }
 
-        if (begin is null)
-            _epoll.Watch(socket.SafeHandle, transport.Key);
+        if (onAccepted is null)
+            Epoll.Add(socket.SafeHandle, transport.Key);
         else
-            _epoll.WatchNew(socket.SafeHandle, transport.Key);
+            Epoll.AddAccepted(socket.SafeHandle, transport.Key);
 
         return transport;
     }
 
     private void StartThread() => new Thread(Run) { Name = "sockets", IsBackground = true }.Start();
 
-    /// <summary>Whoever succeeds in this owns the loop.</summary>
-    private bool TryEndLoan(long since) => Interlocked.CompareExchange(ref _lentSince, 0, since) == since;
+    /// <summary>The thread that ends its inline work races with the watchdog. The winner owns the loop.</summary>
+    private bool TryClaim(long since) => Interlocked.CompareExchange(ref _inlineSince, 0, since) == since;
 
     private void Run()
     {
-        _own = this;
-        long began = _began = Stopwatch.GetTimestamp();
-        while (TryFinishTurn())
+        _current = this;
+        long startedAt = _batchStartedAt = Stopwatch.GetTimestamp();
+        while (TryFinishIteration())
         {
-            Volatile.Write(ref _turns, _turns + 1);
-            Volatile.Write(ref _busy, _busy + Stopwatch.GetTimestamp() - began);
-            (_events, _nextEvent) = (_epoll.Wait(), 0);
-            began = _began = Stopwatch.GetTimestamp();
+            Volatile.Write(ref _iterations, _iterations + 1);
+            Volatile.Write(ref _busyTicks, _busyTicks + Stopwatch.GetTimestamp() - startedAt);
+            (_eventCount, _nextEvent) = (Epoll.Wait(), 0);
+            startedAt = _batchStartedAt = Stopwatch.GetTimestamp();
         }
     }
 
-    /// <summary>Where a key's transport stands. The rest of the key no other has.</summary>
-    private static int PlaceIn(long key) => (int)key;
-
-    /// <summary>False: another thread has taken the loop over, and this one must not touch it again.</summary>
-    private bool TryFinishTurn()
+    /// <summary>Returns false if another thread has taken over the loop; this one must not touch it again.</summary>
+    private bool TryFinishIteration()
     {
-        while (_own == this && _nextEvent < _events)
+        while (_current == this && _nextEvent < _eventCount)
         {
-            SocketNews news = _epoll[_nextEvent++];
-            LoopTransport? transport = Volatile.Read(ref _transports)[PlaceIn(news.Key)];
-            if (transport?.Key == news.Key) // otherwise it was closed meanwhile, and another has its place
-                transport.Hear(news);
+            SocketEvent ready = Epoll[_nextEvent++];
+            EpollTransport? transport = Volatile.Read(ref _slots)[SlotOf(ready.Key)];
+            if (transport?.Key == ready.Key) // otherwise the socket was closed, and its slot may have been reused
+                transport.OnEvent(ready);
         }
 
-        while (_own == this && _ends.TryDequeue(out ITurnEnd? work))
+        while (_current == this && _deferred.TryDequeue(out IDeferredWork? work))
         {
-            _isEnding = true;
-            work.EndTurn();
+            _isRunningDeferred = true;
+            work.RunDeferred();
         }
 
-        if (_own != this)
+        if (_current != this)
             return false;
 
-        _isEnding = false;
+        _isRunningDeferred = false;
         return true;
     }
 
-    /// <summary>See <see cref="Lend"/>.</summary>
-    internal readonly ref struct Loan(SocketLoop? loop, long since)
+    /// <summary>The result of <see cref="BeginInlineWork"/>.</summary>
+    public readonly ref struct InlineWorkScope
     {
+        private readonly SocketLoop? _loop;
+        private readonly long _since;
+
+        internal InlineWorkScope(SocketLoop loop, long since) => (_loop, _since) = (loop, since);
+
+        /// <summary>Returns this thread to its loop, unless it has been replaced.</summary>
         public void Dispose()
         {
-            if (loop?.TryEndLoan(since) == true)
-                _own = loop;
+            if (_loop?.TryClaim(_since) == true)
+                _current = _loop;
         }
     }
 }

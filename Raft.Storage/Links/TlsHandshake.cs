@@ -1,43 +1,65 @@
 using System.ComponentModel;
+using System.Diagnostics.CodeAnalysis;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
+using System.Security.Cryptography.X509Certificates;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
-/// <summary>Opens TLS on a connected socket, from either end. Where that fails the socket is closed.</summary>
-internal static class TlsHandshake
+/// <summary>Runs the TLS handshake on a connected socket. If it fails, the socket is closed.</summary>
+[Experimental(LowLevelApi.Id)]
+public static class TlsHandshake
 {
-    /// <param name="socket">Of who has connected.</param>
-    /// <param name="options">What to show, and whom to trust.</param>
-    /// <param name="cancellation">Gives up.</param>
-    /// <exception cref="CertificateRefusedException">What the other side showed is not enough.</exception>
-    /// <exception cref="IOException">It does not speak TLS, or not in time.</exception>
+    /// <summary>Runs the server's side of the handshake.</summary>
+    /// <exception cref="CertificateRefusedException">The client's certificate is missing or not trusted.</exception>
+    /// <exception cref="IOException">The handshake failed for another reason, or was cancelled.</exception>
     public static Task<Transport> AcceptAsync(
         Socket socket, SslServerAuthenticationOptions options, CancellationToken cancellation) =>
-        ShakeHandsAsync(socket, stream => stream.AuthenticateAsServerAsync(options, cancellation));
+        RunAsync(socket, stream => stream.AuthenticateAsServerAsync(options, cancellation));
 
-    /// <inheritdoc cref="AcceptAsync"/>
-    public static Task<Transport> ConnectAsync(
+    /// <summary>
+    /// Records why a certificate validation callback rejects a certificate. The handshake then throws a
+    /// <see cref="CertificateRefusedException"/> with that reason, which <see cref="SslStream"/> does not report.
+    /// </summary>
+    /// <param name="sender">The callback's first argument.</param>
+    /// <param name="reason">The reason, for the operator.</param>
+    public static void SetRefusalReason(object sender, string? reason) => ((TlsStream)sender).RefusalReason = reason;
+
+    /// <summary>
+    /// Makes a certificate that was loaded from PEM files usable for TLS, and takes ownership of it. Windows cannot use
+    /// a key that exists only in memory, so there the result is an imported copy.
+    /// </summary>
+    public static X509Certificate2 PrepareCertificate(X509Certificate2 certificate)
+    {
+        if (!OperatingSystem.IsWindows())
+            return certificate;
+
+        using (certificate)
+            return X509CertificateLoader.LoadPkcs12(certificate.Export(X509ContentType.Pkcs12), password: null);
+    }
+
+    /// <summary>Runs the client's side of the handshake.</summary>
+    internal static Task<Transport> ConnectAsync(
         Socket socket, SslClientAuthenticationOptions options, CancellationToken cancellation) =>
-        ShakeHandsAsync(socket, stream => stream.AuthenticateAsClientAsync(options, cancellation));
+        RunAsync(socket, stream => stream.AuthenticateAsClientAsync(options, cancellation));
 
-    private static async Task<Transport> ShakeHandsAsync(Socket socket, Func<TlsStream, Task> authenticate)
+    private static async Task<Transport> RunAsync(Socket socket, Func<TlsStream, Task> authenticate)
     {
         HandshakeStream plain = new(socket);
         TlsStream stream = new(plain);
         try
         {
             await authenticate(stream).ConfigureAwait(false);
-            plain.End();
+            plain.EndHandshake();
             return new TlsTransport(socket, stream);
         }
         catch (Exception exception) when (exception is AuthenticationException or OperationCanceledException
             or InvalidOperationException or NotSupportedException or Win32Exception)
         {
             socket.Dispose();
-            throw stream.Objection is { } objection
-                ? new CertificateRefusedException(objection, exception)
+            throw stream.RefusalReason is { } reason
+                ? new CertificateRefusedException(reason, exception)
                 : new IOException($"TLS handshake: {exception.InnerException?.Message ?? exception.Message}",
                     exception);
         }
@@ -45,6 +67,33 @@ internal static class TlsHandshake
         {
             socket.Dispose();
             throw;
+        }
+    }
+
+    private sealed class TlsStream(Stream inner) : SslStream(inner)
+    {
+        public string? RefusalReason { get; set; }
+    }
+
+    /// <summary>
+    /// Continues on the thread pool after each read of the handshake. Validating a certificate is slow, and the thread
+    /// that completes the read also serves other sockets, including those that carry heartbeats.
+    /// </summary>
+    private sealed class HandshakeStream(Socket socket) : NetworkStream(socket, ownsSocket: false)
+    {
+        private volatile bool _hasHandshakeEnded;
+
+        public void EndHandshake() => _hasHandshakeEnded = true;
+
+        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
+            _hasHandshakeEnded
+                ? base.ReadAsync(buffer, cancellationToken) : ReadAndYieldAsync(buffer, cancellationToken);
+
+        private async ValueTask<int> ReadAndYieldAsync(Memory<byte> buffer, CancellationToken cancellation)
+        {
+            int received = await base.ReadAsync(buffer, cancellation).ConfigureAwait(false);
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            return received;
         }
     }
 }

@@ -1,110 +1,102 @@
-using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>TLS over a TCP socket, after the handshake.</summary>
-internal sealed class TlsTransport(Socket socket, SslStream stream) : Transport
+/// <remarks>
+/// Both <see cref="Shutdown"/> and <see cref="Close"/> first send close_notify, which tells the peer that the stream
+/// was not truncated. They skip it while a send is pending: TLS allows one write at a time, and a peer that does not
+/// read must not keep the connection open.
+/// </remarks>
+internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTransport(socket, stream)
 {
-    private static readonly TimeSpan FarewellLimit = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan CloseNotifyTimeout = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
-    private bool _sending;
-    private bool _closed;
-    private bool _saysFarewell;
-    private bool _closesAfterFarewell;
-
-    public override EndPoint? Remote { get; } = socket.RemoteEndPoint;
-
-    public override EndPoint? Local { get; } = socket.LocalEndPoint;
-
-    public override long Handle { get; } = socket.SafeHandle.DangerousGetHandle();
+    private bool _isSending;
+    private bool _isClosed;
+    private bool _isNotifying;
+    private bool _closesAfterNotify;
 
     public override bool IsEncrypted => true;
 
-    public override bool ShowedCertificate => stream.RemoteCertificate is not null;
+    public override bool HasPeerCertificate => Stream.RemoteCertificate is not null;
 
-    public override void LimitSilence(TimeSpan limit) => SocketTransport.LimitSilence(socket, limit);
-
-    public override ValueTask<int> ReceiveAsync(Memory<byte> buffer) => stream.ReadAsync(buffer);
+    private SslStream Stream { get; } = stream;
 
     public override async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
     {
         lock (_lock)
         {
-            ObjectDisposedException.ThrowIf(_closed, this);
-            _sending = true;
+            ObjectDisposedException.ThrowIf(_isClosed, this);
+            _isSending = true;
         }
 
         try
         {
-            await stream.WriteAsync(bytes).ConfigureAwait(false);
+            await base.SendAsync(bytes).ConfigureAwait(false);
         }
         finally
         {
             lock (_lock)
-                _sending = false;
+                _isSending = false;
         }
     }
 
     public override void Shutdown()
     {
-        if (!TryBeginFarewell(thenClose: false, out bool isUnderWay) && !isUnderWay)
-            SocketTransport.Shutdown(socket);
+        if (!TryNotify(thenClose: false))
+            base.Shutdown();
     }
 
     public override void Close()
     {
-        if (!TryBeginFarewell(thenClose: true, out bool isUnderWay) && !isUnderWay)
-            socket.Dispose();
+        if (!TryNotify(thenClose: true))
+            base.Close();
     }
 
-    /// <summary>Closing the TLS session is the last thing to be sent, and has to wait for a send under way.</summary>
-    private bool TryBeginFarewell(bool thenClose, out bool isUnderWay)
+    /// <summary>Returns true if close_notify is being sent, after which the socket is shut down or closed.</summary>
+    private bool TryNotify(bool thenClose)
     {
         lock (_lock)
         {
-            isUnderWay = _saysFarewell;
-            _closesAfterFarewell |= thenClose;
-            if (_closed || _sending)
-            {
-                _closed = true;
-                return false;
-            }
+            bool canNotify = !_isClosed && !_isSending;
+            _isClosed = true;
+            _closesAfterNotify |= thenClose;
+            if (!canNotify)
+                return _isNotifying;
 
-            _closed = true;
-            _saysFarewell = true;
+            _isNotifying = true;
         }
 
-        _ = SayFarewellAsync();
+        _ = NotifyAsync();
         return true;
     }
 
-    /// <summary>close_notify tells the other side that nothing was cut off.</summary>
-    private async Task SayFarewellAsync()
+    private async Task NotifyAsync()
     {
         try
         {
-            await stream.ShutdownAsync().WaitAsync(FarewellLimit).ConfigureAwait(false);
+            await Stream.ShutdownAsync().WaitAsync(CloseNotifyTimeout).ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException
             or InvalidOperationException or TimeoutException or NotSupportedException)
         {
-            // The other side is gone or does not read.
+            // The peer is gone or does not read.
         }
         finally
         {
-            SocketTransport.Shutdown(socket);
+            base.Shutdown();
             bool closes;
             lock (_lock)
             {
-                _saysFarewell = false;
-                closes = _closesAfterFarewell;
+                _isNotifying = false;
+                closes = _closesAfterNotify;
             }
 
             if (closes)
-                socket.Dispose();
+                base.Close();
         }
     }
 }

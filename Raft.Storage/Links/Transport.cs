@@ -1,132 +1,100 @@
+using System.Diagnostics.CodeAnalysis;
+using System.IO.Pipelines;
 using System.Net;
 using System.Net.Sockets;
+using System.Runtime.CompilerServices;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
-/// <summary>A connected byte stream: a plain socket, or TLS over one. One receiver and one sender at a time.</summary>
-internal abstract class Transport
+/// <summary>
+/// An open connection, as an <see cref="IDuplexPipe"/>: TCP, a Unix socket, TLS, or a pipe that the application
+/// supplies. One read and one write may be pending at a time; <see cref="Close"/> aborts both.
+/// </summary>
+[Experimental(LowLevelApi.Id)]
+public abstract class Transport : IDuplexPipe, ISendTarget
 {
-    public abstract EndPoint? Remote { get; }
+    /// <summary>The size of the segments that the pipe of a socket receives into.</summary>
+    internal const int SegmentSize = 16 * 1024;
 
-    public abstract EndPoint? Local { get; }
+    private static readonly StreamPipeReaderOptions ReaderOptions = new(bufferSize: SegmentSize, leaveOpen: true);
+    private static readonly StreamPipeWriterOptions WriterOptions = new(leaveOpen: true);
 
-    /// <summary>The operating system's number of the socket.</summary>
-    public abstract long Handle { get; }
+    /// <summary>The incoming bytes. Use either this or <see cref="Reader"/> on a connection, not both.</summary>
+    public abstract PipeReader Input { get; }
 
-    /// <summary>Whether nobody on the way can read or change what goes over it.</summary>
+    /// <summary>The outgoing bytes.</summary>
+    public abstract PipeWriter Output { get; }
+
+    /// <summary>
+    /// Reads <see cref="Input"/> for parsers that need contiguous bytes. The successive protocols of a connection share
+    /// it, so bytes that arrive together with a handshake are not lost.
+    /// </summary>
+    public TransportReader Reader => field ??= new TransportReader(this);
+
+    /// <summary>The peer's address, or null if it is unknown.</summary>
+    public virtual EndPoint? Remote => null;
+
+    /// <summary>The local address, or null if it is unknown.</summary>
+    public virtual EndPoint? Local => null;
+
+    /// <summary>The socket's file descriptor, or -1 if there is no socket.</summary>
+    public virtual long Handle => -1;
+
+    /// <summary>Whether the connection uses TLS.</summary>
     public virtual bool IsEncrypted => false;
 
-    /// <summary>Whether the other side showed a certificate of a trusted authority.</summary>
-    public virtual bool ShowedCertificate => false;
+    /// <summary>Whether the peer presented a certificate from a trusted authority.</summary>
+    public virtual bool HasPeerCertificate => false;
+
+    /// <summary>Takes ownership of a socket that was just accepted, and passes its transport to a callback.</summary>
+    /// <param name="socket">The socket.</param>
+    /// <param name="onAccepted">Called in the order in which the sockets were accepted. Must not block or throw.</param>
+    public static void Accept(Socket socket, Action<Transport> onAccepted)
+    {
+        if (SocketLoop.IsEnabled)
+            SocketLoop.Register(socket, onAccepted);
+        else
+            onAccepted(new SocketTransport(socket));
+    }
+
+    /// <inheritdoc/>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    public virtual async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+    {
+        FlushResult result = await Output.WriteAsync(bytes).ConfigureAwait(false);
+        if (result.IsCanceled || result.IsCompleted)
+            throw new IOException("the connection was closed");
+    }
 
     /// <summary>
-    /// Waits for bytes; 0 when the other side closed. Throws <see cref="IOException"/> or <see cref="SocketException"/>
-    /// on failure.
+    /// Aborts the connection if sent data stays unacknowledged for this long (TCP_USER_TIMEOUT). Without it, TCP
+    /// retransmits for many minutes before it reports a dead peer.
     /// </summary>
-    public abstract ValueTask<int> ReceiveAsync(Memory<byte> buffer);
-
-    /// <summary>Sends all of the bytes.</summary>
-    public abstract ValueTask SendAsync(ReadOnlyMemory<byte> bytes);
-
-    /// <summary>
-    /// Ends the connection if the other machine acknowledges nothing for this long. Otherwise a dead network is noticed
-    /// only by retransmissions, which become ever rarer.
-    /// </summary>
-    public virtual void LimitSilence(TimeSpan limit)
+    public virtual void SetUserTimeout(TimeSpan timeout)
     {
     }
 
     /// <summary>
-    /// Ends the conversation both ways: the other side reads the end behind what was sent, and so does who receives
-    /// here and then closes. Closing while a receive is pending would reset the connection instead. Any thread, more
-    /// than once.
+    /// Shuts down both directions gracefully: the peer reads all that was sent, and the local reader sees the end of
+    /// the stream. <see cref="Close"/> during a pending read would reset the connection instead. Thread-safe and
+    /// idempotent.
     /// </summary>
     public abstract void Shutdown();
 
-    /// <summary>
-    /// Ends the connection at once; pending calls fail. May be called more than once and from any thread.
-    /// </summary>
+    /// <summary>Closes the connection immediately; pending operations fail. Thread-safe and idempotent.</summary>
     public abstract void Close();
-}
 
-/// <summary>A plain TCP or Unix socket.</summary>
-internal sealed class SocketTransport(Socket socket) : Transport
-{
-    /// <summary>The quickest way to serve a connected socket here.</summary>
-    public static Transport Of(Socket socket) =>
-        SocketLoop.IsSupported ? SocketLoop.Serve(socket) : new SocketTransport(socket);
+    /// <summary>Wraps a connected socket in the fastest transport that this system has.</summary>
+    internal static Transport ForSocket(Socket socket) =>
+        SocketLoop.IsEnabled ? SocketLoop.Register(socket) : new SocketTransport(socket);
 
-    /// <summary>The same for one that was just accepted: those who come in together are served in their order.</summary>
-    /// <param name="socket">It.</param>
-    /// <param name="begin">Must neither wait nor throw.</param>
-    public static void Serve(Socket socket, Action<Transport> begin)
-    {
-        if (SocketLoop.IsSupported)
-            SocketLoop.Serve(socket, begin);
-        else
-            begin(new SocketTransport(socket));
-    }
+    /// <summary>The next read of <see cref="Reader"/>.</summary>
+    internal virtual ValueTask<ReadResult> ReadAsync() => Input.ReadAsync();
 
-    public override EndPoint? Remote { get; } = Attempt(() => socket.RemoteEndPoint);
+    /// <summary>Called when <see cref="Reader"/> no longer uses the pipe or its memory.</summary>
+    internal virtual void OnReaderCompleted() => Input.Complete();
 
-    public override EndPoint? Local { get; } = Attempt(() => socket.LocalEndPoint);
+    private protected static PipeReader CreateInput(Stream stream) => PipeReader.Create(stream, ReaderOptions);
 
-    public override long Handle { get; } = socket.SafeHandle.DangerousGetHandle();
-
-    public override ValueTask<int> ReceiveAsync(Memory<byte> buffer) => socket.ReceiveAsync(buffer, SocketFlags.None);
-
-    public override async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
-    {
-        while (!bytes.IsEmpty)
-        {
-            int sent = await socket.SendAsync(bytes, SocketFlags.None).ConfigureAwait(false);
-            bytes = bytes[sent..];
-        }
-    }
-
-    public override void LimitSilence(TimeSpan limit) => LimitSilence(socket, limit);
-
-    /// <inheritdoc cref="Transport.LimitSilence"/>
-    public static void LimitSilence(Socket socket, TimeSpan limit)
-    {
-        const int protocolTcp = 6;
-        const int userTimeout = 18; // TCP_USER_TIMEOUT, tcp(7)
-        if (socket.AddressFamily == AddressFamily.Unix)
-            return;
-
-        // Followers have little to say to each other.
-        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        if (OperatingSystem.IsLinux())
-            socket.SetRawSocketOption(protocolTcp, userTimeout, BitConverter.GetBytes((int)limit.TotalMilliseconds));
-    }
-
-    public override void Shutdown() => Shutdown(socket);
-
-    /// <inheritdoc cref="Transport.Shutdown"/>
-    public static void Shutdown(Socket socket)
-    {
-        try
-        {
-            socket.Shutdown(SocketShutdown.Both);
-        }
-        catch (Exception exception) when (exception is SocketException or ObjectDisposedException)
-        {
-            // Already closed, by the other side or here.
-        }
-    }
-
-    public override void Close() => socket.Dispose();
-
-    /// <summary>An address of a socket; null when the other side has closed it already.</summary>
-    public static EndPoint? Attempt(Func<EndPoint?> get)
-    {
-        try
-        {
-            return get();
-        }
-        catch (SocketException)
-        {
-            return null;
-        }
-    }
+    private protected static PipeWriter CreateOutput(Stream stream) => PipeWriter.Create(stream, WriterOptions);
 }

@@ -8,7 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// Any work may turn out slow, and that must not cost leadership. So a thread that carries heartbeats never runs it
 /// (<see cref="ForbidInline"/>), and a socket loop gets a new thread if its own does not return in time
-/// (<see cref="SocketLoop.Lend"/>).
+/// (<see cref="SocketLoop.BeginInlineWork"/>).
 /// </remarks>
 internal sealed class SerialExecutor : IDisposable
 {
@@ -67,7 +67,7 @@ internal sealed class SerialExecutor : IDisposable
             return;
         }
 
-        using SocketLoop.Loan loan = SocketLoop.Lend();
+        using SocketLoop.InlineWorkScope loan = SocketLoop.BeginInlineWork();
         Run(isInline: true);
     }
 

@@ -2,22 +2,19 @@ using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage;
 
-/// <summary>Takes a connection that another node makes, to its end.</summary>
-/// <param name="from">Where it comes from, for messages.</param>
-/// <param name="open">Completes it.</param>
-internal delegate Task NodeWelcome(string from, Func<CancellationToken, Task<NodeConnection>> open);
+/// <summary>Serves an incoming connection until it ends.</summary>
+/// <param name="remote">Its origin, for log messages.</param>
+/// <param name="open">Finishes opening it, which may include a TLS handshake.</param>
+internal delegate Task ConnectionHandler(string remote, Func<CancellationToken, Task<Transport>> open);
 
-/// <summary>Connects nodes: by TCP, or within one process.</summary>
+/// <summary>Opens the connections of one node: over TCP, or over a <see cref="RaftTransport"/>.</summary>
 internal interface INodeTransport
 {
-    /// <summary>How long a connection, and the first words on it, may take.</summary>
-    TimeSpan Patience { get; }
+    /// <summary>Accepts connections until the result is disposed.</summary>
+    /// <exception cref="System.Net.Sockets.SocketException">The address cannot be bound.</exception>
+    IDisposable Listen(ConnectionHandler handler, ILogger logger);
 
-    /// <summary>Begins to take connections, until what this returns is disposed of.</summary>
-    /// <exception cref="System.Net.Sockets.SocketException">The address is not to be had.</exception>
-    IDisposable Listen(NodeWelcome welcome, ILogger logger);
-
-    /// <exception cref="System.Net.Sockets.SocketException">Nobody listens there.</exception>
-    /// <exception cref="IOException">There was no answer in time, or the handshake failed.</exception>
-    Task<NodeConnection> ConnectAsync(string address, CancellationToken cancellation);
+    /// <exception cref="System.Net.Sockets.SocketException">The address cannot be reached.</exception>
+    /// <exception cref="IOException">The attempt timed out, or the handshake failed.</exception>
+    Task<Transport> ConnectAsync(string address, CancellationToken cancellation);
 }

@@ -11,9 +11,9 @@ internal static class NodeCertificates
     {
         if (errors != SslPolicyErrors.None)
         {
-            ((TlsStream)stream).Objection = certificate is null
+            TlsHandshake.SetRefusalReason(stream, certificate is null
                 ? "it showed no certificate"
-                : $"its certificate '{certificate.Subject}' {Problem(certificate, chain, errors)}";
+                : $"its certificate '{certificate.Subject}' {Problem(certificate, chain, errors)}");
         }
 
         return errors == SslPolicyErrors.None;

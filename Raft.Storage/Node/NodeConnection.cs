@@ -1,73 +1,69 @@
 using System.Net.Sockets;
-using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage;
 
-/// <summary>A connection to another node, whoever made it: frames both ways.</summary>
-internal sealed class NodeConnection : IDisposable
+/// <summary>An inbound or outbound connection between two nodes, with the operations of its handshake.</summary>
+internal sealed class NodeConnection(Transport transport) : IDisposable
 {
-    /// <summary>Limit for the greeting, because the other side is not known yet.</summary>
-    private const int LargestGreeting = 4096;
+    // The peer is unknown during the handshake, so it must not be able to make this node buffer much.
+    private const int MaxHandshakeFrame = 4096;
 
-    private readonly Transport _transport;
-    private readonly SendQueue _queue;
-    private readonly byte[] _received = new byte[LargestGreeting];
-    private int _length;
+    public Transport Transport => transport;
 
-    public NodeConnection(Transport transport)
+    /// <summary>The outgoing frames.</summary>
+    public SendQueue Queue { get; } = new(transport, _ => transport.Close());
+
+    /// <summary>The time limit for connecting and the handshake.</summary>
+    public static TimeSpan HandshakeTimeout(RaftNodeOptions options) => options.Raft.ElectionTimeout * 2;
+
+    /// <summary>Sends the queued frames and waits, so that another writer can take over the connection.</summary>
+    public Task FlushAsync(CancellationToken cancellation)
     {
-        _transport = transport;
-        _queue = new SendQueue(transport, _ => transport.Close());
+        Queue.Flush();
+        return Queue.EmptiedAsync().WaitAsync(cancellation);
     }
 
-    public Transport Transport => _transport;
-
-    /// <summary>Where frames go.</summary>
-    public SendQueue Queue => _queue;
-
-    /// <summary>What came behind the first words.</summary>
-    public ReadOnlyMemory<byte> Rest => _received.AsMemory(0, _length);
-
-    /// <summary>Sends what was queued, and waits until it has left.</summary>
-    public Task SendAsync()
+    /// <summary>Sends the queued frames, and reads the reply.</summary>
+    /// <exception cref="IOException">The peer sent another kind of frame, or closed the connection.</exception>
+    public async Task<NodeAnswer> ReadReplyAsync(PeerFrame kind, CancellationToken cancellation)
     {
-        _queue.Flush();
-        return _queue.EmptiedAsync();
-    }
-
-    /// <summary>Sends what was queued, and waits for the answer.</summary>
-    /// <exception cref="IOException">The other side says something else, or closes.</exception>
-    public async Task<NodeAnswer> AnswerAsync(PeerFrame kind, CancellationToken cancellation)
-    {
-        _queue.Flush();
-        byte[] frame = await ReceiveGreetingAsync(cancellation).ConfigureAwait(false);
+        await FlushAsync(cancellation).ConfigureAwait(false);
+        byte[] frame = await ReadFrameAsync(cancellation).ConfigureAwait(false);
         ByteReader reader = PeerCodec.Open(frame);
         return PeerCodec.Kind(frame) == kind
             ? NodeCodec.ReadAnswer(ref reader)
             : throw new IOException("the other side is not a RaftNode");
     }
 
-    /// <summary>Waits for a frame of the first words.</summary>
-    /// <exception cref="IOException">The other side has closed.</exception>
-    /// <exception cref="FormatException">It speaks of something else.</exception>
-    public async Task<byte[]> ReceiveGreetingAsync(CancellationToken cancellation)
+    /// <summary>Reads a frame of the handshake.</summary>
+    /// <exception cref="IOException">The peer closed the connection.</exception>
+    /// <exception cref="FormatException">The peer speaks another protocol.</exception>
+    public async Task<byte[]> ReadFrameAsync(CancellationToken cancellation)
     {
-        using CancellationTokenRegistration closing = cancellation.Register(Dispose);
+        byte[] frame = await PeekFrameAsync(cancellation).ConfigureAwait(false);
+        transport.Reader.Consume(frame.Length);
+        return frame;
+    }
+
+    /// <summary>Like <see cref="ReadFrameAsync"/>, but leaves the frame for the next reader.</summary>
+    public async Task<byte[]> PeekFrameAsync(CancellationToken cancellation)
+    {
+        using CancellationTokenRegistration closing = cancellation.Register(Close);
+        TransportReader input = transport.Reader;
         try
         {
-            int length;
-            while ((length = PeerCodec.FrameLength(_received.AsSpan(0, _length))) == 0 || length > _length)
+            while (true)
             {
-                int count = length <= LargestGreeting
-                    ? await _transport.ReceiveAsync(_received.AsMemory(_length)).ConfigureAwait(false)
-                    : throw new FormatException($"A greeting of {length} bytes.");
-                _length += count > 0 ? count : throw new IOException("closed by the other side");
-            }
+                int length = PeerCodec.FrameLength(input.Unread.Span);
+                if (length > MaxHandshakeFrame)
+                    throw new FormatException($"A handshake frame of {length} bytes.");
 
-            byte[] frame = _received[..length];
-            _length -= length;
-            _received.AsSpan(length, _length).CopyTo(_received);
-            return frame;
+                if (length > 0 && length <= input.Length)
+                    return input.Unread[..length].ToArray();
+
+                if (!await input.ReadAsync(length).ConfigureAwait(false))
+                    throw new IOException("closed by the other side");
+            }
         }
         catch (Exception exception) when (cancellation.IsCancellationRequested
             && exception is IOException or SocketException or ObjectDisposedException)
@@ -76,9 +72,17 @@ internal sealed class NodeConnection : IDisposable
         }
     }
 
+    /// <summary>Aborts the connection. Thread-safe.</summary>
+    public void Close()
+    {
+        Queue.Close();
+        transport.Close();
+    }
+
+    /// <summary>Closes the connection and releases its input. Only its reader may call this.</summary>
     public void Dispose()
     {
-        _queue.Close();
-        _transport.Close();
+        Close();
+        transport.Reader.Complete();
     }
 }

@@ -3,11 +3,9 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Connects to the nodes of other programs: as a member of their cluster, or with a single question.
+/// The outbound side of the <see cref="RaftNode{TResult}"/> handshake: opens links to members, and sends single
+/// membership requests. <see cref="NodeReception"/> is the inbound side.
 /// </summary>
-/// <param name="options">Of this node.</param>
-/// <param name="transport">Opens connections.</param>
-/// <param name="host">This node.</param>
 internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transport, INodeHost host) : IPeerHost
 {
     public TimeSpan ReconnectInterval { get; } = TimeSpan.FromMilliseconds(100);
@@ -24,17 +22,17 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
         int nodeId, string address, PeerLane lane, CancellationToken cancellation)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        limit.CancelAfter(transport.Patience);
-        NodeConnection connection = await transport.ConnectAsync(address, limit.Token).ConfigureAwait(false);
+        limit.CancelAfter(NodeConnection.HandshakeTimeout(options));
+        NodeConnection connection = new(await transport.ConnectAsync(address, limit.Token).ConfigureAwait(false));
         try
         {
             (string clusterId, int self) = host.Identity;
             NodeCodec.Write(connection.Queue, new Greeting(clusterId, self, nodeId, lane));
-            NodeAnswer answer = await connection.AnswerAsync(PeerFrame.Welcome, limit.Token).ConfigureAwait(false);
+            NodeAnswer answer = await connection.ReadReplyAsync(PeerFrame.Welcome, limit.Token).ConfigureAwait(false);
             if (answer.Reply != NodeReply.Done)
             {
                 throw answer.Reply == NodeReply.Removed
-                    ? new RemovedException(answer.Text) : new IOException(answer.Text);
+                    ? new NodeRemovedException(answer.Text) : new IOException(answer.Text);
             }
 
             ProtocolRange protocol = host.Protocol;
@@ -51,10 +49,10 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
             if (common >= NodeCodec.HeadersVersion)
             {
                 NodeCodec.WritePlace(connection.Queue, options.Address);
-                await connection.SendAsync().ConfigureAwait(false);
+                await connection.FlushAsync(limit.Token).ConfigureAwait(false);
             }
 
-            return new PeerConnection(connection.Transport, answer.Number, new PeerInlet(host, connection.Rest));
+            return new PeerConnection(connection.Transport, answer.Number, host);
         }
         catch
         {
@@ -63,25 +61,26 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
         }
     }
 
-    /// <summary>Asks whoever is at an address.</summary>
+    /// <summary>Sends a membership request to the node at an address, and returns its reply.</summary>
     /// <param name="address">Where to connect.</param>
     /// <param name="question">The request.</param>
     /// <param name="sending">Called once the request may reach the other side.</param>
     /// <param name="cancellation">Abandons the request.</param>
-    /// <exception cref="IOException">Nobody answers, or no node.</exception>
+    /// <exception cref="IOException">There is no reply, or the peer is not a node.</exception>
     public async Task<NodeAnswer> AskAsync(
         string address, MembershipQuestion question, Action sending, CancellationToken cancellation)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        limit.CancelAfter(transport.Patience);
+        limit.CancelAfter(NodeConnection.HandshakeTimeout(options));
         try
         {
-            using NodeConnection connection = await transport.ConnectAsync(address, limit.Token).ConfigureAwait(false);
+            using NodeConnection connection =
+                new(await transport.ConnectAsync(address, limit.Token).ConfigureAwait(false));
             sending();
             NodeCodec.Write(connection.Queue, question);
-            return await connection.AnswerAsync(PeerFrame.Answer, limit.Token).ConfigureAwait(false);
+            return await connection.ReadReplyAsync(PeerFrame.Answer, limit.Token).ConfigureAwait(false);
         }
-        catch (Exception exception) when (!cancellation.IsCancellationRequested && LinkFailures.IsOne(exception))
+        catch (Exception exception) when (!cancellation.IsCancellationRequested && LinkFailures.IsExpected(exception))
         {
             throw new IOException(LinkFailures.ReasonOf(exception), exception);
         }

@@ -11,10 +11,10 @@ internal sealed class NodeNetwork : INodeNetwork
 
     public NodeNetwork(RaftNodeOptions options, INodeHost host, RaftTracing tracing, ILogger logger)
     {
-        INodeTransport transport = options.Transport ?? new NodeTransport(options);
+        INodeTransport transport = options.Transport?.ForNode() ?? new TcpNodeTransport(options);
         Dialer = new NodeDialer(options, transport, host);
         _mesh = new PeerMesh(Dialer, tracing, logger);
-        _reception = new NodeReception(transport, host, logger);
+        _reception = new NodeReception(transport, NodeConnection.HandshakeTimeout(options), host, logger);
     }
 
     /// <summary>Asks other nodes.</summary>
@@ -32,13 +32,13 @@ internal sealed class NodeNetwork : INodeNetwork
 
     public void Flush() => _mesh.Flush();
 
-    public void Welcome(int nodeId, SendQueue back) => _mesh.Welcome(nodeId, address: null, back);
+    public void Welcome(int nodeId, SendQueue back) => _mesh.AddInbound(nodeId, address: null, back);
 
-    public void Farewell(int nodeId, SendQueue back) => _mesh.Farewell(nodeId, back);
+    public void Farewell(int nodeId, SendQueue back) => _mesh.RemoveInbound(nodeId, back);
 
-    public bool IsGuest(int nodeId) => _mesh.IsGuest(nodeId);
+    public bool IsGuest(int nodeId) => _mesh.HasInbound(nodeId);
 
-    public void Locate(int nodeId, string address) => _mesh.Locate(nodeId, address);
+    public void Locate(int nodeId, string address) => _mesh.SetAnnouncedAddress(nodeId, address);
 
     /// <summary>
     /// A member is believed where it says that it is once it was reached there; this one, when others have connected.
@@ -50,7 +50,7 @@ internal sealed class NodeNetwork : INodeNetwork
             return null;
 
         bool isThere = member.Id == self
-            ? _mesh.Links.All(link => _mesh.IsGuest(link.NodeId))
+            ? _mesh.Links.All(link => _mesh.HasInbound(link.NodeId))
             : _mesh.LinkTo(member.Id) is { IsReached: true } link && HostPort.AreSame(link.Address, said);
         return isThere ? said : null;
     }
@@ -60,6 +60,6 @@ internal sealed class NodeNetwork : INodeNetwork
     public void Dispose()
     {
         _mesh.Dispose();
-        _ = Task.Run(_reception.Dispose); // on another thread, because ending connections takes locks
+        _reception.Dispose();
     }
 }

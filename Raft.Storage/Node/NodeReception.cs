@@ -5,80 +5,79 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Takes connections of other nodes: answers what they ask, or receives from them. A node that is not known as a member
-/// may connect, too: a leader that has just added this one, above all.
+/// The inbound side of the <see cref="RaftNode{TResult}"/> handshake: answers a membership request, or admits a peer
+/// and receives its frames. The peer need not be a known member, because a joining node has no configuration yet.
 /// </summary>
-internal sealed class NodeReception(INodeTransport transport, INodeHost host, ILogger logger) : IDisposable
+internal sealed class NodeReception(INodeTransport transport, TimeSpan timeout, INodeHost host, ILogger logger)
+    : IDisposable
 {
-    // Strangers choose the certificates that they show, and so the number of different warnings.
+    // Unauthenticated peers choose their certificates, so the number of distinct warnings must be bounded.
     private const int MaxRememberedWarnings = 100;
 
     private readonly Lock _lock = new();
     private readonly HashSet<string> _warned = [];
-    private readonly List<(int NodeId, NodeConnection Connection)> _guests = [];
+    private readonly List<(int NodeId, NodeConnection Connection)> _inbound = [];
     private readonly CancellationTokenSource _stop = new();
     private IDisposable? _listener;
 
-    /// <summary>Begins to listen.</summary>
-    /// <exception cref="SocketException">The address is not to be had.</exception>
-    public void Start() => _listener = transport.Listen(WelcomeAsync, logger);
+    /// <summary>Starts listening.</summary>
+    /// <exception cref="SocketException">The address cannot be bound.</exception>
+    public void Start() => _listener = transport.Listen(ServeAsync, logger);
 
-    /// <summary>Ends the connections of nodes that were removed for good: when they come back they are told.</summary>
+    /// <summary>Closes the connections of removed nodes. They learn of their removal when they reconnect.</summary>
     public void Drop(ClusterConfiguration committed)
     {
         lock (_lock)
         {
-            foreach ((int nodeId, NodeConnection connection) in _guests)
+            foreach ((int nodeId, NodeConnection connection) in _inbound)
             {
                 if (committed.HasRemoved(nodeId))
-                    _ = Task.Run(connection.Dispose); // ending a connection takes locks
+                    _ = Task.Run(connection.Close); // closing takes locks, and the caller holds the consensus lock
             }
         }
     }
 
+    /// <summary>Stops listening at once, so that a new node can take over, and closes the connections soon.</summary>
     public void Dispose()
     {
-        _stop.Cancel();
         _listener?.Dispose();
+        _ = Task.Run(_stop.Cancel); // closing takes locks, and the caller may hold the consensus lock
     }
 
-    private async Task WelcomeAsync(string remote, Func<CancellationToken, Task<NodeConnection>> open)
+    private async Task ServeAsync(string remote, Func<CancellationToken, Task<Transport>> open)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
-        limit.CancelAfter(transport.Patience);
+        limit.CancelAfter(timeout);
         try
         {
-            using NodeConnection connection = await open(limit.Token).ConfigureAwait(false);
-            byte[] greeting = await connection.ReceiveGreetingAsync(limit.Token).ConfigureAwait(false);
-            if (Answer(connection, greeting) is { } guest)
+            using NodeConnection connection = new(await open(limit.Token).ConfigureAwait(false));
+            byte[] greeting = await connection.ReadFrameAsync(limit.Token).ConfigureAwait(false);
+            if (Answer(connection, greeting) is { } peer)
             {
-                ReadOnlyMemory<byte> received = connection.Rest;
-                if (guest.Lane == PeerLane.Main && host.Protocol is { Required: > 0 } protocol)
+                if (peer.Lane == PeerLane.Main && host.Protocol is { Required: > 0 } protocol)
                 {
-                    // Nothing is sent to the peer, or taken from it, before its version is known.
-                    byte[] first = await connection.ReceiveGreetingAsync(limit.Token).ConfigureAwait(false);
+                    // No Raft message is exchanged before the peer's version has been checked.
+                    byte[] first = await connection.PeekFrameAsync(limit.Token).ConfigureAwait(false);
                     if (protocol.RefusalOf(NodeCodec.ProtocolOf(first)) is { } refusal)
                     {
-                        WarnOnce($"node {guest.From}", refusal);
+                        WarnOnce($"node {peer.From}", refusal);
                         return;
                     }
-
-                    received = (byte[])[.. first, .. connection.Rest.Span];
                 }
 
-                await HoldAsync(connection, guest, received).ConfigureAwait(false);
+                await ReceiveAsync(connection, peer).ConfigureAwait(false);
             }
             else
             {
-                // Wait until the other side closes: then the answer has arrived.
-                await connection.ReceiveGreetingAsync(limit.Token).ConfigureAwait(false);
+                // Wait for the peer to close. Closing first could discard the reply.
+                await connection.ReadFrameAsync(limit.Token).ConfigureAwait(false);
             }
         }
         catch (CertificateRefusedException exception)
         {
-            WarnOnce(HostPort.Parse(remote).Host, exception.Objection);
+            WarnOnce(HostPort.Parse(remote).Host, exception.Reason);
         }
-        catch (Exception exception) when (LinkFailures.IsOne(exception))
+        catch (Exception exception) when (LinkFailures.IsExpected(exception))
         {
             logger.LogDebug("A connection from {Remote} failed: {Reason}", remote, LinkFailures.ReasonOf(exception));
         }
@@ -99,19 +98,19 @@ internal sealed class NodeReception(INodeTransport transport, INodeHost host, IL
         logger.LogWarning("Refused a connection from {Peer}: {Reason}", peer, reason);
     }
 
-    /// <summary>Answers the first frame; gives the greeting of a node that may stay.</summary>
+    /// <summary>Replies to the first frame. Returns the greeting if the peer is admitted.</summary>
     private Greeting? Answer(NodeConnection connection, byte[] frame)
     {
         ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame);
-        Greeting? guest = null;
+        Greeting? admitted = null;
         if (kind is PeerFrame.Greeting or PeerFrame.GreetingForLong)
         {
             Greeting greeting = NodeCodec.ReadGreeting(
                 ref reader, kind == PeerFrame.Greeting ? PeerLane.Main : PeerLane.Long);
             NodeAnswer answer = host.Judge(greeting);
             NodeCodec.Write(connection.Queue, PeerFrame.Welcome, answer);
-            guest = answer.Reply == NodeReply.Done ? greeting : null;
+            admitted = answer.Reply == NodeReply.Done ? greeting : null;
         }
         else if (kind is PeerFrame.Question or PeerFrame.NamedJoin)
         {
@@ -120,36 +119,35 @@ internal sealed class NodeReception(INodeTransport transport, INodeHost host, IL
         }
         else
         {
-            throw new FormatException("It did not say who it is.");
+            throw new FormatException("The first frame is not a handshake.");
         }
 
         connection.Queue.Flush();
-        return guest;
+        return admitted;
     }
 
-    /// <summary>Takes what comes until the connection ends.</summary>
-    private async Task HoldAsync(NodeConnection connection, Greeting guest, ReadOnlyMemory<byte> received)
+    /// <summary>Receives frames until the connection ends.</summary>
+    private async Task ReceiveAsync(NodeConnection connection, Greeting peer)
     {
-        using CancellationTokenRegistration closing = _stop.Token.Register(connection.Dispose);
-        bool isMain = guest.Lane == PeerLane.Main;
+        using CancellationTokenRegistration closing = _stop.Token.Register(connection.Close);
+        bool isMain = peer.Lane == PeerLane.Main;
         lock (_lock)
-            _guests.Add((guest.From, connection));
+            _inbound.Add((peer.From, connection));
 
         if (isMain)
-            host.Connected(guest.From, connection.Queue);
+            host.Connected(peer.From, connection.Queue);
 
         try
         {
-            await new PeerSession(connection.Transport, guest.From, host, logger)
-                .RunAsync(Task.FromResult(received)).ConfigureAwait(false);
+            await PeerSession.RunAsync(connection.Transport, peer.From, host, logger).ConfigureAwait(false);
         }
         finally
         {
             lock (_lock)
-                _guests.Remove((guest.From, connection));
+                _inbound.Remove((peer.From, connection));
 
             if (isMain)
-                host.Disconnected(guest.From, connection.Queue);
+                host.Disconnected(peer.From, connection.Queue);
         }
     }
 }

@@ -30,7 +30,7 @@ internal sealed record DriverParts(
 /// The program around it applies the entries. It has no thread, clock or socket of its own, so a simulator can run it.
 /// </summary>
 /// <remarks>Under the lock of consensus (<see cref="Steps"/>), where nothing else is said.</remarks>
-internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepHost, ITurnEnd
+internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepHost, IDeferredWork
 {
     private readonly IDriverHost<TWaiter> _host;
     private readonly IDriverOwner _owner;
@@ -232,7 +232,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// </summary>
     public void ReplicateSoon(RaftServer server)
     {
-        if (SocketLoop.PutOff(this))
+        if (SocketLoop.TryDefer(this))
             _owesReplication = true;
         else
             server.Replicate();
@@ -241,7 +241,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>The same for a caller that has put the delivery off already.</summary>
     public void OweReplication() => _owesReplication = true;
 
-    void ITurnEnd.EndTurn()
+    void IDeferredWork.RunDeferred()
     {
         if (_owesReplication)
         {
@@ -257,7 +257,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>Sends messages and lets the state machine work, once a turn. Any thread.</summary>
     public void Deliver()
     {
-        if (!SocketLoop.PutOff(this))
+        if (!SocketLoop.TryDefer(this))
             DeliverNow();
     }
 

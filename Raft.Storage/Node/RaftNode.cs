@@ -22,7 +22,7 @@ public static class RaftNode
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(stateMachine);
         options.Validate();
-        if (options is { Transport: null, Disk: null })
+        if (options.Disk is null)
             Rehearsal<TResult>.Begin();
 
         RaftNode<TResult> node = new(options, stateMachine);

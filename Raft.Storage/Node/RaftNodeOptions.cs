@@ -117,8 +117,11 @@ public sealed record RaftNodeOptions
     /// </summary>
     public TimeProvider TimeProvider { get; init; } = BootClock.Instance;
 
-    /// <summary>Connects it; null: TCP.</summary>
-    internal INodeTransport? Transport { get; init; }
+    /// <summary>
+    /// Carries the node's connections instead of its own TCP port. It cannot be combined with <see cref="Listen"/> or
+    /// <see cref="Certificate"/>. Default: null, which means TCP.
+    /// </summary>
+    public RaftTransport? Transport { get; init; }
 
     /// <summary>Draws election timeouts.</summary>
     internal Random Random { get; init; } = new();
@@ -172,6 +175,13 @@ public sealed record RaftNodeOptions
         ArgumentNullException.ThrowIfNull(PassedOver);
         ArgumentNullException.ThrowIfNull(Raft);
         ValidateRaft(Raft);
+        if (Transport is not null && (Listen is not null || Certificate is not null))
+        {
+            throw new ArgumentException(
+                $"{nameof(Listen)} and {nameof(Certificate)} apply only to TCP. A {nameof(Transport)} does its own "
+                + "listening, authentication and encryption.", nameof(Transport));
+        }
+
         if (Certificate is null != Authorities is null || Certificate is { HasPrivateKey: false }
             || Authorities is { Count: 0 } || (Certificate is null && CertificateChain is not null))
         {

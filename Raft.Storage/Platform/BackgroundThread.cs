@@ -1,7 +1,10 @@
-namespace Raft.Storage;
+using System.Diagnostics.CodeAnalysis;
 
-/// <summary>A thread for one piece of work that blocks.</summary>
-internal sealed class BackgroundThread
+namespace Raft.Storage.LowLevel;
+
+/// <summary>A dedicated thread for one blocking task, which a simulator can replace.</summary>
+[Experimental(LowLevelApi.Id)]
+public sealed class BackgroundThread
 {
     private Thread? _thread;
     private bool _hasEndedInSimulation;
@@ -10,8 +13,8 @@ internal sealed class BackgroundThread
     {
     }
 
-    /// <summary>Does the work on a thread of its own.</summary>
-    /// <exception cref="IOException">The system gives this process no further thread.</exception>
+    /// <summary>Runs the work on a new thread.</summary>
+    /// <exception cref="IOException">The system refused to create a thread.</exception>
     public static BackgroundThread Start(string name, Action work)
     {
         BackgroundThread started = new();

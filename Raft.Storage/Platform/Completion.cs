@@ -1,16 +1,22 @@
-namespace Raft.Storage;
+using System.Diagnostics.CodeAnalysis;
+
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// A <see cref="TaskCompletionSource"/> whose continuations never run on the thread that completes it, which may hold a
 /// lock. They run on the thread pool, or where the simulator schedules them.
 /// </summary>
-internal sealed class Completion() : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
+[Experimental(LowLevelApi.Id)]
+public sealed class Completion() : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
 {
+    /// <summary>The task that this source completes.</summary>
     public new Task Task => Platform.Simulation?.Intercept(base.Task) ?? base.Task;
 }
 
 /// <inheritdoc cref="Completion"/>
-internal sealed class Completion<T>() : TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously)
+[Experimental(LowLevelApi.Id)]
+public sealed class Completion<T>() : TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously)
 {
+    /// <summary>The task that this source completes.</summary>
     public new Task<T> Task => Platform.Simulation?.Intercept(base.Task) ?? base.Task;
 }

@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// What a deterministic simulator puts in place of the operating system for one node. <see cref="Platform"/> describes
@@ -9,16 +9,16 @@ internal interface ISimulatedPlatform
     /// <summary>Monotonic clock, wall clock and timers.</summary>
     TimeProvider Time { get; }
 
-    /// <summary>The seeded source of everything that is random.</summary>
+    /// <summary>The seeded source of all randomness.</summary>
     Random Random { get; }
 
     IDisk Disk { get; }
 
-    /// <summary>The settings of the log. The simulator does the work of its thread.</summary>
+    /// <summary>Adjusts the log's settings. The simulator does the work of the sync thread.</summary>
     RaftLogOptions Configure(RaftLogOptions options);
 
     /// <summary>Runs work later, as another thread would. The work may block.</summary>
-    /// <param name="thread">The name of that thread, by which a test can hold it up.</param>
+    /// <param name="thread">The name of that thread, by which a test can stall it.</param>
     /// <param name="work">The work.</param>
     void Schedule(string thread, Action work);
 
@@ -35,12 +35,12 @@ internal interface ISimulatedPlatform
 
     Task Delay(TimeSpan delay, CancellationToken cancellation);
 
-    /// <inheritdoc cref="SocketLoop.PutOff"/>
-    bool TryDefer(ITurnEnd work);
+    /// <inheritdoc cref="SocketLoop.TryDefer"/>
+    bool TryDefer(IDeferredWork work);
 
     /// <summary>Accepts connections on a port until the result is disposed.</summary>
     IDisposable Listen(int port, Action<Transport> accept);
 
-    /// <inheritdoc cref="Dialing.ConnectAsync"/>
+    /// <inheritdoc cref="TcpDialer.ConnectAsync"/>
     Task<Transport> ConnectAsync(string host, int port, TimeSpan timeout, CancellationToken cancellation);
 }

@@ -1,8 +1,9 @@
 using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// A node's access to clocks, timers, threads and randomness. In production each member is the call of the base class
@@ -12,11 +13,11 @@ namespace Raft.Storage;
 /// A continuation that reaches the thread pool has escaped from the simulator. So code that is simulated uses
 /// <see cref="Completion"/>, <see cref="Delay"/> and <see cref="Yield"/>, and never the pool or a timer directly.
 /// </remarks>
-internal static class Platform
+[Experimental(LowLevelApi.Id)]
+public static class Platform
 {
-    /// <summary>The simulator of the node whose code this thread runs; null in production.</summary>
-    [field: ThreadStatic]
-    public static ISimulatedPlatform? Simulation { get; set; }
+    /// <summary>Whether a simulator runs this thread.</summary>
+    public static bool IsSimulated => Simulation is not null;
 
     /// <summary>The clock of consensus, and the source of timers.</summary>
     public static TimeProvider Time => Simulation?.Time ?? BootClock.Instance;
@@ -33,10 +34,14 @@ internal static class Platform
     /// <summary><see cref="DateTimeOffset.UtcNow"/>.</summary>
     public static DateTimeOffset UtcNow => Simulation?.Time.GetUtcNow() ?? DateTimeOffset.UtcNow;
 
+    /// <summary>The simulator of the node whose code this thread runs; null in production.</summary>
+    [field: ThreadStatic]
+    internal static ISimulatedPlatform? Simulation { get; set; }
+
     /// <summary>The time since a <see cref="Timestamp"/>.</summary>
     public static TimeSpan ElapsedSince(long timestamp) => Stopwatch.GetElapsedTime(timestamp, Timestamp);
 
-    /// <summary>A generator for what need not be secret, such as election timeouts.</summary>
+    /// <summary>A generator for values that need not be secret, such as election timeouts.</summary>
     public static Random NewRandom() => Simulation is { } simulation ? new(simulation.Random.Next()) : new();
 
     /// <summary><see cref="RandomNumberGenerator.GetBytes(int)"/>.</summary>
@@ -71,6 +76,16 @@ internal static class Platform
         else
             ThreadPool.UnsafeQueueUserWorkItem(work, state, preferLocal: false);
     }
+
+    /// <summary>
+    /// Returns a task for one more awaiter of a shared task. The runtime continues all awaiters but the first on the
+    /// thread pool, where they would escape from a simulator.
+    /// </summary>
+    public static Task<T> Share<T>(Task<T> task) => Simulation?.Intercept(task) ?? task;
+
+    /// <summary>In a simulation, accepts its connections to a port until the result is disposed; otherwise null.</summary>
+    public static IDisposable? ListenIfSimulated(int port, Action<Transport> onAccepted) =>
+        Simulation?.Listen(port, onAccepted);
 
     /// <summary>A source that is cancelled after a time.</summary>
     public static CancellationTokenSource NewTimeout(TimeSpan timeout) =>

@@ -1,35 +1,39 @@
+using System.IO.Pipelines;
 using System.Net.Sockets;
-using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage;
 
-/// <summary>Connects the nodes of one process, and takes them apart. Any thread.</summary>
+/// <summary>Connects the nodes of one process through pipes, and can partition them. Thread-safe.</summary>
 internal sealed class MemoryNetwork
 {
     private readonly Lock _lock = new();
-    private readonly Dictionary<string, NodeWelcome> _listeners = [];
+    private readonly Dictionary<string, Port> _ports = [];
     private readonly HashSet<string> _isolated = [];
-    private readonly List<(string From, string To, MemoryTransport Connection)> _connections = [];
+    private readonly HashSet<Connection> _connections = [];
 
-    /// <summary>The way in and out of the node at an address.</summary>
-    public INodeTransport At(string address, TimeSpan patience) => new Port(this, address, patience);
+    /// <summary>Creates the transport for a node at an address. It replaces the previous one there.</summary>
+    public RaftTransport At(string address)
+    {
+        lock (_lock)
+            return _ports[address] = new Port(this, address);
+    }
 
-    /// <summary>Nothing reaches a node any more, nor leaves it.</summary>
+    /// <summary>Breaks a node's connections, and refuses new ones from and to it.</summary>
     public void Isolate(string address)
     {
-        Transport[] ended;
         lock (_lock)
         {
             _isolated.Add(address);
-            ended = [.. _connections.Where(one => one.From == address || one.To == address).Select(one => one.Connection)];
-            _connections.RemoveAll(one => one.From == address || one.To == address);
+            foreach (Connection connection in _connections.Where(one => one.From == address || one.To == address))
+            {
+                // A node closes a connection whose read is cancelled, and ignores the bytes that were in flight.
+                connection.Near.Input.CancelPendingRead();
+                connection.Far.Input.CancelPendingRead();
+            }
         }
-
-        foreach (Transport connection in ended)
-            connection.Close();
     }
 
-    /// <summary>The others reach it again.</summary>
+    /// <summary>Ends the isolation of a node.</summary>
     public void Rejoin(string address)
     {
         lock (_lock)
@@ -45,46 +49,31 @@ internal sealed class MemoryNetwork
 
     private MemoryTransport Connect(string from, string to)
     {
-        MemoryTransport connection = new();
-        NodeWelcome? welcome;
         lock (_lock)
         {
-            if (_isolated.Contains(from) || _isolated.Contains(to) || !_listeners.TryGetValue(to, out welcome))
+            if (!AreConnected(from, to) || !_ports.TryGetValue(to, out Port? target) || !target.IsListening)
                 throw new SocketException((int)SocketError.ConnectionRefused);
 
-            _connections.RemoveAll(static one => one.Connection.IsClosed);
-            _connections.Add((from, to, connection));
+            (MemoryTransport near, MemoryTransport far) = MemoryTransport.CreatePair();
+            Connection connection = new(from, to, near, far);
+            _connections.Add(connection);
+            _ = Task.Run(() => ServeAsync(target, connection));
+            return near;
         }
-
-        _ = Task.Run(() => welcome(from, _ => Task.FromResult(new NodeConnection(connection.Other))));
-        return connection;
     }
 
-    private sealed class Port(MemoryNetwork network, string address, TimeSpan patience) : INodeTransport
+    private async Task ServeAsync(Port target, Connection connection)
     {
-        public TimeSpan Patience => patience;
-
-        public IDisposable Listen(NodeWelcome welcome, ILogger logger)
-        {
-            lock (network._lock)
-            {
-                if (!network._listeners.TryAdd(address, welcome))
-                    throw new SocketException((int)SocketError.AddressAlreadyInUse);
-            }
-
-            return new Listener(network, address);
-        }
-
-        public Task<NodeConnection> ConnectAsync(string to, CancellationToken cancellation) =>
-            Task.FromResult(new NodeConnection(network.Connect(address, to)));
+        await target.AcceptAsync(connection.Far).ConfigureAwait(false);
+        lock (_lock)
+            _connections.Remove(connection);
     }
 
-    private sealed class Listener(MemoryNetwork network, string address) : IDisposable
+    private sealed record Connection(string From, string To, MemoryTransport Near, MemoryTransport Far);
+
+    private sealed class Port(MemoryNetwork network, string own) : RaftTransport
     {
-        public void Dispose()
-        {
-            lock (network._lock)
-                network._listeners.Remove(address);
-        }
+        public override ValueTask<IDuplexPipe> ConnectAsync(string address, CancellationToken cancellationToken) =>
+            new(network.Connect(own, address));
     }
 }

@@ -90,7 +90,14 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
             Disk = _disks[node],
         };
         options = _settings(options);
-        options = options with { Transport = _network.At(options.Address, options.Raft.ElectionTimeout * 2) };
+        options = options with
+        {
+            Transport = _network.At(options.Address),
+            Listen = null,
+            Certificate = null,
+            CertificateChain = null,
+            Authorities = null,
+        };
         _options[node] = options;
         _nodes[node] = await RaftNode.StartAsync(options, _stateMachine(node)).ConfigureAwait(false);
     }

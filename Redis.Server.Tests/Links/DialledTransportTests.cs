@@ -1,4 +1,4 @@
-using System.Net;
+using System.IO.Pipelines;
 using NUnit.Framework;
 using Raft.Storage;
 using Redis.Server.Frontend;
@@ -14,7 +14,11 @@ namespace Redis.Server.Tests.Links;
 internal sealed class DialledTransportTests
 {
     private readonly TaskCompletionSource<Transport> _dial = new();
-    private readonly RecordingTransport _dialled = new();
+    private readonly Pipe _wire = new();
+
+    private PipeTransport Dialled => new(new MemoryTransport(new Pipe().Reader, _wire.Writer));
+
+    private long BytesSent => _wire.Reader.TryRead(out ReadResult result) ? result.Buffer.Length : 0;
 
     [Test]
     public void WhatWasForgone_IsNotSent_WhenTheConnectionStands()
@@ -22,9 +26,9 @@ internal sealed class DialledTransportTests
         DialledTransport transport = new(_dial.Task);
         Task sending = transport.SendAsync(new byte[7]).AsTask();
         Assert.That(transport.TryForgo());
-        _dial.SetResult(_dialled);
+        _dial.SetResult(Dialled);
         Assert.That(async () => await sending, Throws.InstanceOf<ObjectDisposedException>());
-        Assert.That(_dialled.Sent, Is.Zero);
+        Assert.That(BytesSent, Is.Zero);
         Assert.That(transport.TryForgo(), "still nothing");
     }
 
@@ -33,34 +37,9 @@ internal sealed class DialledTransportTests
     {
         DialledTransport transport = new(_dial.Task);
         Task sending = transport.SendAsync(new byte[7]).AsTask();
-        _dial.SetResult(_dialled);
+        _dial.SetResult(Dialled);
         await sending;
         Assert.That(transport.TryForgo(), Is.False);
-        Assert.That(_dialled.Sent, Is.EqualTo(7));
-    }
-
-    private sealed class RecordingTransport : Transport
-    {
-        public int Sent { get; private set; }
-
-        public override EndPoint? Remote => null;
-
-        public override EndPoint? Local => null;
-
-        public override long Handle => -1;
-
-        public override ValueTask<int> ReceiveAsync(Memory<byte> buffer) => new(0);
-
-        public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
-        {
-            Sent += bytes.Length;
-            return ValueTask.CompletedTask;
-        }
-
-        public override void Shutdown() => Close();
-
-        public override void Close()
-        {
-        }
+        Assert.That(BytesSent, Is.EqualTo(7));
     }
 }

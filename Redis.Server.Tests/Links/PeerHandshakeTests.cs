@@ -1,4 +1,4 @@
-using System.Net;
+using System.IO.Pipelines;
 using System.Text;
 using NUnit.Framework;
 using Raft.Storage;
@@ -33,13 +33,14 @@ internal sealed class PeerHandshakeTests
     [Test]
     public async Task ARemovedNode_LearnsIt() =>
         Assert.That(await FailureAsync("-ERR removed from the cluster: it goes on without node 2\r\n"),
-            Is.TypeOf<RemovedException>());
+            Is.TypeOf<NodeRemovedException>());
 
     /// <summary>Its machine takes what is sent and acknowledges it, so only a limit of this side's ends the wait.</summary>
     [Test]
     public async Task AProcessThatHangs_IsGivenUp()
     {
-        Task<int> dialling = DialAsync(new SilentTransport(), TimeSpan.FromMilliseconds(20));
+        PipeTransport silent = new(MemoryTransport.CreatePair().Near);
+        Task<int> dialling = DialAsync(silent, TimeSpan.FromMilliseconds(20));
         Assert.That(await Task.WhenAny(dialling, Task.Delay(TimeSpan.FromSeconds(20))), Is.SameAs(dialling));
         Assert.That(async () => await dialling,
             Throws.InstanceOf<IOException>().With.Message.EqualTo("no answer within 20 ms"));
@@ -65,52 +66,30 @@ internal sealed class PeerHandshakeTests
         return PeerHandshake.DialAsync(transport, identity, 1, PeerPurpose.Raft);
     }
 
-    /// <summary>Receives nothing until it is closed.</summary>
-    private sealed class SilentTransport : Transport
-    {
-        private readonly TaskCompletionSource<int> _end = new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-        public override EndPoint? Remote => null;
-
-        public override EndPoint? Local => null;
-
-        public override long Handle => -1;
-
-        public override ValueTask<int> ReceiveAsync(Memory<byte> buffer) => new(_end.Task);
-
-        public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes) => ValueTask.CompletedTask;
-
-        public override void Shutdown() => Close();
-
-        public override void Close() => _end.TrySetException(new ObjectDisposedException(nameof(SilentTransport)));
-    }
-
+    /// <summary>Receives one answer per read, and then the end of the stream.</summary>
     private sealed class ScriptedTransport(params string[] answers) : Transport
     {
         private readonly Queue<string> _answers = new(answers);
 
         public string Sent { get; private set; } = "";
 
-        public override EndPoint? Remote => null;
+        public override PipeReader Input => field ??= CreateInput(new DelegateStream(Receive, Send));
 
-        public override EndPoint? Local => null;
-
-        public override long Handle => -1;
-
-        public override ValueTask<int> ReceiveAsync(Memory<byte> buffer) =>
-            ValueTask.FromResult(_answers.TryDequeue(out string? answer)
-                ? Encoding.ASCII.GetBytes(answer, buffer.Span) : 0);
-
-        public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
-        {
-            Sent += Encoding.ASCII.GetString(bytes.Span);
-            return ValueTask.CompletedTask;
-        }
+        public override PipeWriter Output => field ??= CreateOutput(new DelegateStream(Receive, Send));
 
         public override void Shutdown() => Close();
 
         public override void Close()
         {
+        }
+
+        private ValueTask<int> Receive(Memory<byte> buffer) => ValueTask.FromResult(
+            _answers.TryDequeue(out string? answer) ? Encoding.ASCII.GetBytes(answer, buffer.Span) : 0);
+
+        private ValueTask Send(ReadOnlyMemory<byte> bytes)
+        {
+            Sent += Encoding.ASCII.GetString(bytes.Span);
+            return ValueTask.CompletedTask;
         }
     }
 }

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Runtime.InteropServices;
 using NUnit.Framework;
 using Raft.Storage;
@@ -66,12 +65,12 @@ internal sealed class SendQueueTests
     {
         SendQueue queue = new(_transport, _ => { });
         queue.Append("first"u8);
-        queue.Rest();
+        queue.TrimExcess();
         queue.Flush();
-        queue.Rest();
+        queue.TrimExcess();
         Assert.That(queue.Capacity, Is.Positive, "it is at work");
         await TakeAllAsync(queue);
-        queue.Rest();
+        queue.TrimExcess();
         Assert.That(queue.Capacity, Is.Zero);
         queue.Append("second"u8);
         queue.Flush();
@@ -100,7 +99,7 @@ internal sealed class SendQueueTests
     }
 
     /// <summary>Every send waits until the test lets it go.</summary>
-    private sealed class SlowTransport : Transport
+    private sealed class SlowTransport : ISendTarget
     {
         private readonly Lock _lock = new();
         private TaskCompletionSource? _sending;
@@ -110,15 +109,7 @@ internal sealed class SendQueueTests
 
         public int LargestBuffer { get; private set; }
 
-        public override EndPoint? Remote => null;
-
-        public override EndPoint? Local => null;
-
-        public override long Handle => 0;
-
-        public override ValueTask<int> ReceiveAsync(Memory<byte> buffer) => throw new NotSupportedException();
-
-        public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+        public ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
         {
             lock (_lock)
             {
@@ -148,11 +139,7 @@ internal sealed class SendQueueTests
             sending?.SetResult();
         }
 
-        public override void Shutdown()
-        {
-        }
-
-        public override void Close()
+        public void Shutdown()
         {
         }
     }

@@ -40,19 +40,19 @@ internal sealed class SlowWorkTests
         listener.Listen();
         await client.ConnectAsync(listener.LocalEndPoint!);
         Transport? served = null;
-        SocketLoop.Serve(await listener.AcceptAsync(), transport =>
+        SocketLoop.Register(await listener.AcceptAsync(), transport =>
         {
             served = transport;
-            if (!isAtEndOfTurn || !SocketLoop.PutOff(new Signaller(executor)))
+            if (!isAtEndOfTurn || !SocketLoop.TryDefer(new Signaller(executor)))
                 executor.Signal();
         });
         try
         {
             await stuck.Task.WaitAsync(Deadline);
-            Task<int> received = served!.ReceiveAsync(new byte[8]).AsTask();
+            Task<bool> received = served!.Reader.ReadAsync().AsTask();
             client.Send([1]);
             SocketLoop.ReplaceStalledThreads(TimeSpan.FromTicks(-1));
-            Assert.That(await received.WaitAsync(Deadline), Is.EqualTo(1));
+            Assert.That(await received.WaitAsync(Deadline));
         }
         finally
         {
@@ -61,12 +61,13 @@ internal sealed class SlowWorkTests
         }
 
         client.Send([2, 3]);
-        Assert.That(await served.ReceiveAsync(new byte[8]).AsTask().WaitAsync(Deadline), Is.EqualTo(2));
+        await served.Reader.ReadAsync().AsTask().WaitAsync(Deadline);
+        Assert.That(served.Reader.Unread.ToArray(), Is.EqualTo(new byte[] { 1, 2, 3 }));
         served.Close();
     }
 
-    private sealed class Signaller(SerialExecutor executor) : ITurnEnd
+    private sealed class Signaller(SerialExecutor executor) : IDeferredWork
     {
-        public void EndTurn() => executor.Signal();
+        public void RunDeferred() => executor.Signal();
     }
 }

@@ -2,6 +2,7 @@ using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine;
 using Redis.Server.Frontend;
+using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Operations;
 

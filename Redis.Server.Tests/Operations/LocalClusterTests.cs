@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Redis.Server.Frontend;
+using Redis.Server.Protocol;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations;
@@ -120,7 +121,7 @@ internal sealed partial class LocalClusterTests
 
     private static string Call(int port, params string[] words)
     {
-        using RespClient connection = RespClient.Open("127.0.0.1", port, TimeSpan.FromSeconds(10));
+        using RespClient connection = RespDialer.Open("127.0.0.1", port, TimeSpan.FromSeconds(10));
         RespReply reply = connection.Call(words);
         Assert.That(reply.IsError, Is.False, reply.Text);
         return reply.Text;

@@ -14,7 +14,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     private readonly SimulatedCluster _cluster;
     private readonly Scheduler _scheduler;
     private readonly List<(Action Work, string Thread)> _whilePaused = [];
-    private readonly List<ITurnEnd> _deferred = [];
+    private readonly List<IDeferredWork> _deferred = [];
     private bool _isPaused;
     private bool _isCleaningUp;
 
@@ -149,7 +149,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
         return done.Task;
     }
 
-    public bool TryDefer(ITurnEnd work)
+    public bool TryDefer(IDeferredWork work)
     {
         if (!_cluster.Settings.BatchesSockets || _scheduler.CurrentThread != SocketThread)
             return false;
@@ -196,9 +196,9 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
 
     private void RunDeferred()
     {
-        ITurnEnd[] deferred = [.. _deferred];
+        IDeferredWork[] deferred = [.. _deferred];
         _deferred.Clear();
-        foreach (ITurnEnd work in deferred)
-            work.EndTurn();
+        foreach (IDeferredWork work in deferred)
+            work.RunDeferred();
     }
 }

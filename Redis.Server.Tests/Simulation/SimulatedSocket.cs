@@ -1,3 +1,4 @@
+using System.IO.Pipelines;
 using System.Net;
 using System.Threading.Tasks.Sources;
 using Raft.Storage;
@@ -56,6 +57,11 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     /// <summary>Bytes sent from this end.</summary>
     public long BytesSent { get; private set; }
 
+    // These pipes continue inline, wherever the simulator completes a receive or a send.
+    public override PipeReader Input => field ??= CreateInput(new DelegateStream(ReceiveAsync, SendSegmentAsync));
+
+    public override PipeWriter Output => field ??= CreateOutput(new DelegateStream(ReceiveAsync, SendSegmentAsync));
+
     public override EndPoint Remote => Peer._local;
 
     public override EndPoint Local => _local;
@@ -71,7 +77,8 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         return near;
     }
 
-    public override ValueTask<int> ReceiveAsync(Memory<byte> buffer)
+    /// <summary>Receives as recv(2) does. A node reads through <see cref="Input"/> instead.</summary>
+    public ValueTask<int> ReceiveAsync(Memory<byte> buffer)
     {
         if (_received.Count > 0 || _hasReceivedEnd || _isBroken)
             return Read(buffer.Span) is >= 0 and int count ? new(count) : ValueTask.FromException<int>(Broken());
@@ -81,7 +88,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         return new ValueTask<int>(this, _receive.Version);
     }
 
-    public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+    private ValueTask SendSegmentAsync(ReadOnlyMemory<byte> bytes)
     {
         if (_isBroken || _hasSentEnd || Process is { IsAlive: false })
             return ValueTask.FromException(Broken());
@@ -99,7 +106,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         return new ValueTask(_windowOpened.Task);
     }
 
-    public override void LimitSilence(TimeSpan limit) => _silenceLimit = limit;
+    public override void SetUserTimeout(TimeSpan limit) => _silenceLimit = limit;
 
     /// <summary>Sends the end of the stream, and goes on receiving.</summary>
     public void ShutdownSend()

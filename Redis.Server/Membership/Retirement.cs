@@ -43,7 +43,7 @@ internal sealed class Retirement(
                     await nodeClient.MeetAsync(self.ForPeers, other.Id, other.Address, limit.Token)
                         .ConfigureAwait(false);
                 }
-                catch (RemovedException)
+                catch (NodeRemovedException)
                 {
                     return null;
                 }

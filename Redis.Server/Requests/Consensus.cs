@@ -126,7 +126,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
             RequestPacker.CopyIfLarge(ref request);
         }
 
-        bool isPutOff = SocketLoop.PutOff(_driver);
+        bool isPutOff = SocketLoop.TryDefer(_driver);
         lock (_steps.Lock)
         {
             try
@@ -159,17 +159,17 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         // Also before there is a server: the leader may be quicker than the end of this node's own JOIN, and introduces
         // itself only once. Forgotten, it would never get an answer.
         _tracing.Write(RaftTrace.Connection, $"node {from} at {address} has connected");
-        Replica.Synchronize(() => _mesh.Welcome(from, address));
+        Replica.Synchronize(() => _mesh.AddInbound(from, address));
     }
 
     public void Disconnected(int from)
     {
         _tracing.Write(RaftTrace.Connection, $"the connection of node {from} has ended");
-        Replica.Synchronize(() => _mesh.Farewell(from));
+        Replica.Synchronize(() => _mesh.RemoveInbound(from));
         Replica.Disconnected(from);
         Step(server =>
         {
-            if (_application.Waiters > 0 && !_mesh.IsGuest(from))
+            if (_application.Waiters > 0 && !_mesh.HasInbound(from))
                 EndWaitsOf(server, from);
         });
     }

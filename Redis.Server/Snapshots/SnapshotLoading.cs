@@ -91,7 +91,7 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
         RdbReader reader = new(file, context.Options)
         {
             KeyRead = new LoadingPace(() => options.Raft.Failures.KeyLoadDelay).KeyLoaded,
-            Loader = static () => Platform.Simulation is null ? new KeyLoader() : new DirectKeyLoader(),
+            Loader = static () => Platform.IsSimulated ? new DirectKeyLoader() : new KeyLoader(),
             DatabaseLimit = fields is null ? options.Data.Databases : int.MaxValue,
         };
         Databases loaded = new() { Now = fields?.Time ?? RaftClock.Now };

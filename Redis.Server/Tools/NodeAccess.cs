@@ -31,7 +31,7 @@ internal sealed record NodeAccess(string User, string Password, Func<string, Ssl
     /// <exception cref="IOException">There is no connection, or not in time.</exception>
     public RespClient Connect(string host, int port, TimeSpan timeout)
     {
-        RespClient connection = RespClient.Open(host, port, timeout, Tls?.Invoke(host));
+        RespClient connection = RespDialer.Open(host, port, timeout, Tls?.Invoke(host));
         try
         {
             if (Password.Length > 0 && connection.Call(User.Length > 0 ? ["AUTH", User, Password] : ["AUTH", Password])

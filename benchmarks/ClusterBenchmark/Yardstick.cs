@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using Redis.Server.Frontend;
+using Redis.Server.Protocol;
 
 namespace Benchmarks.ClusterBenchmark;
 
@@ -52,7 +53,7 @@ internal sealed class Yardstick : IDisposable
         {
             try
             {
-                using RespClient connection = RespClient.Open("127.0.0.1", _plainPort, TimeSpan.FromSeconds(1));
+                using RespClient connection = RespDialer.Open("127.0.0.1", _plainPort, TimeSpan.FromSeconds(1));
                 if (!connection.Call("PING").IsError)
                     return;
             }

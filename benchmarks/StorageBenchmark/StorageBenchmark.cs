@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using Benchmarks.Measuring;
 using Redis.Server.Frontend;
+using Redis.Server.Protocol;
 using Redis.Server.Tools;
 
 namespace Benchmarks.StorageBenchmark;
@@ -185,7 +186,7 @@ internal sealed class StorageBenchmark(StoragePlan plan, string directory)
     {
         try
         {
-            using RespClient connection = RespClient.Open("127.0.0.1", port, TimeSpan.FromSeconds(1));
+            using RespClient connection = RespDialer.Open("127.0.0.1", port, TimeSpan.FromSeconds(1));
             return !connection.Call("PING").IsError;
         }
         catch (IOException)

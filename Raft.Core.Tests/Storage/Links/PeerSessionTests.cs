@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
-using System.Net;
+using System.IO.Pipelines;
+using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
@@ -17,9 +18,8 @@ internal sealed class PeerSessionTests
     {
         FrameSource source = new(announced: 200 * Megabyte, sent: 3 * Megabyte);
         FrameCounter frames = new();
-        await new PeerSession(source, 2, frames,
-            NullLogger.Instance).RunAsync(Task.FromResult(ReadOnlyMemory<byte>.Empty));
-        Assert.That(source.MostOffered, Is.LessThan(16 * Megabyte));
+        await PeerSession.RunAsync(source, 2, frames, NullLogger.Instance);
+        Assert.That(source.CapacityAtEnd, Is.InRange(3 * Megabyte, 16 * Megabyte));
         Assert.That(frames.Lengths, Is.Empty);
     }
 
@@ -27,19 +27,29 @@ internal sealed class PeerSessionTests
     public async Task FramesOfAnyLength_ArriveWhole([Values(5, 70_000, 20 * Megabyte)] int length)
     {
         FrameCounter frames = new();
-        await new PeerSession(new FrameSource(length, 3 * length), 2, frames,
-            NullLogger.Instance).RunAsync(Task.FromResult(ReadOnlyMemory<byte>.Empty));
+        await PeerSession.RunAsync(new FrameSource(length, 3 * length), 2, frames, NullLogger.Instance);
         Assert.That(frames.Lengths, Is.EqualTo(new[] { length, length, length }));
+        Assert.That(frames.Kept, Has.Count.EqualTo(length > 4 * Megabyte ? 3 : 0), "only large frames are handed over");
+        foreach (ReadOnlyMemory<byte> kept in frames.Kept)
+        {
+            Assert.That(MemoryMarshal.TryGetArray(kept, out ArraySegment<byte> segment));
+            Assert.That(segment.Array, Has.Length.LessThan(length + Megabyte));
+            Assert.That(frames.Kept.Count(other => other.Span.Overlaps(kept.Span)), Is.EqualTo(1));
+        }
     }
 
     private sealed class FrameCounter : IPeerReceiver
     {
         public List<int> Lengths { get; } = [];
 
+        public List<ReadOnlyMemory<byte>> Kept { get; } = [];
+
         public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
         {
             Assert.That(frame.Span[^1], Is.EqualTo((byte)(frame.Length - 1)), "the last byte, at its place");
             Lengths.Add(frame.Length);
+            if (scratch.MayKeepFrame)
+                Kept.Add(frame);
         }
 
         public void Disconnected(int from)
@@ -54,17 +64,18 @@ internal sealed class PeerSessionTests
 
         private int _position;
 
-        public int MostOffered { get; private set; }
+        public int CapacityAtEnd { get; private set; }
 
-        public override EndPoint? Remote => null;
+        public override PipeReader Input => field ??= CreateInput(new DelegateStream(Receive, static _ => default));
 
-        public override EndPoint? Local => null;
+        public override PipeWriter Output => throw new NotSupportedException();
 
-        public override long Handle => -1;
+        public override void Shutdown() => Close();
 
-        public override ValueTask<int> ReceiveAsync(Memory<byte> buffer)
+        public override void Close() => CapacityAtEnd = Reader.Capacity;
+
+        private ValueTask<int> Receive(Memory<byte> buffer)
         {
-            MostOffered = Math.Max(MostOffered, buffer.Length);
             Span<byte> header = stackalloc byte[4];
             BinaryPrimitives.WriteInt32LittleEndian(header, announced - header.Length);
             int length = Math.Min(Math.Min(buffer.Length, LargestPiece), sent - _position);
@@ -76,14 +87,6 @@ internal sealed class PeerSessionTests
 
             _position += length;
             return ValueTask.FromResult(length);
-        }
-
-        public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes) => ValueTask.CompletedTask;
-
-        public override void Shutdown() => Close();
-
-        public override void Close()
-        {
         }
     }
 }

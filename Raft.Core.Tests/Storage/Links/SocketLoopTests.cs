@@ -11,7 +11,7 @@ internal sealed class SocketLoopTests
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
 
     private Socket _client = null!;
-    private Transport _transport = null!;
+    private EpollTransport _transport = null!;
 
     [SetUp]
     public async Task ConnectAsync()
@@ -22,7 +22,7 @@ internal sealed class SocketLoopTests
         _client = new Socket(SocketType.Stream, ProtocolType.Tcp);
         Task<Socket> accepted = listener.AcceptAsync();
         await _client.ConnectAsync(listener.LocalEndPoint!);
-        _transport = SocketLoop.Serve(await accepted);
+        _transport = SocketLoop.Register(await accepted);
     }
 
     [TearDown]
@@ -129,7 +129,7 @@ internal sealed class SocketLoopTests
             await clients[i].ConnectAsync(listener.LocalEndPoint!);
             if (i == 2)
                 clients[i].Send([2]);
-            SocketLoop.Serve(await listener.AcceptAsync(), begins[i]);
+            SocketLoop.Register(await listener.AcceptAsync(), begins[i]);
         }
 
         allCame.Set();
@@ -141,7 +141,7 @@ internal sealed class SocketLoopTests
         async Task TakeAsync(Transport transport)
         {
             byte[] first = new byte[1];
-            await transport.ReceiveAsync(first).ConfigureAwait(false);
+            await ((EpollTransport)transport).ReceiveAsync(first).ConfigureAwait(false);
             order.Add(first[0]);
             if (order.Count == 2)
                 both.SetResult();
@@ -153,7 +153,7 @@ internal sealed class SocketLoopTests
     public async Task WorkOfATurn_IsDoneOnceBehindAllThatPutItOff()
     {
         Turn turn = new();
-        Assert.That(SocketLoop.PutOff(turn), Is.False, "on a thread that serves no sockets");
+        Assert.That(SocketLoop.TryDefer(turn), Is.False, "on a thread that serves no sockets");
 
         Task<int> inTurn = PutOffTwiceWhenReceivedAsync(turn);
         _client.Send([1]);
@@ -167,7 +167,7 @@ internal sealed class SocketLoopTests
         await _transport.ReceiveAsync(new byte[100]).ConfigureAwait(false);
         int putOff = 0;
         while (putOff < 2)
-            putOff += SocketLoop.PutOff(turn) ? 1 : 0;
+            putOff += SocketLoop.TryDefer(turn) ? 1 : 0;
         return turn.Ends;
     }
 
@@ -178,12 +178,12 @@ internal sealed class SocketLoopTests
         return buffer[..received];
     }
 
-    private sealed class Turn : ITurnEnd
+    private sealed class Turn : IDeferredWork
     {
         private int _ends;
 
         public int Ends => Volatile.Read(ref _ends);
 
-        public void EndTurn() => Interlocked.Increment(ref _ends);
+        public void RunDeferred() => Interlocked.Increment(ref _ends);
     }
 }

@@ -113,7 +113,8 @@ public sealed class FoundingTests
         public Other(TestCluster cluster, int node)
         {
             RaftNodeOptions options = cluster.Options with { Address = cluster.Addresses[node] };
-            _reception = new NodeReception(new NodeTransport(options), this, NullLogger.Instance);
+            _reception = new NodeReception(
+                new TcpNodeTransport(options), NodeConnection.HandshakeTimeout(options), this, NullLogger.Instance);
             _reception.Start();
         }
 

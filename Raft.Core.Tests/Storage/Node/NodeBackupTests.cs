@@ -34,7 +34,7 @@ public sealed class NodeBackupTests
             Directory = "/raft",
             Address = "node:1",
             Disk = new MemoryDisk(),
-            Transport = new MemoryNetwork().At("node:1", Limit),
+            Transport = new MemoryNetwork().At("node:1"),
         };
         await RaftNode.RestoreAsync(restored, PipeReader.Create(backup.Written()).AsStream());
         ScriptedMachine copy = new();

@@ -48,6 +48,6 @@ public sealed class NodeOptionsTests
     [TestCase("127.0.1.1", "127.0.1.1", false)]
     public void A_node_listens_everywhere_only_if_its_machine_name_resolves_to_loopback(
         string host, string resolved, bool isEverywhere) => Assert.That(
-        NodeTransport.ListenAddress(host, [IPAddress.Parse(resolved)], machineName: "web1"),
+        TcpNodeTransport.ListenAddress(host, [IPAddress.Parse(resolved)], machineName: "web1"),
         isEverywhere ? Is.AnyOf(IPAddress.Any, IPAddress.IPv6Any) : Is.EqualTo(IPAddress.Parse(resolved)));
 }

@@ -66,7 +66,7 @@ public sealed class TestClusterTests
         await RaftNode.RestoreAsync(restored, snapshot);
         TestCounters counters = new();
         await using RaftNode<long> node = await RaftNode.StartAsync(
-            restored with { Transport = new MemoryNetwork().At("node0:1", TimeSpan.FromSeconds(1)) }, counters);
+            restored with { Transport = new MemoryNetwork().At("node0:1") }, counters);
         Assert.That(await node.ReadAsync(() => counters[1]), Is.EqualTo(3), "the state stands behind it");
     }
 

@@ -128,8 +128,8 @@ internal sealed class AddressTests
     {
         Raft.Core.Member[] members = [new(1, true, "10.9.0.5:1"), new(2, true, "10.9.0.5:2"),
             new(3, true, "10.9.0.6:3")];
-        MemberPlaces moved = new(members, 1, "10.9.0.77:1"), stayed = new(members, 1, "10.9.0.5:1");
-        MemberPlaces exchanged = new(members, 1, "10.9.0.6:3");
+        PeerAddressBook moved = new(members, 1, "10.9.0.77:1"), stayed = new(members, 1, "10.9.0.5:1");
+        PeerAddressBook exchanged = new(members, 1, "10.9.0.6:3");
         Assert.Multiple(() =>
         {
             Assert.That(moved.Of(members[1], null), Is.EqualTo(new[] { "10.9.0.77:2", "10.9.0.5:2" }));

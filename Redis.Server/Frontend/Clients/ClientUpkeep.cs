@@ -49,7 +49,7 @@ internal sealed class ClientUpkeep(
                 client.Local.KillIfTooSlow();
 
             if (now - client.Session.LastActiveAt > QuietMilliseconds)
-                client.Output.Rest();
+                client.Output.TrimExcess();
         }
     }
 }

@@ -13,7 +13,7 @@ internal static class HostNames
     /// </summary>
     public static async Task<IReadOnlyList<string>> ResolveAsync(string address, CancellationToken cancellation)
     {
-        if (Platform.Simulation is not null)
+        if (Platform.IsSimulated)
             return [address]; // a simulated host's name is its only address
 
         (string host, int port) = HostPort.Parse(address);

@@ -23,12 +23,11 @@ internal sealed class ClientConnection
     private static readonly TimeSpan GraceForReplies = TimeSpan.FromSeconds(1);
 
     private readonly ClientServices _services;
-    private readonly Transport _transport;
     private readonly Gate _gate;
     private readonly UserHeaders _userHeaders;
     private readonly RequestParser _parser = new();
     private readonly List<StagedRequest> _staged = [];
-    private readonly ClientInput _input;
+    private readonly ClientSocket _socket;
     private long _bytesTaken;
     private long _bytesAnswered;
     private volatile TaskCompletionSource? _drained;
@@ -49,16 +48,8 @@ internal sealed class ClientConnection
     public ClientConnection(ClientServices services, Transport transport, ClientSession session)
     {
         _services = services;
-        _transport = transport;
-        _input = new ClientInput(transport, session);
+        _socket = new ClientSocket(transport, session, () => LackMemory("reply"));
         Session = session;
-        Output = new SendQueue(transport, exception =>
-        {
-            if (exception is OutOfMemoryException)
-                LackMemory("reply");
-
-            transport.Shutdown();
-        });
         Local = new LocalClient(services, this);
         Requests = new RequestStream(Local, Output);
         Transaction = new TransactionQueue(services.Clients.CountQueued);
@@ -79,10 +70,11 @@ internal sealed class ClientConnection
 
     /// <summary>Whether the client is among those that an option such as enable-debug-command names.</summary>
     public bool Has(CommandAccess access) => access == CommandAccess.Yes
-        || (access == CommandAccess.Local && ProtectedMode.IsLocal(_transport.Remote));
+        || (access == CommandAccess.Local && ProtectedMode.IsLocal(_socket.Transport.Remote));
 
     /// <summary>What the connection itself proves about the other side.</summary>
-    public (bool IsEncrypted, bool ShowedCertificate) Proof => (_transport.IsEncrypted, _transport.ShowedCertificate);
+    public (bool IsEncrypted, bool ShowedCertificate) Proof =>
+        (_socket.Transport.IsEncrypted, _socket.Transport.HasPeerCertificate);
 
     /// <summary>
     /// The database of the next request to be staged. Network thread; <see cref="RequestStream.Database"/> follows when
@@ -128,33 +120,27 @@ internal sealed class ClientConnection
     /// </summary>
     public bool IsInSubscribedMode => Local.Subscriptions.Total > 0 && Requests.ProtocolVersion == 2;
 
-    public SendQueue Output { get; }
+    public SendQueue Output => _socket.Output;
 
-    public long Handle => _transport.Handle;
+    public long Handle => _socket.Transport.Handle;
 
     /// <summary>What went over this connection.</summary>
     public Traffic Traffic =>
-        new(_input.Bytes, Output.BytesSent, _input.Reads, Output.Sends, Requests.Taken);
+        new(_socket.Bytes, Output.BytesSent, _socket.Reads, Output.Sends, Requests.Taken);
 
     /// <summary>Bytes received and not yet run, and the free bytes behind them.</summary>
     public (int Used, int Free) QueryBuffer =>
-        (_input.Length + Local.RequestBytes, Math.Max(0, _input.Capacity - _input.Length - Local.RequestBytes));
+        (_socket.Length + Local.RequestBytes, Math.Max(0, _socket.Capacity - _socket.Length - Local.RequestBytes));
 
     /// <summary>Memory that it uses on this node (CLIENT LIST tot-mem, maxmemory-clients).</summary>
-    public long MemoryBytes => BaseBytes + _input.Capacity + Output.Capacity + Transaction.Bytes + Local.ArgumentBytes +
+    public long MemoryBytes => BaseBytes + _socket.Capacity + Output.Capacity + Transaction.Bytes + Local.ArgumentBytes +
         Local.Subscriptions.Bytes + (Requests.Tracking?.PrefixBytes ?? 0);
 
     /// <summary>Serves the client until either side ends the connection.</summary>
-    /// <param name="handshake">The handshake of a node that connected when maxclients was reached, and may stay only as
-    /// a node; otherwise empty.</param>
-    public async Task RunAsync(ReadOnlyMemory<byte> handshake = default)
+    /// <param name="isOverLimit">Whether maxclients was reached, so that it may stay only if it is a node.</param>
+    public async Task RunAsync(bool isOverLimit)
     {
-        if (!handshake.IsEmpty)
-        {
-            _hasNoPlace = true;
-            _input.Begin(handshake);
-        }
-
+        _hasNoPlace = isOverLimit;
         try
         {
             await ServeAsync().ConfigureAwait(false);
@@ -188,16 +174,10 @@ internal sealed class ClientConnection
     private async ValueTask CloseAsync()
     {
         if (_closing)
-        {
-            Output.Flush();
-            await Output.EmptiedAsync().ConfigureAwait(false);
-        }
+            await _socket.FlushAsync().ConfigureAwait(false);
 
         _services.Clients.Remove(this);
-        if (_closing)
-            _transport.Shutdown(); // an orderly end
-
-        _transport.Close();
+        _socket.Close(isGraceful: _closing);
     }
 
     /// <summary>Whether it has asked nothing that is not answered yet, and is told nothing of its own accord.</summary>
@@ -216,8 +196,7 @@ internal sealed class ClientConnection
     {
         Requests.IsMuted = true;
         _services.Clients.Remove(this);
-        Output.Close();
-        _transport.Shutdown();
+        _socket.Abort();
     }
 
     /// <summary>
@@ -326,7 +305,7 @@ internal sealed class ClientConnection
         if (_drained is not { } drained || Requests.InFlight > 0)
             return;
 
-        if (_input.Length == 0)
+        if (_socket.Length == 0)
             drained.TrySetResult();
         else
             Platform.Queue(static waiting => waiting.TrySetResult(), drained);
@@ -374,7 +353,7 @@ internal sealed class ClientConnection
     {
         while (true)
         {
-            await _input.GoOnAsync().ConfigureAwait(false);
+            await _socket.GoOnAsync().ConfigureAwait(false);
             bool stagedAll = StageRequests();
             _closing |= stagedAll && _hasNoPlace && _peer is null;
             if (_staged.Count > 0)
@@ -394,11 +373,11 @@ internal sealed class ClientConnection
                 _window.Answered(Requests.Taken, Requests.TimeTaken, Output.BytesAppended);
                 stagedAll = false; // what has arrived meanwhile may be complete, and nothing more may come
                 if (Requests.HasLeftWaiting)
-                    _input.Clear();
+                    _socket.Clear();
             }
 
             if (_gate.Barrier.IsRequested)
-                await ReceiveUntilAsync(_gate.Barrier.PassAsync(_bytesTaken + _input.Length)).ConfigureAwait(false);
+                await ReceiveUntilAsync(_gate.Barrier.PassAsync(_bytesTaken + _socket.Length)).ConfigureAwait(false);
 
             if (_isHeldBack)
                 await PausedAsync().ConfigureAwait(false);
@@ -409,13 +388,13 @@ internal sealed class ClientConnection
             if (_peer is { } peer)
             {
                 _services.Clients.Remove(this);
-                await peer.RunAsync(_transport, _input.RestAsync()).ConfigureAwait(false);
+                await peer.RunAsync(_socket.Transport).ConfigureAwait(false);
                 return;
             }
 
             if (_replica is { } replica)
             {
-                await replica.RunAsync(_transport, _input.RestAsync()).ConfigureAwait(false);
+                await replica.RunAsync(_socket.Transport).ConfigureAwait(false);
                 return;
             }
 
@@ -426,7 +405,7 @@ internal sealed class ClientConnection
                 await room.ConfigureAwait(false);
 
             if (stagedAll
-                && (Requests.HasEnded || !_input.Add(await _input.ReceiveAsync(_parser.Needed).ConfigureAwait(false))))
+                && (Requests.HasEnded || !_socket.Add(await _socket.ReceiveAsync(_parser.Needed).ConfigureAwait(false))))
             {
                 End();
                 _closing = true;
@@ -459,7 +438,7 @@ internal sealed class ClientConnection
                 return true;
             }
 
-            ReadOnlyMemory<byte> input = _input.Unread;
+            ReadOnlyMemory<byte> input = _socket.Unread;
             ParseStatus status = _parser.Parse(input.Span, out int consumed);
             if (status == ParseStatus.Incomplete)
             {
@@ -510,7 +489,7 @@ internal sealed class ClientConnection
                 _waitForTurn |= _route is { GoesAlone: true };
             }
 
-            _input.Take(consumed);
+            _socket.Take(consumed);
             _bytesTaken += consumed;
             if (_closing || _waitForTurn || _peer is not null)
                 return false;
@@ -573,7 +552,7 @@ internal sealed class ClientConnection
         while (!ended.IsCompleted)
         {
             bool isBlocked = Requests.LastUnderWay.MayWait;
-            if (!await _input.ReceiveBesideAsync(ended, _parser.Needed, isBlocked).ConfigureAwait(false))
+            if (!await _socket.ReceiveBesideAsync(ended, _parser.Needed, isBlocked).ConfigureAwait(false))
                 End();
         }
 

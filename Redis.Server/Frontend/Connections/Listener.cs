@@ -158,9 +158,8 @@ internal sealed class Listener : IDisposable
 
     private void Bind(string address, int port, bool withTls)
     {
-        if (Platform.Simulation is { } simulation)
+        if (Platform.ListenIfSimulated(port, transport => Welcome(transport, isTcp: true)) is { } listener)
         {
-            IDisposable listener = simulation.Listen(port, transport => Welcome(transport, isTcp: true));
             _bound.Add(new BoundAddress(address, port, withTls, listener));
             return;
         }
@@ -198,7 +197,7 @@ internal sealed class Listener : IDisposable
         {
             string tls = bound.WithTls ? ", TLS" : "";
             _services.Logger.LogInformation("Ready to accept connections on {Address}{Tls}", socket.LocalEndPoint, tls);
-            _ = Accepting.RunAsync(socket.AcceptAsync,
+            _ = AcceptLoop.RunAsync(socket.AcceptAsync,
                 bound.WithTls ? client => _ = WelcomeWithTlsAsync(client) : Enter, _services.Logger);
         }
     }
@@ -207,7 +206,7 @@ internal sealed class Listener : IDisposable
     {
         Prepare(socket);
         bool isTcp = socket.AddressFamily != AddressFamily.Unix;
-        SocketTransport.Serve(socket, transport =>
+        Transport.Accept(socket, transport =>
         {
             try
             {
@@ -245,7 +244,7 @@ internal sealed class Listener : IDisposable
         }
         catch (CertificateRefusedException exception)
         {
-            _services.Refusals.NoteCertificate(address, exception.Objection);
+            _services.Refusals.NoteCertificate(address, exception.Reason);
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
         {
@@ -275,7 +274,7 @@ internal sealed class Listener : IDisposable
         else if (isRefused)
             _ = TurnAwayAsync(transport, Protected);
         else
-            LetIn(transport, isTcp, default);
+            LetIn(transport, isTcp, isOverLimit: false);
     }
 
     private async Task HearAsync(Transport transport, bool isTcp)
@@ -286,10 +285,10 @@ internal sealed class Listener : IDisposable
         else if (OverflowConnections.IsProbe(first.Span))
             await DismissAsync(transport, _services.Health.Reply).ConfigureAwait(false);
         else
-            LetIn(transport, isTcp, first);
+            LetIn(transport, isTcp, isOverLimit: true);
     }
 
-    private void LetIn(Transport transport, bool isTcp, ReadOnlyMemory<byte> handshake)
+    private void LetIn(Transport transport, bool isTcp, bool isOverLimit)
     {
         ClientConnection client = new(_services, transport, new ClientSession
         {
@@ -303,7 +302,7 @@ internal sealed class Listener : IDisposable
         });
         _services.Admit(client.Session);
         _services.Clients.Add(client);
-        _ = client.RunAsync(handshake);
+        _ = client.RunAsync(isOverLimit);
     }
 
     private Task TurnAwayAsync(Transport transport, byte[] refusal)

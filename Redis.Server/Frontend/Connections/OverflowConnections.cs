@@ -36,10 +36,11 @@ internal sealed class OverflowConnections
             if (Interlocked.Increment(ref _count) > Most)
                 return default;
 
-            byte[] first = new byte[LongestHandshake];
-            int length = await transport.ReceiveAsync(first).AsTask().WaitAsync(Patience).ConfigureAwait(false);
-            bool isHeard = first.AsSpan(0, length).IndexOf("raft.peer"u8) >= 0 || IsProbe(first.AsSpan(0, length));
-            return isHeard ? first.AsMemory(0, length) : default;
+            TransportReader input = transport.Reader;
+            await input.ReadAhead(LongestHandshake).WaitAsync(Patience, Platform.Time).ConfigureAwait(false);
+            await input.ReadAsync().ConfigureAwait(false);
+            ReadOnlyMemory<byte> first = input.Unread[..Math.Min(input.Length, LongestHandshake)];
+            return first.Span.IndexOf("raft.peer"u8) >= 0 || IsProbe(first.Span) ? first : default;
         }
         catch (Exception exception) when (exception is TimeoutException or IOException or SocketException
             or ObjectDisposedException)

@@ -45,7 +45,7 @@ internal sealed class ServerSampler(
         Requests.Sample(traffic.Requests, elapsed);
         History.Note(Environment.TickCount64, traffic.Requests);
         replyTimes.Ask();
-        (long turns, TimeSpan busy) = SocketLoop.Work;
+        (long turns, TimeSpan busy) = SocketLoop.Statistics;
         Turns.Sample(turns, elapsed);
         BusyTime.Sample((long)busy.TotalMicroseconds, elapsed);
         if (usedMemory() is var used && used > PeakMemory)

@@ -13,7 +13,7 @@ internal static class StatisticsInfo
         Traffic traffic = services.Clients.Traffic;
         ServerSampler sampler = services.Sampler;
         Databases databases = services.Databases;
-        (long turns, TimeSpan busy) = SocketLoop.Work;
+        (long turns, TimeSpan busy) = SocketLoop.Statistics;
         (long Count, long Longest, long Sum) slow = services.Meter.SlowLog.Statistics;
         double turnsPerSecond = sampler.Turns.PerSecond;
         InfoText.Section(text, "Stats",

@@ -1,72 +1,62 @@
-using System.Net;
 using System.Net.Sockets;
-using Raft.Storage;
+using Microsoft.Extensions.Logging;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A connection that is still being made: what is sent meanwhile leaves once it is open, or fails with it.
+/// A connection that may still be opening. A send waits until it is open, or fails with it. It records whether
+/// anything was sent, which decides between "the request was not executed" and "its outcome is unknown".
 /// </summary>
-internal sealed class DialledTransport(Task<Transport> dialled) : Transport
+internal sealed class DialledTransport(Task<Transport> connecting) : ISendTarget
 {
-    private const int Nothing = 0;
-    private const int Something = 1;
-    private const int Forgone = 2;
+    private const int NothingSent = 0;
+    private const int Sent = 1;
+    private const int Abandoned = 2;
 
     private int _isClosed;
-    private int _sent = Nothing;
+    private int _state = NothingSent;
 
-    public override EndPoint? Remote => IsConnected ? dialled.Result.Remote : null;
-
-    public override EndPoint? Local => IsConnected ? dialled.Result.Local : null;
-
-    /// <summary>The other side was reached and refused this node.</summary>
-    public bool WasTurnedAway =>
-        dialled.Exception?.InnerException is IOException { InnerException: not SocketException };
-
-    private bool IsConnected => dialled.IsCompletedSuccessfully;
-
-    // Of several that await one task, all but the first continue on the thread pool.
-    private Task<Transport> Dialled => Platform.Simulation?.Intercept(dialled) ?? dialled;
+    /// <summary>Whether the peer was reached and refused the handshake.</summary>
+    public bool WasTurnedAway => connecting.Exception?.InnerException is IOException
+    {
+        InnerException: not (SocketException or IOException { InnerException: SocketException }),
+    };
 
     /// <summary>
-    /// True if nothing was sent yet. From then on nothing will be, even if the connection opens at this moment.
+    /// Returns true if nothing has been sent. In that case nothing will be, even if the connection opens right now.
     /// </summary>
-    public bool TryForgo() => Interlocked.CompareExchange(ref _sent, Forgone, Nothing) != Something;
+    public bool TryForgo() => Interlocked.CompareExchange(ref _state, Abandoned, NothingSent) != Sent;
 
-    public override async ValueTask<int> ReceiveAsync(Memory<byte> buffer)
+    /// <summary>Runs a <see cref="PeerSession"/> once the connection is open. A failure to open is a disconnect.</summary>
+    public async Task ReceiveFramesAsync(int from, IPeerReceiver receiver, ILogger logger)
     {
-        Transport transport = await Dialled.ConfigureAwait(false);
-        return await transport.ReceiveAsync(buffer).ConfigureAwait(false);
+        if (await TryOpenAsync().ConfigureAwait(false) is { } transport)
+            await PeerSession.RunAsync(transport, from, receiver, logger).ConfigureAwait(false);
+        else
+            receiver.Disconnected(from);
     }
 
-    public override async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+    public async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
     {
-        Transport transport = await Dialled.ConfigureAwait(false);
-        ObjectDisposedException.ThrowIf(Interlocked.CompareExchange(ref _sent, Something, Nothing) == Forgone, this);
+        Transport transport = await Platform.Share(connecting).ConfigureAwait(false);
+        ObjectDisposedException.ThrowIf(Interlocked.CompareExchange(ref _state, Sent, NothingSent) == Abandoned, this);
         await transport.SendAsync(bytes).ConfigureAwait(false);
     }
 
-    public override long Handle => IsConnected ? dialled.Result.Handle : -1;
+    public void Shutdown() => Close();
 
-    public override void Shutdown() => Close();
-
-    public override void Close()
+    public void Close()
     {
         if (Interlocked.Exchange(ref _isClosed, 1) == 0)
             _ = CloseAsync();
     }
 
-    private async Task CloseAsync()
+    private async Task CloseAsync() => (await TryOpenAsync().ConfigureAwait(false))?.Close();
+
+    private async Task<Transport?> TryOpenAsync()
     {
-        try
-        {
-            (await Dialled.ConfigureAwait(false)).Close();
-        }
-        catch (Exception exception) when (exception is IOException or System.Net.Sockets.SocketException
-            or OperationCanceledException or ObjectDisposedException)
-        {
-            // The connection was never made.
-        }
+        Task<Transport> opening = Platform.Share(connecting);
+        await ((Task)opening).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return opening.IsCompletedSuccessfully ? opening.Result : null;
     }
 }

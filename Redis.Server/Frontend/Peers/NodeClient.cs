@@ -10,7 +10,7 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
     /// <exception cref="IOException">There was no answer, for whatever reason.</exception>
     public async Task<RespReply> AskAsync(string address, IReadOnlyList<string> words, CancellationToken cancellation)
     {
-        using RespClient client = new(await DialAsync(address, cancellation).ConfigureAwait(false));
+        using RespClient client = await DialAsync(address, cancellation).ConfigureAwait(false);
         return await LogInAsync(client, options.NodeLogin, cancellation).ConfigureAwait(false)
             ?? await client.CallAsync(words, cancellation).ConfigureAwait(false);
     }
@@ -20,7 +20,7 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
     public async Task<RespClient> ConnectAsync(string address, (string User, string Password)? login,
         CancellationToken cancellation)
     {
-        RespClient client = new(await DialAsync(address, cancellation).ConfigureAwait(false));
+        RespClient client = await DialAsync(address, cancellation).ConfigureAwait(false);
         try
         {
             return await LogInAsync(client, login ?? options.NodeLogin, cancellation).ConfigureAwait(false) is { } refusal
@@ -35,7 +35,7 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
     }
 
     /// <summary>Checks by a handshake that a node is at an address, and closes the connection.</summary>
-    /// <exception cref="RemovedException">This node was removed from the cluster.</exception>
+    /// <exception cref="NodeRemovedException">This node was removed from the cluster.</exception>
     /// <exception cref="IOException">That node is not there; the message says what is.</exception>
     public async Task MeetAsync(Func<PeerIdentity> self, int nodeId, string address, CancellationToken cancellation)
     {
@@ -61,11 +61,12 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
         return reply is { IsError: true } ? reply : null;
     }
 
-    private async Task<Transport> DialAsync(string address, CancellationToken cancellation)
+    private async Task<RespClient> DialAsync(string address, CancellationToken cancellation)
     {
         try
         {
-            return await dial(address, cancellation).ConfigureAwait(false);
+            Transport transport = await dial(address, cancellation).ConfigureAwait(false);
+            return new RespClient(transport, transport.Close);
         }
         catch (Exception exception) when (IsEnd(exception))
         {

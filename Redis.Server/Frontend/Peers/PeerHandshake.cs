@@ -39,7 +39,7 @@ internal static class PeerHandshake
     private const int MaxReplyLength = 4096;
 
     /// <summary>Connects to a node.</summary>
-    /// <exception cref="RemovedException">This node was removed from the cluster.</exception>
+    /// <exception cref="NodeRemovedException">This node was removed from the cluster.</exception>
     /// <exception cref="System.Net.Sockets.SocketException">Nobody is there.</exception>
     /// <exception cref="IOException">The other side refused, closed, or is no node; the message says which.</exception>
     public static async Task<PeerConnection> ConnectAsync(TransportDialer dial, string address,
@@ -60,12 +60,12 @@ internal static class PeerHandshake
     }
 
     /// <summary>Runs the dialling side. Answers the version that both sides speak.</summary>
-    /// <exception cref="RemovedException">This node was removed from the cluster.</exception>
+    /// <exception cref="NodeRemovedException">This node was removed from the cluster.</exception>
     /// <exception cref="IOException">The other side refused, closed, said nothing, or is no node; the message says
     /// which.</exception>
     public static async Task<int> DialAsync(Transport transport, PeerIdentity identity, int to, PeerPurpose purpose)
     {
-        transport.LimitSilence(identity.Patience);
+        transport.SetUserTimeout(identity.Patience);
         // The machine of a process that hangs acknowledges for it what is sent.
         using CancellationTokenSource limit = Platform.NewTimeout(identity.Patience);
         using CancellationTokenRegistration closing = limit.Token.Register(transport.Close);
@@ -73,7 +73,7 @@ internal static class PeerHandshake
         {
             return await ShakeHandsAsync(transport, identity, to, purpose).ConfigureAwait(false);
         }
-        catch (Exception exception) when (limit.IsCancellationRequested && exception is not RemovedException)
+        catch (Exception exception) when (limit.IsCancellationRequested && exception is not NodeRemovedException)
         {
             throw new IOException($"no answer within {identity.Patience.TotalMilliseconds:0} ms", exception);
         }
@@ -89,30 +89,33 @@ internal static class PeerHandshake
         byte[] introduction = RespClient.Request(purpose == PeerPurpose.Proxy ? [.. words, ProxyWord] : words);
         await transport.SendAsync((byte[])[.. login, .. introduction]).ConfigureAwait(false);
 
-        byte[] buffer = new byte[MaxReplyLength];
-        int length = 0;
-        while (true)
+        string reply = "";
+        for (int i = 0; i < replies; i++)
         {
-            string text = Encoding.UTF8.GetString(buffer, 0, length);
-            string[] lines = text.Split("\r\n");
-            if (lines.SkipLast(1).FirstOrDefault(line => !line.StartsWith("+OK", StringComparison.Ordinal))
-                is { } refusal)
+            reply = await ReadLineAsync(transport.Reader).ConfigureAwait(false);
+            if (!reply.StartsWith("+OK", StringComparison.Ordinal))
             {
-                string reason = refusal.TrimStart('-');
+                string reason = reply.TrimStart('-');
                 throw reason.StartsWith(Removed, StringComparison.Ordinal)
-                    ? new RemovedException(reason) : new IOException(LoginRefusal.Explain(reason));
+                    ? new NodeRemovedException(reason) : new IOException(LoginRefusal.Explain(reason));
             }
-
-            if (lines.Length > replies)
-                return ReadVersion(lines[replies - 1], identity.GroupVersion);
-
-            int received = length < buffer.Length
-                ? await transport.ReceiveAsync(buffer.AsMemory(length)).ConfigureAwait(false) : 0;
-            if (received == 0)
-                throw new IOException("closed during the handshake");
-
-            length += received;
         }
+
+        return ReadVersion(reply, identity.GroupVersion);
+    }
+
+    private static async Task<string> ReadLineAsync(TransportReader input)
+    {
+        int end;
+        while ((end = input.Unread.Span.IndexOf("\r\n"u8)) < 0)
+        {
+            if (input.Length >= MaxReplyLength || !await input.ReadAsync().ConfigureAwait(false))
+                throw new IOException("closed during the handshake");
+        }
+
+        string line = Encoding.UTF8.GetString(input.Unread.Span[..Math.Min(end, MaxReplyLength)]);
+        input.Consume(end + 2);
+        return line;
     }
 
     /// <summary>The version to speak, out of a range that the other side knows, too.</summary>

@@ -55,7 +55,7 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
     /// Receives from the peer until the connection ends, its user may no longer be one, or its node is no member any
     /// more.
     /// </summary>
-    public async Task RunAsync(Transport transport, Task<ReadOnlyMemory<byte>> first)
+    public async Task RunAsync(Transport transport)
     {
         void Revoke(AclUser changed)
         {
@@ -83,7 +83,7 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
             if (services.Host.WasRemoved(from))
                 return; // removed after its handshake
 
-            await ReceiveAsync(transport, first).ConfigureAwait(false);
+            await ReceiveAsync(transport).ConfigureAwait(false);
         }
         finally
         {
@@ -93,17 +93,17 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
         }
     }
 
-    private Task ReceiveAsync(Transport transport, Task<ReadOnlyMemory<byte>> first)
+    private Task ReceiveAsync(Transport transport)
     {
         if (purpose == PeerPurpose.Proxy)
         {
             return services.Host.Router is { } router
-                ? new PeerSession(transport, from, router.AcceptProxy(transport, from), services.Logger).RunAsync(first)
+                ? PeerSession.RunAsync(transport, from, router.AcceptProxy(transport, from), services.Logger)
                 : Task.CompletedTask;
         }
 
         services.Host.Consensus.Connected(from, address);
-        return new PeerSession(transport, from, services.Host.Consensus, services.Logger).RunAsync(first);
+        return PeerSession.RunAsync(transport, from, services.Host.Consensus, services.Logger);
     }
 
     /// <summary>Why the connection cannot be used between nodes; empty if it can.</summary>

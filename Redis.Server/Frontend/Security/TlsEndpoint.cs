@@ -64,7 +64,7 @@ internal sealed class TlsEndpoint
     public async Task<Transport> DialAsync(
         string address, TimeSpan timeout, bool usesTls, CancellationToken cancellation) =>
         HostPort.TryParse(address, out string host, out int port)
-            ? await Dialing.ConnectAsync(host, port, timeout, usesTls ? Settings.ClientTo(host) : null, cancellation)
+            ? await TcpDialer.ConnectAsync(host, port, timeout, usesTls ? Settings.ClientTo(host) : null, cancellation)
                 .ConfigureAwait(false)
             : throw new IOException($"'{address}' is not an address of the form host:port");
 

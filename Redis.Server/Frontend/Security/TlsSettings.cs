@@ -128,7 +128,7 @@ internal sealed class TlsSettings
     /// <summary>Stores the rejection reason on the stream, and returns false for the validation callback.</summary>
     private static bool Objects(object stream, string? reason)
     {
-        ((TlsStream)stream).Objection = reason;
+        TlsHandshake.SetRefusalReason(stream, reason);
         return false;
     }
 
@@ -217,7 +217,7 @@ internal sealed class TlsSettings
                 ? X509Certificate2.CreateFromEncryptedPemFile(certPath, passphrase, keyPath)
                 : X509Certificate2.CreateFromPemFile(certPath, keyPath);
             chain.RemoveAt(0);
-            return SslStreamCertificateContext.Create(StoredKeys.With(certificate), chain, offline: true);
+            return SslStreamCertificateContext.Create(TlsHandshake.PrepareCertificate(certificate), chain, offline: true);
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException
             or CryptographicException or ArgumentException)

@@ -47,7 +47,7 @@ internal sealed class MetricsEndpoint(
                 _sockets.Add(socket);
                 logger.LogInformation("Metrics at http://{Address}/metrics, and a page about the cluster at http://{Page}/",
                     socket.LocalEndPoint, socket.LocalEndPoint);
-                _ = Accepting.RunAsync(socket.AcceptAsync, Welcome, logger);
+                _ = AcceptLoop.RunAsync(socket.AcceptAsync, Welcome, logger);
             }
         }
     }

@@ -8,37 +8,25 @@ internal sealed class ReplicationInput(Transport transport)
 {
     private const int Room = 64 * 1024;
 
-    private readonly RequestBuffer _buffer = new();
-    private SocketTurn _turn;
+    private readonly TransportReader _input = transport.Reader;
 
     /// <summary>When something last came (<see cref="Environment.TickCount64"/>). Any thread.</summary>
     public long LastHeard { get; private set; } = Environment.TickCount64;
 
-    public ReadOnlyMemory<byte> Unread => _buffer.Unread;
-
-    /// <summary>Puts bytes that came before this was there behind the unread ones.</summary>
-    public void Add(ReadOnlySpan<byte> earlier)
-    {
-        _buffer.MakeRoom(_buffer.Length + earlier.Length);
-        earlier.CopyTo(_buffer.Room.Span);
-        _buffer.Add(earlier.Length);
-    }
+    public ReadOnlyMemory<byte> Unread => _input.Unread;
 
     /// <summary>The first so many unread bytes are dealt with.</summary>
-    public void Take(int count) => _buffer.Take(count);
+    public void Take(int count) => _input.Consume(count);
 
     /// <summary>Waits for more.</summary>
     /// <exception cref="IOException">Nothing more comes.</exception>
     public async ValueTask ReceiveAsync()
     {
-        await _turn.GoOnAsync(_buffer.Length).ConfigureAwait(false);
-        _buffer.MakeRoom(_buffer.Length + Room);
-        int received = await _turn.Await(transport.ReceiveAsync(_buffer.Room)).ConfigureAwait(false);
-        if (received == 0)
+        await _input.YieldIfBusyAsync().ConfigureAwait(false);
+        if (!await _input.ReadAsync(_input.Length + Room).ConfigureAwait(false))
             throw new IOException("it closed the connection");
 
         LastHeard = Environment.TickCount64;
-        _buffer.Add(received);
     }
 
     /// <summary>The next line that is not empty: empty ones only say that the other side is still there.</summary>
@@ -46,15 +34,15 @@ internal sealed class ReplicationInput(Transport transport)
     {
         while (true)
         {
-            int end = _buffer.Unread.Span.IndexOf((byte)'\n');
+            int end = _input.Unread.Span.IndexOf((byte)'\n');
             if (end < 0)
             {
                 await ReceiveAsync().ConfigureAwait(false);
                 continue;
             }
 
-            string line = Encoding.UTF8.GetString(_buffer.Unread.Span[..end]).TrimEnd('\r');
-            _buffer.Take(end + 1);
+            string line = Encoding.UTF8.GetString(_input.Unread.Span[..end]).TrimEnd('\r');
+            _input.Consume(end + 1);
             if (line.Length > 0)
                 return line;
         }

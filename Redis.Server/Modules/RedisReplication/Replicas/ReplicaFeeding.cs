@@ -40,11 +40,11 @@ internal sealed class ReplicaFeeding(ClientConnection client, Replicas replicas,
     public bool WantsOnlyFile => _description.IsOnlyFile && history is null;
 
     /// <summary>Feeds the replica until either side ends the connection.</summary>
-    public async Task RunAsync(Transport transport, Task<ReadOnlyMemory<byte>> first)
+    public async Task RunAsync(Transport transport)
     {
         await client.Output.EmptiedAsync().ConfigureAwait(false);
         using CancellationTokenSource gone = new();
-        Task listening = ListenAsync(transport, first, gone);
+        Task listening = ListenAsync(transport, gone);
         replicas.Add(this);
         try
         {
@@ -238,13 +238,12 @@ internal sealed class ReplicaFeeding(ClientConnection client, Replicas replicas,
     }
 
     /// <summary>Hears how far the replica is, and when it goes.</summary>
-    private async Task ListenAsync(Transport transport, Task<ReadOnlyMemory<byte>> first, CancellationTokenSource gone)
+    private async Task ListenAsync(Transport transport, CancellationTokenSource gone)
     {
         try
         {
             ReplicationInput input = new(transport);
             RequestParser parser = new();
-            input.Add((await first.ConfigureAwait(false)).Span);
             while (true)
             {
                 while (parser.Parse(input.Unread.Span, out int length) == ParseStatus.Complete)

@@ -55,7 +55,7 @@ internal sealed class ProxyLink : IPeerReceiver
         _owner = owner;
         _transport = new DialledTransport(dialled);
         _output = new SendQueue(_transport, _ => _transport.Close());
-        _ = new PeerSession(_transport, leader.Id, this, logger).RunAsync(Task.FromResult(ReadOnlyMemory<byte>.Empty));
+        _ = _transport.ReceiveFramesAsync(leader.Id, this, logger);
     }
 
     public Raft.Core.Member Leader { get; }

@@ -1,26 +1,28 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
-/// <summary>Opens connections.</summary>
-internal static class Dialing
+/// <summary>Opens outbound TCP and TLS connections.</summary>
+[Experimental(LowLevelApi.Id)]
+public static class TcpDialer
 {
     // The Connection Attempt Delay of RFC 8305.
     private static readonly TimeSpan AttemptDelay = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>A connection to a host, in the clear or by TLS.</summary>
-    /// <param name="host">Its name or address.</param>
-    /// <param name="port">Where it listens.</param>
-    /// <param name="timeout">For the connection, and again for the handshake.</param>
-    /// <param name="tls">What to show, and whom to trust; null: in the clear.</param>
-    /// <param name="cancellation">Gives up.</param>
-    /// <param name="isApart">Whether it is to take no time from those that serve clients.</param>
-    /// <exception cref="SocketException">Nobody listens there.</exception>
-    /// <exception cref="IOException">There was no answer in time, or the handshake failed.</exception>
+    /// <summary>Connects to a host, with or without TLS.</summary>
+    /// <param name="host">A host name or an IP address.</param>
+    /// <param name="port">The TCP port.</param>
+    /// <param name="timeout">The limit for connecting, and again for the TLS handshake.</param>
+    /// <param name="tls">The TLS settings, or null for plain TCP.</param>
+    /// <param name="cancellation">Cancels the attempt.</param>
+    /// <param name="avoidsSocketLoop">Whether to use the runtime's sockets on Linux, too, as suits a tool.</param>
+    /// <exception cref="SocketException">The host is unknown or unreachable, or refuses the connection.</exception>
+    /// <exception cref="IOException">The attempt timed out, or the handshake failed.</exception>
     public static async Task<Transport> ConnectAsync(string host, int port, TimeSpan timeout,
-        SslClientAuthenticationOptions? tls, CancellationToken cancellation, bool isApart = false)
+        SslClientAuthenticationOptions? tls, CancellationToken cancellation, bool avoidsSocketLoop = false)
     {
         if (Platform.Simulation is { } simulation)
             return await simulation.ConnectAsync(host, port, timeout, cancellation).ConfigureAwait(false);
@@ -34,7 +36,7 @@ internal static class Dialing
                 ? [literal] : await Dns.GetHostAddressesAsync(host, limit.Token).ConfigureAwait(false);
             socket = await ConnectToAnyAsync(addresses, port, limit.Token).ConfigureAwait(false);
             if (tls is null)
-                return isApart ? new SocketTransport(socket) : SocketTransport.Of(socket);
+                return avoidsSocketLoop ? new SocketTransport(socket) : Transport.ForSocket(socket);
 
             limit.CancelAfter(timeout);
             return await TlsHandshake.ConnectAsync(socket, tls, limit.Token).ConfigureAwait(false);
@@ -52,8 +54,8 @@ internal static class Dialing
     }
 
     /// <summary>
-    /// The first connection to one of a name's addresses. The next address is tried when an attempt fails or is slow
-    /// (Happy Eyeballs), so that an AAAA record without a route does not use up the whole timeout.
+    /// Returns the first connection that succeeds. The next address is tried when an attempt fails or is slow (Happy
+    /// Eyeballs), so that an AAAA record without a route does not use up the whole timeout.
     /// </summary>
     private static async Task<Socket> ConnectToAnyAsync(IPAddress[] addresses, int port, CancellationToken cancellation)
     {

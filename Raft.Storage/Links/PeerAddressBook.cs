@@ -1,26 +1,26 @@
 using System.Globalization;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The addresses at which members may be found. The configuration has the last known ones, but machines, and above all
-/// containers, come back with others.
+/// The candidate addresses of the members. The configuration has the last known ones, but a machine or container may
+/// restart with a different address.
 /// </summary>
-/// <param name="members">The members, this node among them.</param>
+/// <param name="members">The members, including this node.</param>
 /// <param name="self">This node's id.</param>
-/// <param name="own">Its present address; empty when it is not known.</param>
-internal sealed class MemberPlaces(IReadOnlyList<Raft.Core.Member> members, int self, string own)
+/// <param name="own">This node's current address; empty if it is unknown.</param>
+internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, int self, string own)
 {
-    /// <summary>Nobody is a member.</summary>
-    public static MemberPlaces None { get; } = new([], 0, "");
+    /// <summary>The addresses of an empty configuration.</summary>
+    public static PeerAddressBook Empty { get; } = new([], 0, "");
 
-    /// <summary>This node's present address, if it is known.</summary>
+    /// <summary>This node's current address, if it is known.</summary>
     public string? Own => own.Length > 0 ? own : null;
 
     /// <summary>The other members.</summary>
     public IEnumerable<Raft.Core.Member> Others => members.Where(member => member.Id != self);
 
-    /// <summary>This node's address in the configuration, where it has another one now; otherwise null.</summary>
+    /// <summary>This node's address in the configuration if it differs from the current one; otherwise null.</summary>
     public string? Former
     {
         get
@@ -30,28 +30,28 @@ internal sealed class MemberPlaces(IReadOnlyList<Raft.Core.Member> members, int 
         }
     }
 
-    /// <summary>The likeliest place first: where it says that it is, and where the configuration has it.</summary>
+    /// <summary>A member's likely addresses, in the order in which to try them.</summary>
     /// <param name="member">Another member.</param>
-    /// <param name="announced">What it said when it connected; null when it is not connected.</param>
+    /// <param name="announced">The address that it announced; null if it has no inbound connection.</param>
     public IReadOnlyList<string> Of(Raft.Core.Member member, string? announced) =>
     [
-        .. Distinct([announced, AlongWithThisNode(member), member.Address])
-            .Where(address => !HostPort.AreSame(address, own)) // no other node can have this node's present address
+        .. Distinct([announced, AddressOnOwnHost(member), member.Address])
+            .Where(address => !HostPort.AreSame(address, own)) // no peer can be at this node's own address
             .DefaultIfEmpty(member.Address),
     ];
 
-    /// <summary>Where any member was, and what else the operator named: members may have changed places.</summary>
-    /// <param name="named">Addresses of raft.bootstrap.</param>
-    /// <param name="taken">Where other members are for certain.</param>
+    /// <summary>All known addresses that are not in use, because members may have swapped addresses.</summary>
+    /// <param name="named">Addresses from the operator.</param>
+    /// <param name="taken">The addresses of connected members.</param>
     public IReadOnlyList<string> All(IEnumerable<string> named, IEnumerable<string> taken) =>
         Distinct([.. named, .. members.Select(member => member.Address)])
             .Where(address => !taken.Append(own).Any(other => HostPort.AreSame(address, other)))
             .ToArray();
 
     /// <summary>
-    /// The new address of a node that was on the same machine as this one, and may have moved with it.
+    /// If a member shared this node's former host, its address on the new host: the machine may have been renumbered.
     /// </summary>
-    private string? AlongWithThisNode(Raft.Core.Member member)
+    private string? AddressOnOwnHost(Raft.Core.Member member)
     {
         if (Former is not { } former)
             return null;

@@ -1,27 +1,27 @@
 using System.Net.Sockets;
 using System.Threading.Channels;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
-/// <summary>A connection of its own that sends each payload from where it lies.</summary>
-internal sealed class AppendLane : IFrameLane
+/// <summary>A separate connection for large frames. It sends their payloads without copying them.</summary>
+internal sealed class FrameLane : IFrameLane
 {
-    // After so many bytes the sending thread serves others.
+    // The sending thread yields after each piece, so that it also serves other connections.
     private const int PieceBytes = 256 * 1024;
 
-    private readonly Channel<Waiting> _waiting = Channel.CreateUnbounded<Waiting>();
+    private readonly Channel<QueuedFrame> _queue = Channel.CreateUnbounded<QueuedFrame>();
     private readonly CancellationTokenSource _stop = new();
     private volatile bool _hasEnded;
 
-    /// <param name="connect">Makes the connection, handshake included.</param>
-    public AppendLane(Func<CancellationToken, Task<Transport>> connect) => _ = RunAsync(connect);
+    /// <param name="connect">Connects and runs the handshake.</param>
+    public FrameLane(Func<CancellationToken, Task<Transport>> connect) => _ = RunAsync(connect);
 
     public bool HasEnded => _hasEnded;
 
     public void Send(byte[] head, ReadOnlyMemory<byte> payload, byte[] tail)
     {
         PayloadBlock.Retain(payload);
-        if (!_waiting.Writer.TryWrite(new Waiting(head, payload, tail)))
+        if (!_queue.Writer.TryWrite(new QueuedFrame(head, payload, tail)))
             PayloadBlock.Release(payload);
     }
 
@@ -35,8 +35,8 @@ internal sealed class AppendLane : IFrameLane
         {
             transport = await connect(_stop.Token).ConfigureAwait(false);
             using CancellationTokenRegistration closing = _stop.Token.Register(transport.Close);
-            _ = NoticeEndAsync(transport);
-            await foreach (Waiting frame in _waiting.Reader.ReadAllAsync(_stop.Token).ConfigureAwait(false))
+            _ = DetectEndAsync(transport);
+            await foreach (QueuedFrame frame in _queue.Reader.ReadAllAsync(_stop.Token).ConfigureAwait(false))
             {
                 try
                 {
@@ -59,9 +59,9 @@ internal sealed class AppendLane : IFrameLane
         {
             transport?.Close();
             _hasEnded = true;
-            _waiting.Writer.Complete();
-            while (_waiting.Reader.TryRead(out Waiting left))
-                PayloadBlock.Release(left.Payload);
+            _queue.Writer.Complete();
+            while (_queue.Reader.TryRead(out QueuedFrame unsent))
+                PayloadBlock.Release(unsent.Payload);
         }
     }
 
@@ -76,19 +76,21 @@ internal sealed class AppendLane : IFrameLane
         }
     }
 
-    /// <summary>The other side never sends on this connection: the next thing to receive is its end.</summary>
-    private async Task NoticeEndAsync(Transport transport)
+    /// <summary>The peer never sends on this connection, so a read only detects its end.</summary>
+    private async Task DetectEndAsync(Transport transport)
     {
         try
         {
-            await transport.ReceiveAsync(new byte[1]).ConfigureAwait(false);
+            await transport.Reader.ReadAsync().ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
         {
+            // A failure ends the connection, too.
         }
 
+        transport.Reader.Complete();
         await _stop.CancelAsync().ConfigureAwait(false);
     }
 
-    private readonly record struct Waiting(byte[] Head, ReadOnlyMemory<byte> Payload, byte[] Tail);
+    private readonly record struct QueuedFrame(byte[] Head, ReadOnlyMemory<byte> Payload, byte[] Tail);
 }

@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage;
 
-/// <summary>Connects nodes by TCP, in the clear or by TLS with certificates on both sides.</summary>
-internal sealed class NodeTransport(RaftNodeOptions options) : INodeTransport
+/// <summary>Connects nodes over TCP, optionally with mutual TLS.</summary>
+internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
 {
     private static readonly IPAddress DebianHostAddress = new([127, 0, 1, 1]);
 
@@ -16,16 +16,15 @@ internal sealed class NodeTransport(RaftNodeOptions options) : INodeTransport
             certificate, [.. options.CertificateChain ?? [], .. options.Authorities!], offline: true)
         : null;
 
-    public TimeSpan Patience { get; } = options.Raft.ElectionTimeout * 2;
-
-    public IDisposable Listen(NodeWelcome welcome, ILogger logger)
+    public IDisposable Listen(ConnectionHandler handler, ILogger logger)
     {
         Socket listener = Bind();
-        _ = Accepting.RunAsync(listener.AcceptAsync, socket => _ = Task.Run(() => TakeAsync(socket, welcome)), logger);
+        _ = AcceptLoop.RunAsync(
+            listener.AcceptAsync, socket => _ = Task.Run(() => ServeAsync(socket, handler)), logger);
         return listener;
     }
 
-    public async Task<NodeConnection> ConnectAsync(string address, CancellationToken cancellation)
+    public async Task<Transport> ConnectAsync(string address, CancellationToken cancellation)
     {
         (string host, int port) = RaftNodeOptions.SplitAddress(address, nameof(address));
         SslClientAuthenticationOptions? tls = _certificate is null ? null : new SslClientAuthenticationOptions
@@ -35,7 +34,8 @@ internal sealed class NodeTransport(RaftNodeOptions options) : INodeTransport
             CertificateChainPolicy = Policy(),
             RemoteCertificateValidationCallback = NodeCertificates.Validate,
         };
-        return Open(await Dialing.ConnectAsync(host, port, Patience, tls, cancellation).ConfigureAwait(false));
+        return WithUserTimeout(await TcpDialer.ConnectAsync(
+            host, port, NodeConnection.HandshakeTimeout(options), tls, cancellation).ConfigureAwait(false));
     }
 
     /// <summary>
@@ -54,7 +54,7 @@ internal sealed class NodeTransport(RaftNodeOptions options) : INodeTransport
             : Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any;
     }
 
-    /// <exception cref="SocketException">The address is taken or not this machine's; the message names it.</exception>
+    /// <exception cref="SocketException">The address cannot be bound; the message names it.</exception>
     private Socket Bind()
     {
         (string host, int port) = RaftNodeOptions.SplitAddress(options.Address, nameof(options.Address));
@@ -80,18 +80,18 @@ internal sealed class NodeTransport(RaftNodeOptions options) : INodeTransport
         }
     }
 
-    private async Task TakeAsync(Socket socket, NodeWelcome welcome)
+    private async Task ServeAsync(Socket socket, ConnectionHandler handler)
     {
         using Socket accepted = socket;
-        string from = $"{SocketTransport.Attempt(() => socket.RemoteEndPoint)}";
-        await welcome(from, cancellation => AcceptAsync(socket, cancellation)).ConfigureAwait(false);
+        string remote = $"{SocketTransport.EndPointsOf(socket).Remote}";
+        await handler(remote, cancellation => AcceptAsync(socket, cancellation)).ConfigureAwait(false);
     }
 
-    private async Task<NodeConnection> AcceptAsync(Socket socket, CancellationToken cancellation)
+    private async Task<Transport> AcceptAsync(Socket socket, CancellationToken cancellation)
     {
         socket.NoDelay = true;
-        return Open(_certificate is null
-            ? SocketTransport.Of(socket)
+        return WithUserTimeout(_certificate is null
+            ? Transport.ForSocket(socket)
             : await TlsHandshake.AcceptAsync(socket, new SslServerAuthenticationOptions
             {
                 ServerCertificateContext = _certificate,
@@ -101,13 +101,13 @@ internal sealed class NodeTransport(RaftNodeOptions options) : INodeTransport
             }, cancellation).ConfigureAwait(false));
     }
 
-    private NodeConnection Open(Transport transport)
+    private Transport WithUserTimeout(Transport transport)
     {
-        transport.LimitSilence(options.Raft.ElectionTimeout * 4);
-        return new NodeConnection(transport);
+        transport.SetUserTimeout(options.Raft.ElectionTimeout * 4);
+        return transport;
     }
 
-    /// <summary>Downloads nothing: fetching a certificate would hold the connection up.</summary>
+    /// <summary>Downloads are disabled, because fetching a certificate would delay the handshake.</summary>
     private X509ChainPolicy Policy()
     {
         X509ChainPolicy policy = new()

@@ -1,11 +1,11 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Protocol;
 
-/// <summary>A node has ended the connection in the middle of a file, or has fallen silent.</summary>
+/// <summary>The connection failed or timed out in the middle of a <see cref="ReplyFile"/>.</summary>
 internal sealed class BrokenReplyException(IOException reason) : IOException(reason.Message, reason);
 
 /// <summary>
-/// A file that a node sends as its reply, read as it comes. Whoever writes archives asks a stream for its length before
-/// its bytes, and takes only one that could go back for such; this one cannot.
+/// Streams a file that a server sends as its reply. It cannot seek, but claims to: the tar writer needs the length of
+/// an entry in advance, and asks only a seekable stream for it.
 /// </summary>
 internal sealed class ReplyFile(RespClient client, long length) : Stream
 {
@@ -28,7 +28,7 @@ internal sealed class ReplyFile(RespClient client, long length) : Stream
     public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
 
     /// <inheritdoc/>
-    /// <exception cref="BrokenReplyException">There is no more of it.</exception>
+    /// <exception cref="BrokenReplyException">The rest of the file did not arrive.</exception>
     public override int Read(Span<byte> buffer)
     {
         int wanted = (int)Math.Min(buffer.Length, length - _position);

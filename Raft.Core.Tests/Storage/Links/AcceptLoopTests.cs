@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Links;
 
 /// <summary>A door stays open, whatever happens to those who come.</summary>
 [TestFixture]
-internal sealed class AcceptingTests
+internal sealed class AcceptLoopTests
 {
     [Test]
     public async Task AFailedAccept_IsNotTheLast()
@@ -17,7 +17,7 @@ internal sealed class AcceptingTests
         Queue<SocketError> errors = new(
             [SocketError.TooManyOpenSockets, SocketError.TooManyOpenSockets, SocketError.ConnectionReset]);
         TaskCompletionSource<Socket> taken = new();
-        Task accepting = Accepting.RunAsync(
+        Task accepting = AcceptLoop.RunAsync(
             () => errors.TryDequeue(out SocketError error)
                 ? throw new SocketException((int)error) : listener.AcceptAsync(),
             taken.SetResult,
@@ -34,7 +34,7 @@ internal sealed class AcceptingTests
         using Socket listener = Listen();
         int count = 0;
         TaskCompletionSource<Socket> taken = new();
-        Task accepting = Accepting.RunAsync(
+        Task accepting = AcceptLoop.RunAsync(
             listener.AcceptAsync,
             socket => (count++ == 0 ? throw new InvalidOperationException("a defect") : taken).SetResult(socket),
             NullLogger.Instance);

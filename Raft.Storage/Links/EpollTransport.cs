@@ -1,0 +1,178 @@
+using System.IO.Pipelines;
+using System.Net;
+using System.Net.Sockets;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>A plain socket that a <see cref="SocketLoop"/> serves, with one system call per receive or send.</summary>
+/// <remarks>
+/// <see cref="Transport.Reader"/> and <see cref="SendAsync"/> call the socket directly. The pipes are created only for
+/// callers that ask for them.
+/// </remarks>
+internal sealed partial class EpollTransport : Transport
+{
+    private const int DoNotWait = 0x40; // MSG_DONTWAIT
+    private const int NoSignal = 0x4000; // MSG_NOSIGNAL
+
+    private readonly SocketLoop _loop;
+    private readonly Socket _socket;
+    private readonly SafeSocketHandle _handle;
+
+    // The first read waits for epoll, which also reports data that is already there. So connections are served in the
+    // order in which their data arrived.
+    private readonly Readiness _readable = new(isReady: false);
+    private readonly Readiness _writable = new(isReady: true);
+    private Action<Transport>? _onAccepted;
+    private volatile bool _hasEnded;
+    private bool _isWatchingWritable;
+    private int _isClosed;
+
+    /// <param name="loop">The loop that serves the socket.</param>
+    /// <param name="key">Identifies the socket in the loop's events.</param>
+    /// <param name="socket">The connected socket.</param>
+    /// <param name="onAccepted">Called for the first event of an accepted socket; otherwise null.</param>
+    public EpollTransport(SocketLoop loop, long key, Socket socket, Action<Transport>? onAccepted)
+    {
+        (_loop, Key, _socket, _handle, _onAccepted) = (loop, key, socket, socket.SafeHandle, onAccepted);
+        (Remote, Local) = SocketTransport.EndPointsOf(socket);
+        Handle = _handle.DangerousGetHandle();
+    }
+
+    public long Key { get; }
+
+    public override PipeReader Input => field ??= CreateInput(new DelegateStream(ReceiveAsync, SendAsync));
+
+    public override PipeWriter Output => field ??= CreateOutput(new DelegateStream(ReceiveAsync, SendAsync));
+
+    public override EndPoint? Remote { get; }
+
+    public override EndPoint? Local { get; }
+
+    public override long Handle { get; }
+
+    /// <summary>Handles an event on the loop's thread. A pending read or send continues inline.</summary>
+    public void OnEvent(in SocketEvent ready)
+    {
+        if (_onAccepted is { } onAccepted)
+        {
+            _onAccepted = null;
+            _loop.Epoll.WatchReadable(_handle, Key);
+            onAccepted(this);
+            return;
+        }
+
+        _hasEnded |= ready.HasEnded;
+        if (ready.IsWritable)
+            _writable.Set();
+
+        if (ready.IsReadable)
+            _readable.Set();
+    }
+
+    /// <summary>Waits for bytes and returns their number; 0 at the end of the stream.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<int> ReceiveAsync(Memory<byte> buffer)
+    {
+        while (true)
+        {
+            if (_readable.TryReset())
+            {
+                int received = Receive(buffer.Span);
+                if (received >= 0)
+                {
+                    // After a short read the socket is empty, and epoll reports the next data. After a full read more
+                    // may be waiting, and the end of the stream is reported only once.
+                    if (received == buffer.Length || _hasEnded)
+                        _readable.Set();
+
+                    return received;
+                }
+            }
+
+            await _readable.WaitAsync().ConfigureAwait(false);
+        }
+    }
+
+    public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+    {
+        int sent = Send(bytes.Span);
+        return sent == bytes.Length ? ValueTask.CompletedTask : SendRestAsync(bytes[Math.Max(0, sent)..]);
+    }
+
+    public override void SetUserTimeout(TimeSpan timeout) => SocketTransport.SetUserTimeout(_socket, timeout);
+
+    public override void Shutdown() => SocketTransport.Shutdown(_socket);
+
+    public override void Close()
+    {
+        if (Interlocked.Exchange(ref _isClosed, 1) != 0)
+            return;
+
+        _socket.Dispose(); // before the slot is freed, so that its next owner gets none of this socket's events
+        _loop.Unregister(Key);
+
+        // Pending operations fail on another thread, because the caller may hold a lock.
+        ThreadPool.UnsafeQueueUserWorkItem(static transport =>
+        {
+            transport._readable.Set();
+            transport._writable.Set();
+        }, this, preferLocal: false);
+    }
+
+    internal override void OnReaderCompleted()
+    {
+        // The reader has bypassed the pipe.
+    }
+
+    private async ValueTask SendRestAsync(ReadOnlyMemory<byte> bytes)
+    {
+        if (!_isWatchingWritable)
+            _loop.Epoll.WatchWritable(_handle, Key);
+
+        _isWatchingWritable = true;
+        while (!bytes.IsEmpty)
+        {
+            // Reset before the attempt, so that an event during it is not lost.
+            if (_writable.TryReset())
+            {
+                int sent = Send(bytes.Span);
+                bytes = bytes[Math.Max(0, sent)..];
+                if (sent > 0)
+                    _writable.Set();
+            }
+            else
+            {
+                await _writable.WaitAsync().ConfigureAwait(false);
+            }
+        }
+    }
+
+    private int Receive(Span<byte> buffer) => CheckResult(Receive(_handle, buffer, buffer.Length, DoNotWait));
+
+    private int Send(ReadOnlySpan<byte> bytes) => CheckResult(Send(_handle, bytes, bytes.Length, DoNotWait | NoSignal));
+
+    /// <summary>Returns the number of bytes transferred, or -1 if the call would block.</summary>
+    private static int CheckResult(nint result)
+    {
+        if (result >= 0)
+            return (int)result;
+
+        int error = Marshal.GetLastPInvokeError();
+        return error == LibC.WouldBlock ? -1 : throw new SocketException((int)(error switch
+        {
+            32 => SocketError.Shutdown, // EPIPE
+            104 => SocketError.ConnectionReset,
+            110 => SocketError.TimedOut,
+            113 => SocketError.HostUnreachable,
+            _ => SocketError.SocketError,
+        }));
+    }
+
+    [LibraryImport("libc", EntryPoint = "recv", SetLastError = true)]
+    private static partial nint Receive(SafeHandle socket, Span<byte> buffer, nint length, int flags);
+
+    [LibraryImport("libc", EntryPoint = "send", SetLastError = true)]
+    private static partial nint Send(SafeHandle socket, ReadOnlySpan<byte> bytes, nint length, int flags);
+}

@@ -1,0 +1,7 @@
+using System.Diagnostics.CodeAnalysis;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>A peer refused the handshake because this node has been removed from the cluster.</summary>
+[Experimental(LowLevelApi.Id)]
+public sealed class NodeRemovedException(string message) : IOException(message);

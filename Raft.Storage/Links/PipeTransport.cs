@@ -1,0 +1,110 @@
+using System.IO.Pipelines;
+using System.Runtime.CompilerServices;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>A connection over a pipe that a <see cref="RaftTransport"/> has supplied.</summary>
+/// <remarks>
+/// Completing a pipe recycles its memory, but any thread may close a transport while another one sends, or parses a
+/// segment. So <see cref="Close"/> only cancels the pending operations, and each direction is completed after its user
+/// has finished. Whatever the pipe throws becomes an <see cref="IOException"/>, like the failure of a socket.
+/// </remarks>
+internal sealed class PipeTransport(IDuplexPipe pipe) : Transport
+{
+    private readonly Lock _lock = new();
+    private readonly Completion _writerDone = new();
+    private readonly Completion _readerDone = new();
+    private readonly Completion _released = new();
+    private bool _isSending;
+    private volatile bool _isClosed;
+
+    public override PipeReader Input { get; } = pipe.Input;
+
+    public override PipeWriter Output { get; } = pipe.Output;
+
+    /// <summary>Completes when both directions of the pipe have been completed.</summary>
+    public Task Released => _released.Task;
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    public override async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+    {
+        lock (_lock)
+        {
+            ObjectDisposedException.ThrowIf(_isClosed, this);
+            _isSending = true;
+        }
+
+        try
+        {
+            await base.SendAsync(bytes).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (exception is not IOException)
+        {
+            throw new IOException(exception.Message, exception);
+        }
+        finally
+        {
+            lock (_lock)
+            {
+                _isSending = false;
+                if (_isClosed)
+                    _writerDone.TrySetResult();
+            }
+        }
+    }
+
+    public override void Shutdown() => Close();
+
+    public override void Close()
+    {
+        lock (_lock)
+        {
+            if (_isClosed)
+                return;
+
+            _isClosed = true;
+            if (!_isSending)
+                _writerDone.TrySetResult();
+        }
+
+        _ = ReleaseAsync();
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    internal override async ValueTask<ReadResult> ReadAsync()
+    {
+        ObjectDisposedException.ThrowIf(_isClosed, this);
+        try
+        {
+            return await Input.ReadAsync().ConfigureAwait(false);
+        }
+        catch (Exception exception) when (exception is not IOException)
+        {
+            throw new IOException(exception.Message, exception);
+        }
+    }
+
+    internal override void OnReaderCompleted() => _readerDone.TrySetResult();
+
+    /// <summary>The connection is over, so a step that fails must not keep the later ones from running.</summary>
+    private static Task IgnoringFailureAsync(Func<Task> step) =>
+        Task.Run(step).ContinueWith(static done => done.Exception, TaskScheduler.Default);
+
+    // Every step runs on the thread pool: it calls the application's code, and the caller of Close may hold a lock.
+    private async Task ReleaseAsync()
+    {
+        await IgnoringFailureAsync(() => Cancel(Input.CancelPendingRead)).ConfigureAwait(false);
+        await IgnoringFailureAsync(() => Cancel(Output.CancelPendingFlush)).ConfigureAwait(false);
+        await _writerDone.Task.ConfigureAwait(false);
+        await IgnoringFailureAsync(() => Output.CompleteAsync().AsTask()).ConfigureAwait(false);
+        await _readerDone.Task.ConfigureAwait(false);
+        await IgnoringFailureAsync(() => Input.CompleteAsync().AsTask()).ConfigureAwait(false);
+        _released.SetResult();
+
+        static Task Cancel(Action cancel)
+        {
+            cancel();
+            return Task.CompletedTask;
+        }
+    }
+}

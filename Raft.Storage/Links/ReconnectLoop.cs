@@ -1,0 +1,58 @@
+using Microsoft.Extensions.Logging;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Reconnects to a node whenever the connection fails or ends, until it is stopped or this node has been removed.
+/// </summary>
+internal sealed class ReconnectLoop(int nodeId, ILogger logger)
+{
+    private readonly HashSet<string> _loggedFailures = [];
+    private volatile string _address = "";
+
+    /// <summary>The address of the current connection or attempt. Thread-safe.</summary>
+    public string Address
+    {
+        get => _address;
+        set => _address = value;
+    }
+
+    /// <param name="runConnection">Connects, and completes when that connection has ended.</param>
+    /// <param name="delay">The delay before the next attempt.</param>
+    /// <param name="onRemoved">Called if the peer reports that this node has been removed.</param>
+    /// <param name="stop">Ends the loop.</param>
+    public async Task RunAsync(Func<Task> runConnection, Func<TimeSpan> delay, Action onRemoved, CancellationToken stop)
+    {
+        await Platform.Yield(); // the caller may hold a lock
+        while (!stop.IsCancellationRequested)
+        {
+            try
+            {
+                await runConnection().ConfigureAwait(false);
+            }
+            catch (NodeRemovedException)
+            {
+                onRemoved();
+                return;
+            }
+            catch (Exception exception)
+            {
+                // Retry after any exception: if the loop ended, this peer would stay unreachable until a restart.
+                if (!stop.IsCancellationRequested)
+                    LogOnce(exception);
+            }
+
+            await Platform.Delay(delay(), stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>Lets the reasons of earlier failures be logged again.</summary>
+    public void OnConnected() => _loggedFailures.Clear();
+
+    private void LogOnce(Exception exception)
+    {
+        string reason = LinkFailures.ReasonOf(exception);
+        if (_loggedFailures.Add($"{Address} {reason}"))
+            logger.LogWarning("No connection to node {NodeId} at {Address}: {Reason}", nodeId, Address, reason);
+    }
+}

@@ -1,0 +1,264 @@
+using System.Buffers;
+using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
+using System.IO.Pipelines;
+using System.Runtime.CompilerServices;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Presents the input of a <see cref="Transport"/> as contiguous bytes, which the parsers of requests and peer frames
+/// need. Not thread-safe.
+/// </summary>
+/// <remarks>
+/// <para>
+/// Messages are parsed in place, in the pipe's segment. Only a message that spans several reads is assembled in a
+/// buffer. That buffer grows geometrically, so copying is linear in the size of the message, and in proportion to the
+/// bytes received, so a peer cannot allocate memory by announcing a length. A socket of the epoll loop bypasses the
+/// pipe and receives directly into the buffer.
+/// </para>
+/// <para>
+/// A read has two steps, <see cref="ReceiveAsync"/> and <see cref="Accept"/>, so that <see cref="Unread"/> changes only
+/// on the caller's thread, also while a <see cref="ReadAhead"/> is pending.
+/// </para>
+/// </remarks>
+[Experimental(LowLevelApi.Id)]
+public sealed class TransportReader
+{
+    // The space that is reserved for an announced message before its bytes have arrived.
+    private const int MaxSpeculativeBytes = 32 * 1024;
+
+    private const int MaxPipeRead = 256 * 1024;
+
+    private readonly Transport _transport;
+    private readonly EpollTransport? _epoll;
+    private int _minCapacity = 1024;
+    private int _maxIdleCapacity = 64 * 1024;
+    private bool _areLengthsExact;
+    private byte[] _buffer = [];
+
+    // The unread bytes are _window[_start.._end]. The window is the pipe's segment while _segmentEnd is set, and
+    // otherwise the buffer.
+    private ReadOnlyMemory<byte> _window;
+    private int _start;
+    private int _end;
+    private SequencePosition? _segmentEnd;
+
+    private ReadOnlySequence<byte> _received;
+    private int _needed;
+    private Task<int>? _readAhead;
+    private TimeSlice _slice;
+
+    internal TransportReader(Transport transport) => (_transport, _epoll) = (transport, transport as EpollTransport);
+
+    /// <summary>The bytes received and not consumed. Valid until a read is started or accepted.</summary>
+    public ReadOnlyMemory<byte> Unread => _window.Slice(_start, _end - _start);
+
+    /// <summary>The length of <see cref="Unread"/>. Other threads may read it as an estimate.</summary>
+    public int Length => _end - _start;
+
+    /// <summary>The memory held for input, in bytes. Other threads may read it as an estimate.</summary>
+    public int Capacity => _buffer.Length + (_epoll is null ? Transport.SegmentSize : 0);
+
+    /// <summary>Whether a <see cref="ReadAhead"/> has been started and not yet taken over.</summary>
+    public bool IsReadingAhead => _readAhead is not null;
+
+    /// <summary>Removes bytes from the start of <see cref="Unread"/>. Their memory stays valid as long as that.</summary>
+    public void Consume(int count)
+    {
+        Debug.Assert(count >= 0 && count <= Length, "Only received bytes can be consumed.");
+        _start += count;
+    }
+
+    /// <summary>Waits for more bytes and appends them to <see cref="Unread"/>; false at the end of the stream.</summary>
+    /// <param name="needed">The minimum length of the incomplete message, as far as it is known.</param>
+    public async ValueTask<bool> ReadAsync(int needed = 0) => Accept(await ReceiveAsync(needed).ConfigureAwait(false));
+
+    /// <summary>
+    /// The first step of <see cref="ReadAsync"/>: waits for more bytes and returns their number, which must be passed
+    /// to <see cref="Accept"/>. It allocates nothing.
+    /// </summary>
+    /// <param name="needed">The minimum length of the incomplete message, as far as it is known.</param>
+    public ValueTask<int> ReceiveAsync(int needed)
+    {
+        if (_readAhead is not { } started)
+            return _slice.Track(StartRead(needed));
+
+        _readAhead = null;
+        return _slice.Track(new ValueTask<int>(started));
+    }
+
+    /// <summary>Appends the received bytes to <see cref="Unread"/>; false at the end of the stream.</summary>
+    /// <param name="received">The result of <see cref="ReceiveAsync"/>.</param>
+    public bool Accept(int received)
+    {
+        if (_epoll is not null)
+            _end += received;
+        else if (received > 0)
+            AcceptFromPipe();
+
+        return received > 0;
+    }
+
+    /// <summary>
+    /// Starts a read, unless one is pending, and returns it. The caller may stop waiting and go on parsing: the next
+    /// <see cref="ReceiveAsync"/> takes the read over.
+    /// </summary>
+    /// <param name="needed">The minimum length of the incomplete message, as far as it is known.</param>
+    public Task ReadAhead(int needed) => _readAhead ??= StartRead(needed).AsTask();
+
+    /// <summary>
+    /// Moves to another thread if this connection has used up its time slice. One thread serves many connections, so
+    /// call this before each batch of parsing.
+    /// </summary>
+    public ValueTask YieldIfBusyAsync() => _slice.YieldIfExpiredAsync(Length);
+
+    /// <summary>Starts a new time slice. Call this before waiting for something other than input.</summary>
+    public void ResetTimeSlice() => _slice = default;
+
+    /// <summary>Releases the memory for input after the last read. Idempotent.</summary>
+    public void Complete()
+    {
+        if (_readAhead is not null)
+            return; // the pending read may still write to that memory, so it is left to the garbage collector
+
+        (_start, _end, _segmentEnd, _received) = (0, 0, null, default);
+        ReplaceBuffer([]);
+        _transport.OnReaderCompleted();
+    }
+
+    /// <summary>
+    /// Tunes the buffer for peer frames, which are few connections with large batches, and whose header gives their
+    /// exact length.
+    /// </summary>
+    internal void ExpectFrames(int minCapacity, int maxIdleCapacity) =>
+        (_minCapacity, _maxIdleCapacity, _areLengthsExact) = (minCapacity, maxIdleCapacity, true);
+
+    /// <summary>
+    /// Gives up the buffer, so that the bytes consumed last stay valid for good. False if they are in the pipe's
+    /// memory, or a pending read uses the buffer.
+    /// </summary>
+    internal bool TryDetachConsumed()
+    {
+        if (_segmentEnd is not null || _readAhead is not null)
+            return false;
+
+        (_buffer, _needed) = ([], 0);
+        MoveUnreadToBuffer();
+        return true;
+    }
+
+    private ValueTask<int> StartRead(int needed)
+    {
+        _needed = needed;
+        if (_segmentEnd is { } segmentEnd)
+        {
+            _segmentEnd = null;
+            MoveUnreadToBuffer();
+            _transport.Input.AdvanceTo(segmentEnd);
+        }
+        else if (_start == _end)
+        {
+            _start = _end = 0;
+            if (_buffer.Length > _maxIdleCapacity || _buffer.Length < _minCapacity)
+                ReplaceBuffer([]);
+        }
+
+        if (_epoll is null)
+            return ReadPipeAsync();
+
+        Reserve(1);
+        return _epoll.ReceiveAsync(_buffer.AsMemory(_end));
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<int> ReadPipeAsync()
+    {
+        while (true)
+        {
+            ReadResult result = await _transport.ReadAsync().ConfigureAwait(false);
+            if (result.IsCanceled)
+                throw new IOException("the connection was closed");
+
+            _received = result.Buffer.Length > MaxPipeRead ? result.Buffer.Slice(0, MaxPipeRead) : result.Buffer;
+            if (!_received.IsEmpty)
+                return (int)_received.Length;
+
+            _transport.Input.AdvanceTo(_received.End);
+            if (result.IsCompleted)
+                return 0;
+        }
+    }
+
+    private void AcceptFromPipe()
+    {
+        if (_start == _end && _received.IsSingleSegment)
+        {
+            (_window, _start, _end, _segmentEnd) = (_received.First, 0, _received.First.Length, _received.End);
+            return;
+        }
+
+        int length = (int)_received.Length;
+        Reserve(length);
+        _received.CopyTo(_buffer.AsSpan(_end));
+        _end += length;
+        _transport.Input.AdvanceTo(_received.End);
+    }
+
+    /// <summary>Copies the unread bytes from a window that is about to become invalid.</summary>
+    private void MoveUnreadToBuffer()
+    {
+        ReadOnlySpan<byte> unread = Unread.Span;
+        (_window, _start, _end) = (_buffer, 0, 0);
+        if (unread.IsEmpty)
+            return;
+
+        Reserve(unread.Length);
+        unread.CopyTo(_buffer);
+        _end = unread.Length;
+    }
+
+    /// <summary>Compacts or grows the buffer until at least <paramref name="count"/> bytes are free at its end.</summary>
+    private void Reserve(int count)
+    {
+        Debug.Assert(_segmentEnd is null, "The unread bytes must be in the buffer.");
+        long length = _end - _start;
+        long speculative = _areLengthsExact ? MaxSpeculativeBytes : Math.Max(MaxSpeculativeBytes, length);
+        long wanted = Math.Max(count, Math.Min(_needed - length, speculative));
+        if (wanted <= _buffer.Length - _end)
+            return;
+
+        // A request with many arguments needs a little more after each read. Compacting a buffer that is more than half
+        // full each time would be quadratic.
+        ReadOnlySpan<byte> unread = Unread.Span;
+        if (length + wanted <= _buffer.Length && (_areLengthsExact || length <= _buffer.Length / 2))
+        {
+            unread.CopyTo(_buffer);
+        }
+        else
+        {
+            byte[] larger = Buffers.Rent(GrownCapacity(length, wanted));
+            unread.CopyTo(larger);
+            ReplaceBuffer(larger);
+        }
+
+        (_start, _end) = (0, (int)length);
+    }
+
+    private int GrownCapacity(long length, long wanted)
+    {
+        // A pipe's last read may bring the start of the next message, which must not cause another copy.
+        long message = _needed + (_epoll is null && _needed > MaxPipeRead ? MaxPipeRead : 0L);
+        long least = Math.Max(length + wanted, _areLengthsExact && _needed > length ? 0 : 2 * length);
+        long capacity = Math.Max(least, Math.Min(message, (4 * length) + MaxSpeculativeBytes));
+        return (int)Math.Clamp(capacity, _minCapacity, Array.MaxLength);
+    }
+
+    private void ReplaceBuffer(byte[] buffer)
+    {
+        if (_buffer.Length > 0)
+            Buffers.Return(_buffer);
+
+        _window = _buffer = buffer;
+    }
+}

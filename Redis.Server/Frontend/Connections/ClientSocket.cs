@@ -1,0 +1,124 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// The byte I/O of one client: its unparsed input, its output queue, and the ways in which its connection ends. It
+/// knows nothing about requests. Only the connection's own loop may use the input.
+/// </summary>
+internal sealed class ClientSocket
+{
+    private const int MaxReadAhead = 1024 * 1024;
+
+    // A blocked client's disconnect must be detected, and it arrives after everything that the client has pipelined.
+    private const int MaxReadAheadWhileBlocked = 64 * 1024 * 1024;
+
+    private readonly TransportReader _input;
+    private readonly ClientSession _session;
+    private long _bytesReceived;
+    private long _reads;
+    private bool _hasInputEnded;
+
+    /// <param name="transport">The connection.</param>
+    /// <param name="session">Gets the time of the latest input.</param>
+    /// <param name="onOutOfMemory">Called if a reply cannot be queued. The connection then ends.</param>
+    public ClientSocket(Transport transport, ClientSession session, Action onOutOfMemory)
+    {
+        (Transport, _input, _session) = (transport, transport.Reader, session);
+        Output = new SendQueue(transport, exception =>
+        {
+            if (exception is OutOfMemoryException)
+                onOutOfMemory();
+
+            transport.Shutdown();
+        });
+    }
+
+    public Transport Transport { get; }
+
+    public SendQueue Output { get; }
+
+    /// <summary>The bytes received and not yet parsed.</summary>
+    public ReadOnlyMemory<byte> Unread => _input.Unread;
+
+    /// <summary>The length of <see cref="Unread"/>.</summary>
+    public int Length => _input.Length;
+
+    /// <summary>The memory held for input, in bytes.</summary>
+    public int Capacity => _input.Capacity;
+
+    /// <summary>The total bytes received. Thread-safe.</summary>
+    public long Bytes => Volatile.Read(ref _bytesReceived);
+
+    /// <summary>The total number of reads. Thread-safe.</summary>
+    public long Reads => Volatile.Read(ref _reads);
+
+    /// <summary>Marks bytes as parsed. Their memory stays valid until the next receive.</summary>
+    public void Take(int consumed) => _input.Consume(consumed);
+
+    /// <summary>Discards the unparsed bytes.</summary>
+    public void Clear() => _input.Consume(_input.Length);
+
+    /// <inheritdoc cref="TransportReader.YieldIfBusyAsync"/>
+    public ValueTask GoOnAsync() => _input.YieldIfBusyAsync();
+
+    /// <summary>
+    /// Waits for input. The caller passes the result to <see cref="Add"/>; an async method that did both would add a
+    /// state machine to every request.
+    /// </summary>
+    /// <param name="needed">The minimum length of the incomplete request.</param>
+    public ValueTask<int> ReceiveAsync(int needed) => _input.ReceiveAsync(needed);
+
+    /// <summary>Appends the received bytes to <see cref="Unread"/>; false at the end of the input.</summary>
+    public bool Add(int received)
+    {
+        _session.LastActiveAt = Platform.TickCount;
+        _bytesReceived += received;
+        _reads++;
+        _hasInputEnded |= received == 0;
+        return _input.Accept(received);
+    }
+
+    /// <summary>
+    /// Waits until a task completes or input arrives, so that a disconnect is detected while requests wait. Returns
+    /// false at the end of the input. Beyond a limit of unparsed bytes it stops reading, which applies backpressure.
+    /// </summary>
+    public async ValueTask<bool> ReceiveBesideAsync(Task ended, int needed, bool isBlocked)
+    {
+        bool mayRead = !_hasInputEnded && Length < (isBlocked ? MaxReadAheadWhileBlocked : MaxReadAhead);
+        Task? reading = mayRead || _input.IsReadingAhead ? _input.ReadAhead(needed) : null;
+        if (!ended.IsCompleted && reading is not { IsCompleted: true })
+            _input.ResetTimeSlice();
+
+        if (reading is null || await Task.WhenAny(ended, reading).ConfigureAwait(false) == ended)
+        {
+            await ended.ConfigureAwait(false);
+            return true;
+        }
+
+        return Add(await ReceiveAsync(needed).ConfigureAwait(false));
+    }
+
+    /// <summary>Sends the queued replies, and completes when they are sent or the connection has failed.</summary>
+    public Task FlushAsync()
+    {
+        Output.Flush();
+        return Output.EmptiedAsync();
+    }
+
+    /// <summary>Discards the queued replies and ends the input, upon which the connection closes. Thread-safe.</summary>
+    public void Abort()
+    {
+        Output.Close();
+        Transport.Shutdown();
+    }
+
+    /// <summary>Closes the connection after its last read.</summary>
+    /// <param name="isGraceful">Whether the client must see the end of the stream rather than a reset.</param>
+    public void Close(bool isGraceful)
+    {
+        if (isGraceful)
+            Transport.Shutdown();
+
+        Transport.Close();
+        _input.Complete();
+    }
+}
