@@ -4,7 +4,6 @@ using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Modules.Backups;
-using Redis.Server.Modules.Monitoring;
 using Redis.Server.Modules.RedisReplication;
 using Redis.Server.Modules.Sentinel;
 
@@ -33,9 +32,7 @@ internal sealed class Node : INode
     private bool _led;
     private bool _knewLeader;
     private volatile bool _isHurried;
-    private readonly NodeMetrics _metrics;
-    private readonly PrometheusText _figures;
-    private readonly MetricsEndpoint _endpoint;
+    private readonly MetricRegistry _metrics;
     private readonly IModuleService[] _modules;
     private readonly Completion _ended = new();
 
@@ -126,12 +123,7 @@ internal sealed class Node : INode
             int leader = change.Leader;
             _host.Application.Add(Work.Run(() => services.Sentinel.Look(leader)));
         };
-        _metrics = new NodeMetrics(services);
-        _figures = new PrometheusText();
-        Heard heard = new(_host.Consensus, _host.Application, _host.Self, _host.Mesh, _host.NodeClient,
-            () => services.Topology, _host.Meter.SlowLog, slow => NodeReport.Of(services, slow), options);
-        _endpoint = new MetricsEndpoint(
-            _figures, new ClusterPage(heard), services.ProtectedMode, loggers.CreateLogger<MetricsEndpoint>());
+        _metrics = services.Metrics;
         _modules = [.. options.Modules.Select(module => module.Attach(services)).OfType<IModuleService>()];
         foreach (IModuleService module in _modules)
         {
@@ -227,12 +219,6 @@ internal sealed class Node : INode
         _certificates.Start();
         _upkeep.Start();
         _backups.Start();
-        if (_options.Diagnostics.MetricsPort > 0)
-        {
-            IReadOnlyList<string> own = _options.Diagnostics.MetricsBind;
-            _endpoint.Start(own.Count > 0 ? own : _options.Bind, _options.Diagnostics.MetricsPort);
-        }
-
         Array.ForEach(_modules, module => module.Start());
         return Task.CompletedTask;
     }
@@ -252,8 +238,6 @@ internal sealed class Node : INode
         Array.ForEach(_modules, module => module.Dispose());
         _backups.Dispose();
         _restoreLog.Dispose();
-        _endpoint.Dispose();
-        _figures.Dispose();
         _metrics.Dispose();
         _access.Dispose();
         _certificates.Dispose();

@@ -70,13 +70,14 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         // A placeholder port satisfies the options that require TLS to be enabled.
         ServerOptions common =
             CommandLine.Parse(modules, ["--port", "0", "--tls-port", "1", .. NodeOptions], TextReader.Null);
-        if (common.Diagnostics.MetricsPort + processes - 1 > 65535)
-            throw Wrong($"metrics-port {common.Diagnostics.MetricsPort}", "the ports would end beyond 65535");
+        int metricsPort = (int)((common.Table.Find("metrics-port") as IntegerOption)?.Value ?? 0);
+        if (metricsPort + processes - 1 > 65535)
+            throw Wrong($"metrics-port {metricsPort}", "the ports would end beyond 65535");
         LocalClusterPlan plan = this with
         {
             Directory = Path.GetFullPath(Directory),
             Password = common.Security.RequirePass,
-            MetricsPort = common.Diagnostics.MetricsPort
+            MetricsPort = metricsPort
         };
         return plan.WithAccess(common);
     }

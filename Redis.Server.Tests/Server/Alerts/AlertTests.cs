@@ -2,6 +2,7 @@ using System.Runtime.Versioning;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
+using Redis.Server.Modules.Monitoring;
 using Redis.Server.Tests.Documents.Walks;
 
 namespace Redis.Server.Tests.Server.Alerts;
@@ -15,9 +16,8 @@ namespace Redis.Server.Tests.Server.Alerts;
 [TestFixture]
 internal sealed partial class AlertTests
 {
-    private static readonly IReadOnlyDictionary<string, string> Rules = Rule()
-        .Matches(File.ReadAllText(SourceTree.PathOf("docs", "deploy", "redis-raft.rules.yml")))
-        .ToDictionary(match => match.Groups[1].Value, match => match.Groups[2].Value);
+    private static readonly IReadOnlyDictionary<string, string> Rules =
+        AlertRules.All.ToDictionary(rule => rule.Name, rule => rule.Expression);
 
     private IReadOnlyList<Sample> _earlier = [];
 
@@ -168,9 +168,6 @@ internal sealed partial class AlertTests
 
     private static string[] Firing(Scrape scrape) =>
         [.. Rules.Where(rule => Expression.Evaluate(rule.Value, scrape).Count > 0).Select(rule => rule.Key)];
-
-    [GeneratedRegex(@"- alert: (\w+)\s+expr: (.+)")]
-    private static partial Regex Rule();
 
     [GeneratedRegex(@"\b(raft|redis|process|tls)_\w+")]
     private static partial Regex Name();

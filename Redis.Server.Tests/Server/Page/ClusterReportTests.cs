@@ -92,14 +92,13 @@ internal sealed class ClusterReportTests
     [TestCase("RedisRaftForeignClusters", "raft_foreign_clusters", 0, 1,
         "node1:6379 has found nodes of another cluster: clients may reach either cluster")]
     [TestCase("RedisRaftAccessDiffers", "raft_access_differs", 0, 1,
-        "node1:6379 has other users or passwords for clients than another node")]
+        "node1:6379 and another node have different users or passwords for clients")]
     [TestCase("RedisRaftRestoreUnfinished", "raft_restore_unfinished", 0, 1,
         "The cluster refuses writes: a restore is unfinished")]
     [TestCase("RedisRaftClockOff", "process_clock_seconds", 2, 2.5, "The clock of node1:6379 is 2 s off")]
     public void AWarning_IsTheAlert(string alert, string metric, double good, double bad, string summary)
     {
-        string rule = File.ReadAllLines(SourceTree.PathOf("docs", "deploy", "redis-raft.rules.yml"))
-            .SkipWhile(line => !line.EndsWith(alert, StringComparison.Ordinal)).ElementAt(1).Split("expr: ")[1];
+        string rule = AlertRules.All.Single(one => one.Name == alert).Expression;
         foreach (double value in (double[])[good, bad])
         {
             Scrape scrape = new();
@@ -127,8 +126,8 @@ internal sealed class ClusterReportTests
     {
         string[] shown = [.. GetType().GetMethod(nameof(AWarning_IsTheAlert))!.GetCustomAttributes(false)
             .OfType<TestCaseAttribute>().Select(one => (string)one.Arguments[0]!), "RedisRaftNoLeader", .. Elsewhere];
-        Assert.That(AlertWords.Names, Is.EquivalentTo(shown), "the page, or the list above, lacks one");
-        foreach (PageWarning warning in AlertWords.Names.Select(name => AlertWords.Of(name)))
+        Assert.That(AlertRules.All.Select(rule => rule.Name), Is.EquivalentTo(shown), "the page, or the list above, lacks one");
+        foreach (PageWarning warning in AlertRules.All.Select(rule => rule.Fire()))
         {
             Assert.That(warning.Summary, Is.Not.Empty.And.Not.Contain("{{"));
             Assert.That(warning.Action, Is.Not.Empty);

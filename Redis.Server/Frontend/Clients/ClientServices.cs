@@ -72,6 +72,13 @@ internal sealed class ClientServices
 
     public InfoRows InfoRows { get; } = new();
 
+    public MetricRegistry Metrics { get; } = new();
+
+    /// <summary>
+    /// Subcommands of RAFT.NODE, without arguments, with which a module's services on different nodes call each other.
+    /// </summary>
+    public Dictionary<string, LocalHandler> NodeSubcommands { get; } = new(StringComparer.OrdinalIgnoreCase);
+
     public required ILoggerFactory Loggers { get; init; }
 
     public required ILogger Logger { get; init; }

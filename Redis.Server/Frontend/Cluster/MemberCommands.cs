@@ -1,8 +1,6 @@
 using System.Text;
-using System.Text.Json;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.Monitoring;
 using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Frontend;
@@ -58,10 +56,13 @@ internal static class MemberCommands
             return true;
         }
 
-        if (args.Is(1, "report"u8) && args.Count == 2)
+        if (client.Services.NodeSubcommands.TryGetValue(Encoding.ASCII.GetString(args[1]), out LocalHandler? handler))
         {
-            Report(client);
-            return false;
+            if (args.Count == 2)
+                return handler(client, args, reply);
+
+            reply.Error("ERR wrong number of arguments for 'raft.node' command"u8);
+            return true;
         }
 
         if (host.Consensus.RefusalUnlessLeader() is { } refusal)
@@ -94,26 +95,13 @@ internal static class MemberCommands
                 client.Services.Replicas.Propose();
                 reply.Ok();
                 return true;
-            case ("add" or "move" or "remove" or "instance" or "report" or "replicas" or "role" or "replace", _):
+            case ("add" or "move" or "remove" or "instance" or "replicas" or "role" or "replace", _):
                 reply.Error("ERR wrong number of arguments for 'raft.node' command"u8);
                 return true;
             default:
                 reply.Error("ERR RAFT.NODE supports ADD / REMOVE only"u8);
                 return true;
         }
-    }
-
-    /// <summary>REPORT: what the page about the cluster shows of this node.</summary>
-    private static void Report(ClientConnection client)
-    {
-        SlowLogEntry[] slowLog = [.. client.Services.Meter.SlowLog.Entries];
-        // the disk is asked, too, and other clients do not wait for that
-        ThreadPool.UnsafeQueueUserWorkItem(_ =>
-        {
-            byte[] report = JsonSerializer.SerializeToUtf8Bytes(
-                NodeReport.Of(client.Services, slowLog), ReportJson.Default.NodeReport);
-            client.Services.Host.Application.Complete(client.Requests, reply => reply.BulkString(report));
-        }, null);
     }
 
     /// <summary>ADD id host:port [LEARNER]: an operator registers a node, which gets this id when it joins.</summary>

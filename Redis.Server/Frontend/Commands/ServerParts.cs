@@ -10,7 +10,7 @@ internal static class ServerParts
         public ServerInfo Info => services.Parts.Get(static own => new ServerInfo(own));
 
         public ServerSampler Sampler => services.Parts.Get(
-            static own => new ServerSampler(own.Clients, own.Meter, own.ReplyTimes, () => own.UsedMemory));
+            static own => new ServerSampler(own.Clients, own.Meter, () => own.UsedMemory));
 
         /// <summary>The cluster as a Redis Sentinel describes it.</summary>
         public SentinelView Sentinel => services.Parts.Get(

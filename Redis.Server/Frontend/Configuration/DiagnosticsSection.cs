@@ -54,20 +54,6 @@ internal sealed class DiagnosticsSection(OptionTable table)
     public IEnumerable<double> LatencyPercentiles =>
         _latencyPercentiles.Value.Select(p => double.Parse(p, CultureInfo.InvariantCulture));
 
-    private readonly IntegerOption _metricsPort = table.Add(new IntegerOption(
-        "metrics-port", 0, 0, 65535, "", OptionFlags.Immutable | OptionFlags.Ours,
-        "Port for Prometheus and for a page about the cluster; protected-mode applies to it. 0: none."));
-
-    /// <summary>The port of the metrics endpoint; 0 disables it.</summary>
-    public int MetricsPort => (int)_metricsPort.Value;
-
-    private readonly WordsOption _metricsBind = table.Add(new WordsOption(
-        "metrics-bind", [], ' ', "addresses", OptionFlags.Immutable | OptionFlags.Ours,
-        "Addresses for metrics-port, written as in bind; empty: those of bind."));
-
-    /// <summary>The listen addresses of the metrics endpoint; if empty, those of bind are used.</summary>
-    public IReadOnlyList<string> MetricsBind => _metricsBind.Value;
-
     /// <summary>Normalizes a percentile as Redis prints it: 50 for 50.0, and at most six decimals.</summary>
     private static string Shorten(string word) =>
         double.TryParse(word, NumberStyles.Float, CultureInfo.InvariantCulture, out double percentile)

@@ -13,6 +13,7 @@ internal sealed class OptionTable
     private readonly List<(Predicate<Option> Concerns, Func<IReadOnlyList<Option>, string?> Apply)> _appliers = [];
     private readonly Lock _changing = new();
     private OptionSection _section;
+    private int _position;
 
     /// <summary>Raised once for each option that CONFIG SET changed, on the caller's thread.</summary>
     public event Action<Option>? Changed;
@@ -29,14 +30,21 @@ internal sealed class OptionTable
     /// <summary>Starts a section. Options added after this call belong to it.</summary>
     public OptionTable Begin(OptionSection section)
     {
-        _section = section;
+        (_section, _position) = (section, _options.Count);
+        return this;
+    }
+
+    /// <summary>As <see cref="Begin"/>, but the rows are listed before an existing one. For modules.</summary>
+    public OptionTable BeginBefore(string name, OptionSection section)
+    {
+        (_section, _position) = (section, _options.IndexOf(_byName[name]));
         return this;
     }
 
     public T Add<T>(T option) where T : Option
     {
         option.Section = _section;
-        _options.Add(option);
+        _options.Insert(_position++, option);
         _byName.Add(option.Name, option);
         if (option.Alias is not null)
             _byName.Add(option.Alias, option);

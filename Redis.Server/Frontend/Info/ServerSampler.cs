@@ -1,14 +1,15 @@
 using System.Diagnostics;
 using Raft.Storage;
-using Redis.Server.Modules.Monitoring;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Samples of the node, for the rates and peaks of INFO and the history of the cluster's page.</summary>
-internal sealed class ServerSampler(
-    ClientRegistry clients, CommandMeter meter, ReplyTimes replyTimes, Func<long> usedMemory)
+/// <summary>Samples of the node, for the rates and peaks of INFO.</summary>
+internal sealed class ServerSampler(ClientRegistry clients, CommandMeter meter, Func<long> usedMemory)
 {
     private long _sampledAt = Stopwatch.GetTimestamp();
+
+    /// <summary>Raised after each sample, on the sampling thread.</summary>
+    public event Action? Sampled;
 
     public Rate Commands { get; } = new();
 
@@ -18,8 +19,6 @@ internal sealed class ServerSampler(
 
     /// <summary>Answers to clients.</summary>
     public Rate Requests { get; } = new();
-
-    public ActivityHistory History { get; } = new(replyTimes);
 
     /// <summary>Turns of the threads that serve sockets.</summary>
     public Rate Turns { get; } = new();
@@ -43,12 +42,12 @@ internal sealed class ServerSampler(
         BytesIn.Sample(traffic.BytesIn, elapsed);
         BytesOut.Sample(traffic.BytesOut, elapsed);
         Requests.Sample(traffic.Requests, elapsed);
-        History.Note(Environment.TickCount64, traffic.Requests);
-        replyTimes.Ask();
         (long turns, TimeSpan busy) = SocketLoop.Statistics;
         Turns.Sample(turns, elapsed);
         BusyTime.Sample((long)busy.TotalMicroseconds, elapsed);
         if (usedMemory() is var used && used > PeakMemory)
             (PeakMemory, PeakMemoryAt) = (used, RaftClock.Now);
+
+        Sampled?.Invoke();
     }
 }

@@ -3,9 +3,10 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>The options for scheduled backups.</summary>
 internal sealed class BackupSection(OptionTable table)
 {
-    private readonly IntegerOption _every = table.Begin(OptionSection.Backups).Add(new IntegerOption(
-        "backup-every", 0, 0, int.MaxValue, "s", OptionFlags.Ours,
-        "How often the cluster is backed up, by one of the nodes that have this option; 0: never."));
+    private readonly IntegerOption _every = table.BeginBefore("slowlog-log-slower-than", OptionSection.Backups).Add(
+        new IntegerOption(
+            "backup-every", 0, 0, int.MaxValue, "s", OptionFlags.Ours,
+            "How often the cluster is backed up, by one of the nodes that have this option; 0: never."));
 
     /// <summary>The interval between backups; zero disables them.</summary>
     public TimeSpan Every => TimeSpan.FromSeconds(_every.Value);

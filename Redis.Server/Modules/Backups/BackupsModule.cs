@@ -26,4 +26,10 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
         context.SnapshotParts.Add(context.BackupTimes);
         context.SnapshotParts.Add(new BackupOrigins(context));
     }
+
+    public override IModuleService? Attach(ClientServices services)
+    {
+        BackupMetrics.Publish(services);
+        return null;
+    }
 }

@@ -5,7 +5,7 @@ using System.Text;
 
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>The figures of <see cref="NodeMetrics"/> in Prometheus's text format 0.0.4.</summary>
+/// <summary>Exports the instruments of a meter in Prometheus's text format 0.0.4.</summary>
 internal sealed class PrometheusText : IDisposable
 {
     private readonly MeterListener _listener = new();
@@ -14,11 +14,11 @@ internal sealed class PrometheusText : IDisposable
     private readonly ConcurrentQueue<PrometheusHistogram> _histograms = new();
     private string _described = "";
 
-    public PrometheusText()
+    public PrometheusText(Meter meter)
     {
         _listener.InstrumentPublished = (instrument, listener) =>
         {
-            if (instrument.Meter.Name == NodeMetrics.MeterName)
+            if (instrument.Meter == meter)
             {
                 listener.EnableMeasurementEvents(instrument,
                     instrument is Histogram<double> histogram ? Add(histogram) : null);

@@ -65,7 +65,7 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
             [.. members.Select(member => member with { Lag = Array.Find(lags, lag => lag.Id == member.Id) })];
         MemberReport[] told = [.. members.Where(member => member.Latest is not null)];
         return new ClusterReport(asked, cluster, leader, ActivityHistory.StepLength / 1000.0,
-            Attention.Of(leader, complete),
+            AlertEvaluator.Evaluate(leader, complete),
             [.. complete.Select(member => member with
                 { Latest = member.Latest is { } latest ? latest with { History = [], Slow = [] } : null })],
             groups,

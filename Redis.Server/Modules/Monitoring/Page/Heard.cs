@@ -8,9 +8,7 @@ namespace Redis.Server.Modules.Monitoring;
 /// Asks the members of the cluster what they tell of themselves, while somebody looks at the page: at most once a
 /// second, however many look. Of a node that does not answer it keeps the latest.
 /// </summary>
-internal sealed class Heard(
-    IConsensus consensus, IApplyLoop application, NodeIdentity self, PeerMesh mesh, NodeClient nodeClient,
-    Func<ITopology?> topology, SlowLog slowLog, Func<IReadOnlyList<SlowLogEntry>, NodeReport> ownReport, ServerOptions options)
+internal sealed class Heard(ClientServices services, Func<IReadOnlyList<SlowLogEntry>, NodeReport> ownReport)
 {
     /// <summary>What is said of a member to which this node has no connection.</summary>
     public const string Gone = "does not answer";
@@ -26,6 +24,8 @@ internal sealed class Heard(
     private readonly Dictionary<int, (NodeReport Report, long At, double ClockAhead)> _latest = [];
     private Task<ClusterReport>? _asking;
     private long _askedAt;
+
+    private NodeIdentity Self => services.Host.Self;
 
     /// <summary>What all members told, at most a second ago.</summary>
     public Task<ClusterReport> ReportAsync()
@@ -45,26 +45,26 @@ internal sealed class Heard(
 
     private async Task<ClusterReport> AskAsync()
     {
-        GroupView group = GroupView.Of(consensus, self);
+        GroupView group = services.Host.Group;
         IReadOnlyList<Raft.Core.Member> members = group.LeaderFirst.Count > 0 ? group.LeaderFirst
-            : [new Raft.Core.Member(self.NodeId, IsVoter: false, $"port {options.AdvertisedPort}")];
+            : [new Raft.Core.Member(Self.NodeId, IsVoter: false, $"port {services.Options.AdvertisedPort}")];
         MemberReport[] reports = await Task.WhenAll(members.OrderBy(member => member.Id).Select(AskAsync))
             .ConfigureAwait(false);
-        return ClusterReport.Of(self.NodeId, self.ClusterId, reports, self.ClusterId.Length == 0 ? []
-            : ClusterReport.GroupsOf(topology(), self.ClusterId, [.. members.Select(member => member.Address)]));
+        return ClusterReport.Of(Self.NodeId, Self.ClusterId, reports, Self.ClusterId.Length == 0 ? []
+            : ClusterReport.GroupsOf(services.Topology, Self.ClusterId, [.. members.Select(member => member.Address)]));
     }
 
     private async Task<MemberReport> AskAsync(Raft.Core.Member member)
     {
         long asked = Environment.TickCount64;
-        (NodeReport? report, string trouble) = member.Id == self.NodeId
+        (NodeReport? report, string trouble) = member.Id == Self.NodeId
             ? await AskSelfAsync().ConfigureAwait(false) : await AskOtherAsync(member).ConfigureAwait(false);
         long now = Environment.TickCount64;
         lock (_lock)
         {
             if (report is not null)
             {
-                double halfway = RaftClock.Now + options.Raft.Failures.ClockOffset - ((now - asked) / 2.0);
+                double halfway = RaftClock.Now + services.Options.Raft.Failures.ClockOffset - ((now - asked) / 2.0);
                 _latest[member.Id] = (report, now, (report.Time - halfway) / 1000);
             }
 
@@ -79,14 +79,14 @@ internal sealed class Heard(
     private async Task<(NodeReport? Report, string Trouble)> AskSelfAsync()
     {
         TaskCompletionSource<SlowLogEntry[]> slow = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        application.Post(() => slow.SetResult([.. slowLog.Entries]));
+        services.Host.Application.Post(() => slow.SetResult([.. services.Meter.SlowLog.Entries]));
         Task first = await Task.WhenAny(slow.Task, Task.Delay(Limit)).ConfigureAwait(false);
         return (ownReport(first == slow.Task ? await slow.Task.ConfigureAwait(false) : []), "");
     }
 
     private async Task<(NodeReport? Report, string Trouble)> AskOtherAsync(Raft.Core.Member member)
     {
-        if (mesh.LinkTo(member.Id) is not { IsConnected: true } link)
+        if (services.Host.Mesh.LinkTo(member.Id) is not { IsConnected: true } link)
             return (null, Gone);
 
         if (link.Version < GroupVersion.Reports)
@@ -95,12 +95,13 @@ internal sealed class Heard(
         using CancellationTokenSource limit = new(Limit);
         try
         {
-            RespReply reply = await nodeClient.AskAsync(member.Address, Question, limit.Token).ConfigureAwait(false);
+            RespReply reply = await services.Host.NodeClient.AskAsync(member.Address, Question, limit.Token)
+                .ConfigureAwait(false);
             if (reply.IsError)
                 return (null, $"answers: {reply.Text}");
 
             NodeReport report = JsonSerializer.Deserialize(reply.Text, ReportJson.Default.NodeReport)!;
-            return report.Id == member.Id && report.Cluster == self.ClusterId
+            return report.Id == member.Id && report.Cluster == Self.ClusterId
                 ? (report, "") : (null, "is not the one that answers at its address");
         }
         catch (IOException)

@@ -1,6 +1,5 @@
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Modules.Monitoring;
 
@@ -111,16 +110,17 @@ internal sealed record NodeReport
 
     /// <summary>Any thread; it asks the disk, which may take time.</summary>
     /// <param name="services">The node.</param>
+    /// <param name="history">Its activity in the last hour.</param>
     /// <param name="slowLog">Its slow log, copied on the application's turn.</param>
-    public static NodeReport Of(ClientServices services, IReadOnlyList<SlowLogEntry> slowLog)
+    public static NodeReport Of(ClientServices services, ActivityHistory history, IReadOnlyList<SlowLogEntry> slowLog)
     {
-        RaftHost host = services.Host;
-        RaftStatus? status = host.Consensus.Read<RaftStatus?>(static (server, _) => server.Status(), null);
+        MetricRegistry metrics = services.Metrics;
+        RaftStatus? status = services.Host.Consensus.Read<RaftStatus?>(static (server, _) => server.Status(), null);
         (long median, long slowest) = services.ReplyTimes.Sum();
         return new NodeReport
         {
-            Cluster = host.Self.ClusterId,
-            Id = host.Self.NodeId,
+            Cluster = services.Host.Self.ClusterId,
+            Id = services.Host.Self.NodeId,
             Release = ServerVersion.Text,
             Time = RaftClock.Now + services.Options.Raft.Failures.ClockOffset,
             Uptime = (RaftClock.Now - services.StartedAt) / 1000,
@@ -129,7 +129,7 @@ internal sealed record NodeReport
             Term = status?.Term ?? 0,
             Leader = status?.Leader ?? 0,
             Last = status?.Cursors.Last ?? 0,
-            Applied = host.Application.AppliedIndex,
+            Applied = services.Host.Application.AppliedIndex,
             Followers = [.. (status?.Peers ?? []).Select(peer => new FollowerReport(
                 peer.Id, peer.LagEntries, peer.LagTime?.TotalSeconds, peer.Silence.TotalSeconds))],
             Keys = services.Databases.Count,
@@ -139,20 +139,20 @@ internal sealed record NodeReport
             ProcessMemory = Environment.WorkingSet,
             MachineMemory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes,
             DiskFree = DiskSpace.FreeBytes(services.Options.Directory),
-            Log = host.Consensus.Read(static (_, log) => log.FileSize, 0L),
-            Snapshot = host.LatestSnapshot.Size,
+            Log = services.Host.Consensus.Read(static (_, log) => log.FileSize, 0L),
+            Snapshot = services.Host.LatestSnapshot.Size,
             SnapshotAge = NodeMetrics.SnapshotAge(services),
-            BackupAge = NodeMetrics.BackupAge(services),
-            BackupEvery = services.Options.Backups.Every.TotalSeconds,
-            LastBackupAge = services.BackupTimes.LastAt > 0 ? Math.Max(0, NodeMetrics.BackupAge(services)) : null,
+            BackupAge = metrics.Read("raft.backup.age.seconds") ?? -1,
+            BackupEvery = metrics.Read("raft.backup.interval.seconds") ?? 0,
+            LastBackupAge = metrics.Read("raft.backup.last.age.seconds"),
             ForeignClusters = services.ForeignClusters.Count,
             AccessDiffers = services.Access.Warning.Length > 0,
-            IsRestoring = services.Restoring.IsOn,
+            IsRestoring = metrics.Read("raft.restore.unfinished") > 0,
             Certificates = [.. services.Tls.Terms.Select(term =>
                 new CertificateReport(term.Option, (term.End - DateTime.UtcNow).TotalSeconds))],
-            PagePort = services.Options.Diagnostics.MetricsPort,
+            PagePort = services.Options.Monitoring.MetricsPort,
             Now = new Activity(services.Sampler.Requests.PerSecond, median, slowest),
-            History = services.Sampler.History.Latest,
+            History = history.Latest,
             Slow = SlowCommand.LatestOf(slowLog, services.Commands),
         };
     }

@@ -1,0 +1,52 @@
+using NUnit.Framework;
+using Redis.Server.Modules.Monitoring;
+
+namespace Redis.Server.Tests.Documents;
+
+internal sealed class AlertFileTests
+{
+    private const string Header = """
+        # Alerts for Prometheus: add this file to rule_files in prometheus.yml. Scrape each cluster as one job; other jobs
+        # are ignored. docs/operations.md describes the metrics.
+        # Generated from AlertRules.cs by the tests, with REWRITE_DOCS=1.
+        groups:
+          - name: redis-on-raft
+            rules:
+
+        """;
+
+    /// <summary>With REWRITE_DOCS=1 in the environment the file is regenerated.</summary>
+    [Test]
+    public void TheFile_MatchesTheRuleTable()
+    {
+        string path = SourceTree.PathOf("docs", "deploy", "redis-raft.rules.yml");
+        string expected = (Header + string.Join('\n', AlertRules.All.Select(Yaml))).ReplaceLineEndings("\n");
+        if (Environment.GetEnvironmentVariable("REWRITE_DOCS") == "1")
+            File.WriteAllText(path, expected);
+
+        Assert.That(File.ReadAllText(path).ReplaceLineEndings("\n"), Is.EqualTo(expected),
+            "Run the tests once with REWRITE_DOCS=1 and commit docs/deploy/redis-raft.rules.yml.");
+    }
+
+    [Test]
+    public void NoText_NeedsEscapingInYaml()
+    {
+        foreach (AlertRule rule in AlertRules.All)
+        {
+            Assert.That(rule.Summary + rule.Action, Does.Not.Match(@"[""\\\n]"), rule.Name);
+            Assert.That(rule.Expression, Does.Match(@"^\w").And.Not.Match(@": | #|\n"), rule.Name);
+        }
+    }
+
+    private static string Yaml(AlertRule rule) => $"""
+              - alert: {rule.Name}
+                expr: {rule.Expression}
+                for: {rule.For}
+                labels:
+                  severity: {rule.Severity}
+                annotations:
+                  summary: "{rule.Summary}"
+                  action: "{rule.Action}"
+
+        """;
+}

@@ -1,0 +1,38 @@
+using System.Diagnostics.Metrics;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// The metrics of one node, published through System.Diagnostics.Metrics. Values are computed on demand, on the
+/// reader's thread. Modules add theirs before the node starts, and read each other's by name, so that none depends on
+/// another.
+/// </summary>
+internal sealed class MetricRegistry : IDisposable
+{
+    private readonly Dictionary<string, Func<double?>> _values = [];
+
+    /// <summary>For histograms and metrics with labels, which <see cref="Read"/> does not cover.</summary>
+    public Meter Meter { get; } = new("RedisOnRaft");
+
+    /// <summary>Adds a gauge. It has no sample while its value is null, so no alert compares with it.</summary>
+    public void Gauge(string name, string description, Func<double?> value, string? unit = null)
+    {
+        _values.Add(name, value);
+        Meter.CreateObservableGauge(
+            name, IEnumerable<Measurement<double>> () => value() is { } known ? [new(known)] : [], unit, description);
+    }
+
+    public void Counter(string name, string description, Func<double> value, string? unit = null)
+    {
+        _values.Add(name, () => value());
+        Meter.CreateObservableCounter(name, value, unit, description);
+    }
+
+    /// <summary>Adds a value that <see cref="Read"/> returns but that is not exported.</summary>
+    public void Unexported(string name, Func<double?> value) => _values.Add(name, value);
+
+    /// <summary>The current value; null if there is none, or if this build lacks the module that adds it.</summary>
+    public double? Read(string name) => _values.GetValueOrDefault(name)?.Invoke();
+
+    public void Dispose() => Meter.Dispose();
+}

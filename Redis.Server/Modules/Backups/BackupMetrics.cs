@@ -1,0 +1,26 @@
+using Raft.Storage;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>Metrics of backups and restores. Alerts and the cluster page read them by name.</summary>
+internal static class BackupMetrics
+{
+    public static void Publish(ClientServices services)
+    {
+        MetricRegistry metrics = services.Metrics;
+        BackupTimes times = services.Context.BackupTimes;
+        Restoring restoring = services.Context.Restoring;
+        metrics.Gauge("raft.backup.age.seconds", "Seconds since the last backup, or since startup if there was none",
+            () => SinceLastBackup() ?? (Interval() is null ? null : SecondsSince(services.StartedAt)), "s");
+        metrics.Gauge("raft.backup.interval.seconds", "backup-every of this node", Interval, "s");
+        metrics.Gauge("raft.restore.unfinished", "1 while a restore is in progress and writes are refused",
+            () => restoring.IsOn ? 1 : 0);
+        metrics.Unexported("raft.backup.last.age.seconds", SinceLastBackup);
+
+        double? SinceLastBackup() => times.LastAt > 0 ? SecondsSince(times.LastAt) : null;
+
+        double? Interval() => services.Options.Backups.Every is { Ticks: > 0 } every ? every.TotalSeconds : null;
+
+        static double SecondsSince(long time) => Math.Max(0, RaftClock.Now - time) / 1000.0;
+    }
+}

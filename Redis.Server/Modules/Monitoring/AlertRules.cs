@@ -1,0 +1,124 @@
+using System.Text.RegularExpressions;
+
+namespace Redis.Server.Modules.Monitoring;
+
+/// <summary>An alert that is firing, as the cluster page shows it.</summary>
+internal sealed record PageWarning(string Alert, string Severity, string Summary, string Action);
+
+/// <summary>A Prometheus alerting rule.</summary>
+/// <param name="Name">The alert's name.</param>
+/// <param name="Severity">"critical" or "warning".</param>
+/// <param name="For">How long the expression must hold before the alert fires.</param>
+/// <param name="Expression">The condition, in PromQL.</param>
+/// <param name="Summary">What is wrong, as a Prometheus template.</param>
+/// <param name="Action">What the operator should do.</param>
+internal sealed partial record AlertRule(
+    string Name, string Severity, string For, string Expression, string Summary, string Action)
+{
+    /// <summary>Expands the summary. The job label has no counterpart on the page, and becomes "the cluster".</summary>
+    /// <param name="values">The text of each placeholder, by the name of its label, or "value".</param>
+    public PageWarning Fire(params IReadOnlyList<(string Name, string Text)> values) => new(Name, Severity,
+        Placeholder().Replace(Summary, match => values.FirstOrDefault(value => value.Name == match.Groups[1].Value).Text
+            ?? (match.Index == 0 ? "The cluster" : "the cluster")),
+        Action);
+
+    [GeneratedRegex(@"\{\{ \$(?:labels\.)?(\w+)[^}]*\}\}")]
+    private static partial Regex Placeholder();
+}
+
+/// <summary>
+/// All alerts. The cluster page uses their texts, and the tests generate docs/deploy/redis-raft.rules.yml from them.
+/// </summary>
+internal static class AlertRules
+{
+    public const string Critical = "critical";
+    public const string Warning = "warning";
+
+    // Thresholds that the expressions share with the page's own evaluation.
+    public const int MaxSilenceSeconds = 10;
+    public const long MinFreeDiskBytes = 1_000_000_000;
+    public const int MaxMemoryPercent = 90;
+    public const int MinCertificateDays = 14;
+    public const int MaxSnapshotDays = 7;
+    public const int MaxClockSkewSeconds = 2;
+
+    private static readonly List<AlertRule> Rules = [];
+
+    public static IReadOnlyList<AlertRule> All => Rules;
+
+    public static AlertRule NoLeader { get; } = Add(new("RedisRaftNoLeader", Critical, For: "30s",
+        "max by (job) (raft_role or last_over_time(raft_role[1d]) * 0) < 3 and on (job) up",
+        "{{ $labels.job }} has no leader: it refuses reads and writes",
+        "Start the nodes that are down. redis-raft-server status HOST:PORT shows which. If all run, read their logs."));
+
+    public static AlertRule SeveralLeaders { get; } = Add(new("RedisRaftSeveralLeaders", Critical, For: "30s",
+        "count by (job) (raft_role == 3) > 1",
+        "{{ $labels.job }} has {{ $value }} leaders: its nodes belong to several clusters",
+        "Compare raft_dbid in INFO raft of the nodes. JOIN the wrong ones again with an empty directory."));
+
+    public static AlertRule MemberSilent { get; } = Add(new("RedisRaftMemberSilent", Warning, For: "30s",
+        $"max by (job, peer) (raft_peer_silence) > {MaxSilenceSeconds}",
+        "Node {{ $labels.peer }} of {{ $labels.job }} has not answered the leader for {{ $value }} s",
+        "Start or replace it: another failure may stop the cluster."));
+
+    public static AlertRule NodeDown { get; } = Add(new("RedisRaftNodeDown", Warning, For: "1m",
+        "up == 0 and on (job) last_over_time(raft_role[1d])",
+        "Prometheus cannot read the metrics of {{ $labels.instance }}",
+        "Check that the node runs, and its metrics-port and metrics-bind."));
+
+    public static AlertRule DiskFull { get; } = Add(new("RedisRaftDiskFull", Critical, For: "1m",
+        $"raft_disk_free_bytes < {MinFreeDiskBytes} + 2 * raft_snapshot_bytes",
+        "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free. "
+            + "A leader whose disk is nearly full refuses writes",
+        "Free up disk space, or give the data directory a larger disk."));
+
+    public static AlertRule MemoryFull { get; } = Add(new("RedisRaftMemoryFull", Critical, For: "1m",
+        $"100 * redis_memory_bytes / redis_memory_limit_bytes > {MaxMemoryPercent}",
+        "The data of {{ $labels.instance }} takes {{ $value | humanize }} % of maxmemory. "
+            + "Above 100 % writes are refused",
+        "Delete keys, raise maxmemory on all nodes, or add a group."));
+
+    public static AlertRule ForeignClusters { get; } = Add(new("RedisRaftForeignClusters", Critical, For: "1m",
+        "raft_foreign_clusters > 0",
+        "{{ $labels.instance }} has found nodes of another cluster: clients may reach either cluster",
+        "redis-raft-server status HOST:PORT names them. "
+            + "Find out which cluster has the data before you remove anything."));
+
+    public static AlertRule AccessDiffers { get; } = Add(new("RedisRaftAccessDiffers", Warning, For: "1m",
+        "raft_access_differs > 0",
+        "{{ $labels.instance }} and another node have different users or passwords for clients",
+        "redis-raft-server status HOST:PORT says which. Give all nodes the same requirepass and users."));
+
+    public static AlertRule CertificateExpires { get; } = Add(new("RedisRaftCertificateExpires", Critical, For: "1m",
+        $"tls_certificate_left_seconds < {MinCertificateDays} * 86400",
+        "{{ $labels.option }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}",
+        "Renew it as in docs/security.md. Nodes and clients refuse an expired certificate."));
+
+    public static AlertRule BackupOld { get; } = Add(new("RedisRaftBackupOld", Warning, For: "1m",
+        "max by (job) (raft_backup_age_seconds) > 2 * max by (job) (raft_backup_interval_seconds)",
+        "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old",
+        "The nodes' logs say why the last backup failed. Check the directory or program of backup-to."));
+
+    public static AlertRule RestoreUnfinished { get; } = Add(new("RedisRaftRestoreUnfinished", Critical, For: "5m",
+        "max by (job) (raft_restore_unfinished) > 0",
+        "{{ $labels.job }} refuses writes: a restore is unfinished",
+        "status shows whether data still arrives. "
+            + "If not, run restore again, or keep the present data with RAFT.RESTORE ABORT."));
+
+    public static AlertRule SnapshotOld { get; } = Add(new("RedisRaftSnapshotOld", Warning, For: "1m",
+        $"raft_snapshot_age_seconds > {MaxSnapshotDays} * 86400",
+        "The newest snapshot of {{ $labels.instance }} is {{ $value | humanizeDuration }} old",
+        "The log keeps growing until the next one. "
+            + "Take a new one with RAFT.DEBUG COMPACT; the server log reports a failure."));
+
+    public static AlertRule ClockOff { get; } = Add(new("RedisRaftClockOff", Warning, For: "5m",
+        $"abs(process_clock_seconds - timestamp(process_clock_seconds)) > {MaxClockSkewSeconds}",
+        "The clock of {{ $labels.instance }} is {{ $value }} s off",
+        "Synchronize it with NTP: keys expire by the leader's clock, and certificates by each node's."));
+
+    private static AlertRule Add(AlertRule rule)
+    {
+        Rules.Add(rule);
+        return rule;
+    }
+}

@@ -1,0 +1,60 @@
+using System.Text.Json;
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Modules.Monitoring;
+
+/// <summary>Monitoring on one node: its metrics, the HTTP endpoint, and the report that other members request.</summary>
+internal sealed class MonitoringService : IModuleService
+{
+    private readonly ClientServices _services;
+    private readonly ActivityHistory _history;
+    private readonly PrometheusText _prometheus;
+    private readonly MetricsEndpoint _endpoint;
+
+    public MonitoringService(ClientServices services)
+    {
+        _services = services;
+        _history = new ActivityHistory(services.ReplyTimes);
+        NodeMetrics.Publish(services);
+        _prometheus = new PrometheusText(services.Metrics.Meter);
+        Heard reports = new(services, slowLog => NodeReport.Of(services, _history, slowLog));
+        _endpoint = new MetricsEndpoint(_prometheus, new ClusterPage(reports), services.ProtectedMode,
+            services.Loggers.CreateLogger<MetricsEndpoint>());
+        services.Sampler.Sampled += OnSampled;
+        services.NodeSubcommands["report"] = Report;
+    }
+
+    public void Start()
+    {
+        MonitoringOptions options = _services.Options.Monitoring;
+        if (options.MetricsPort > 0)
+            _endpoint.Start(options.MetricsBind is [] ? _services.Options.Bind : options.MetricsBind, options.MetricsPort);
+    }
+
+    public void Dispose()
+    {
+        _endpoint.Dispose();
+        _prometheus.Dispose();
+    }
+
+    private void OnSampled()
+    {
+        _history.Note(Environment.TickCount64, _services.Clients.Traffic.Requests);
+        _services.ReplyTimes.Ask();
+    }
+
+    /// <summary>RAFT.NODE REPORT: this node's <see cref="NodeReport"/> as JSON.</summary>
+    private bool Report(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        SlowLogEntry[] slowLog = [.. _services.Meter.SlowLog.Entries];
+
+        // The report queries the file system, which must not block the apply thread.
+        ThreadPool.UnsafeQueueUserWorkItem(_ =>
+        {
+            byte[] report = JsonSerializer.SerializeToUtf8Bytes(
+                NodeReport.Of(_services, _history, slowLog), ReportJson.Default.NodeReport);
+            _services.Host.Application.Complete(client.Requests, late => late.BulkString(report));
+        }, null);
+        return false;
+    }
+}
