@@ -4,8 +4,6 @@ using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Modules.Backups;
-using Redis.Server.Modules.RedisReplication;
-using Redis.Server.Modules.Sentinel;
 
 namespace Redis.Server;
 
@@ -23,8 +21,6 @@ internal sealed class Node : INode
     private readonly NodeHealth _health;
     private readonly AccessComparison _access;
     private readonly CertificateWatch _certificates;
-    private readonly SourceFollower _sourceFollower;
-    private readonly Replicas _replicas;
     private readonly Listener _listener;
     private readonly ScheduledBackups _backups;
     private readonly RestoreLog _restoreLog;
@@ -66,15 +62,9 @@ internal sealed class Node : INode
         _access = new AccessComparison(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, users,
             options, loggers.CreateRaftLogger<AccessComparison>());
         _certificates = new CertificateWatch(() => tls.Terms, loggers.CreateLogger<CertificateWatch>());
-        TransportDialer dialSource = (address, cancellation) =>
-            tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation);
-        _sourceFollower = new SourceFollower(_host.Consensus, _host.Self, context, options, dialSource,
-            loggers.CreateRaftLogger<SourceFollower>());
         _backups = new ScheduledBackups(_host.Consensus, _host.Admission, _host.Self, () => _host.Time,
             context.BackupTimes, options, loggers.CreateLogger<ScheduledBackups>());
         _restoreLog = new RestoreLog(context.Restoring, () => _host.Time, loggers.CreateLogger<RestoreLog>()).Attach();
-        _replicas = new Replicas(_host.Consensus, _host.Self, _host.NodeClient, _host.Snapshots, context.ReplicaFeed,
-            options, loggers.CreateLogger<Replicas>());
         CommandTable commands = RenamedCommands.Of(state.Table, options.Security.RenamedCommands);
         ClientServices services = new()
         {
@@ -86,13 +76,9 @@ internal sealed class Node : INode
             Host = _host,
             Databases = context.Databases,
             Channels = context.Channels,
-            SentinelTable = SentinelCommands.TableOf(commands),
             Scripts = context.Scripts,
-            Following = context.Following,
             BackupTimes = context.BackupTimes,
             Restoring = context.Restoring,
-            SourceFollower = _sourceFollower,
-            Replicas = _replicas,
             Invalidations = context.Invalidations,
             Joining = joining,
             Access = _access,
@@ -118,11 +104,6 @@ internal sealed class Node : INode
             _host.Application.Post(() => context.Invalidations.KeepWithin(options.TrackingTableMaxKeys));
         NotifyAsConfigured(context, options);
         _host.Consensus.StateChanged += change => LeaderChanged(services, change);
-        _host.Consensus.StateChanged += change =>
-        {
-            int leader = change.Leader;
-            _host.Application.Add(Work.Run(() => services.Sentinel.Look(leader)));
-        };
         _metrics = services.Metrics;
         _modules = [.. options.Modules.Select(module => module.Attach(services)).OfType<IModuleService>()];
         foreach (IModuleService module in _modules)
@@ -152,7 +133,7 @@ internal sealed class Node : INode
         .. SlowLogCommands.Rows, .. LatencyCommands.Rows, .. HotKeysCommands.Rows,
         .. MemoryCommands.Rows, .. AclCommands.Rows, .. CommandCommands.Rows, .. ClusterCommands.Rows,
         .. RaftCommands.Rows, .. BootstrapCommand.Rows, .. HealthCommand.Rows,
-        .. MemberCommands.Rows, .. AccessCommand.Rows,
+        .. MemberCommands.Rows, .. NodeShutdownCommand.Rows, .. AccessCommand.Rows,
         .. RaftConfigCommand.Rows, .. RefusedCommands.Rows,
         .. TransactionControl.Rows, .. WaitCommands.Rows,
     ];
@@ -241,8 +222,6 @@ internal sealed class Node : INode
         _metrics.Dispose();
         _access.Dispose();
         _certificates.Dispose();
-        _sourceFollower.Dispose();
-        _replicas.Dispose();
         _upkeep.Dispose();
         _host.Dispose();
         return ValueTask.CompletedTask;
@@ -289,25 +268,7 @@ internal sealed class Node : INode
         if (_knewLeader && change.Leader == 0)
             _host.Application.Add(Work.Run(services.Invalidations.InvalidateAll));
 
-        if (!leads && _led && _options.SentinelPort > 0 && !_host.AnswersClients)
-            _host.Application.Add(Work.Run(() => SendAway(services)));
-
         (_led, _knewLeader) = (leads, change.Leader != 0);
-    }
-
-    /// <summary>
-    /// Ends the connections of clients that found this leader through a Sentinel: they do not follow MOVED, and look
-    /// for the new leader only after a disconnection. Operators' connections stay.
-    /// </summary>
-    private static void SendAway(ClientServices services)
-    {
-        foreach (ClientConnection client in services.Clients.All)
-        {
-            bool stays = client.Session.IsOnSentinelPort || client.Local.Listens
-                || client.Session.LastCommand.StartsWith("raft", StringComparison.Ordinal);
-            if (!stays)
-                client.Local.Dismiss();
-        }
     }
 
     private async Task EndedAsync() =>
@@ -327,6 +288,7 @@ internal sealed class Node : INode
             CommandContext context = EngineState.Create(logged, users.Shared, state =>
             {
                 state.Version = GroupVersion.Oldest;
+                state.SnapshotParts.Add(state.Replacement);
                 foreach (ServerModule module in options.Modules)
                     module.AddState(state);
 

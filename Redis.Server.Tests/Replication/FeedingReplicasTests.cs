@@ -146,13 +146,13 @@ internal sealed class FeedingReplicasTests()
         JsonElement docs = document.RootElement.GetProperty("docs");
         string[] younger =
         [
-            .. ReplicatedCommands.Rows.Where(row => row.IsWrite && row.Subcommands.Count == 0 && !EffectWords.Has(row))
+            .. ReplicatedCommands.Rows.Where(row => row.IsWrite && row.Subcommands.Count == 0 && !EffectForms.Has(row))
                 .Where(row => !docs.TryGetProperty(row.Name, out JsonElement one)
                     || Version.Parse(one.GetProperty("since").GetString()!) > new Version(7, 0, 99))
                 .Select(row => row.Name),
         ];
         Assert.That(younger, Is.Empty,
-            "Redis.Server/Modules/RedisReplication/Replicas/EffectWords.cs has to say how replicas hear of them");
+            "Redis.Server/Engine/Effects/EffectForms.cs has to say how replicas hear of them");
     }
 
     /// <summary>Its node's neighbour dies as the leader; the replica goes to the third node, then to the first.</summary>

@@ -2,7 +2,6 @@ using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server;
 
@@ -27,7 +26,6 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     private readonly BootstrapAddresses _bootstrapAddresses;
     private readonly OrphanedWaits _orphans;
     private readonly GroupUpgrade _upgrade;
-    private readonly Following _following;
     private int _retired;
 
     public RaftHost(
@@ -78,7 +76,6 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             settings,
             SnapshotFormat);
         SharedOptions = new SharedOptions(options, context, Consensus);
-        _following = context.Following;
         _upgrade = new GroupUpgrade(context, Consensus, Mesh);
         NodeClient = new NodeClient(options, dial);
         Transfer = new LeadershipTransfer(Consensus, Mesh, Self, options.Raft);
@@ -224,7 +221,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         while (Application.AppliedIndex < last && !Ended.IsCompleted)
             await Platform.Delay(PollInterval).ConfigureAwait(false);
 
-        Application.Invoke(_following.DropCopy); // the other half of it is where the rest of the cluster was
+        Application.Invoke(_context.Replacement.DropCopy); // the rest of it is lost with the other members
         return Ended.IsCompleted ? "the state could not be restored"
             : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }

@@ -1,6 +1,5 @@
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server;
 
@@ -29,7 +28,7 @@ internal sealed class RdbSnapshots(
 
     /// <summary>The chunks of a copy exist only in the log, which must be kept until the copy is complete.</summary>
     public string? Obstacle => options.Raft.Failures.SnapshotDisable ? "snapshots are disabled"
-        : context.Following.Copy is not null ? "the cluster is copying data that replace its own"
+        : context.Replacement.Copy is not null ? "the cluster is copying data that replace its own"
         : null;
 
     public bool LoadsInBackground => true;

@@ -2,7 +2,6 @@ using System.Buffers.Binary;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server;
 
@@ -17,13 +16,14 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
     private readonly CancellationTokenSource _stop = new();
-    private readonly MovingIn _movingIn = new(options, logger);
+    private readonly IInitialData[] _initialData =
+        [.. options.Modules.Select(module => module.CreateInitialData(options, context, logger)).OfType<IInitialData>()];
 
     /// <summary>The loading in progress, or the last one.</summary>
     public LoadingProgress Progress { get; private set; } = LoadingProgress.None;
 
     /// <summary>Whether there is anything to begin a cluster with.</summary>
-    public bool HasData(SnapshotStore store) => store.Exists || _movingIn.AppendOnly is not null;
+    public bool HasData(SnapshotStore store) => store.Exists || _initialData.Any(data => data.Exists);
 
     /// <summary>
     /// Loads the store's file, or what a Redis has written since; the state before is let go of first. Not on the
@@ -40,19 +40,8 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
     /// <exception cref="OperationCanceledException">The node stops.</exception>
     public RaftSnapshot? Load(SnapshotStore store, string clusterId, bool movesIn = false)
     {
-        if (movesIn && _movingIn.Choose(store) is { } appendOnly)
-        {
-            try
-            {
-                Load(appendOnly);
-                return null;
-            }
-            catch
-            {
-                application.Invoke(() => Adopt(new Databases { Now = RaftClock.Now }, []));
-                throw;
-            }
-        }
+        if (movesIn && TryLoadInitialData(store))
+            return null;
 
         SnapshotFields? fields = null;
         try
@@ -106,33 +95,37 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
         return reader.Offset;
     }
 
-    /// <summary>Loads what a Redis with "appendonly yes" has left.</summary>
-    private void Load(AppendOnlyFiles files)
+    /// <summary>Lets modules load another server's files. A snapshot that this server wrote always wins.</summary>
+    private bool TryLoadInitialData(SnapshotStore store)
     {
-        application.Invoke(context.Databases.Flush);
-        AppendOnlyCommands commands = new(context, application.Invoke, () => RaftClock.Now);
-        foreach (string part in files.Parts)
+        if (store.Exists && IsOwnSnapshot(store))
+            return false;
+
+        InitialLoad load = new(store.Exists ? store.Path : null, LoadBase, application.Invoke, _stop.Token);
+        try
         {
-            using FileStream file = File.OpenRead(part);
-            if (file.ReadByte() is 'R' or 'V')
-            {
-                file.Position = 0;
-                file.Position = LoadBase(file);
-            }
-            else
-            {
-                file.Position = 0;
-            }
-
-            long rest = commands.Run(file, _stop.Token);
-            if (rest > 0 && part != files.Parts[^1])
-                throw new StorageException($"'{part}' ends in the middle of a command. Copy it once more; redis-check-aof tells whether it is in order.");
-
-            if (rest > 0)
-                logger.LogWarning("{File} ends in the middle of a command: its last {Bytes} bytes are left out", part, rest);
+            return _initialData.Any(data => data.TryLoad(load));
         }
+        catch
+        {
+            application.Invoke(() => Adopt(new Databases { Now = RaftClock.Now }, []));
+            throw;
+        }
+    }
 
-        logger.LogInformation("Loaded {Keys} keys from {File}", context.Databases.Count, files.Name);
+    private static bool IsOwnSnapshot(SnapshotStore store)
+    {
+        using Stream file = store.OpenRead();
+        RdbReader reader = new(file, new DataOptions());
+        try
+        {
+            reader.ReadFields();
+            return SnapshotFields.Read(reader.Extras) is not null;
+        }
+        catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
+        {
+            return false; // loading the file reports the damage
+        }
     }
 
     private long LoadBase(FileStream file)

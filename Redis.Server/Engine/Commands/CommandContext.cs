@@ -68,7 +68,7 @@ internal sealed class CommandContext
     public IEffects? Effects { get; set; }
 
     /// <summary>Whether the data are another server's, which also says when keys expire.</summary>
-    public bool IsCopy { get; set; }
+    public bool IsCopy { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>Set by a module that can make the data read-only; null without one.</summary>
     public IWriteGuard? WriteGuard { get; set; }

@@ -2,7 +2,6 @@ using Microsoft.Extensions.Logging;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Modules.Backups;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Frontend;
 
@@ -50,22 +49,15 @@ internal sealed class ClientServices
 
     public required Scripts Scripts { get; init; }
 
-    /// <summary>The Redis that the cluster follows.</summary>
-    public required Following Following { get; init; }
-
-    /// <summary>The connection to it, on the leader.</summary>
-    public required SourceFollower SourceFollower { get; init; }
-
     /// <summary>When the cluster was last backed up.</summary>
     public required BackupTimes BackupTimes { get; init; }
 
     public required Restoring Restoring { get; init; }
 
-    public SourceOrders SourceOrders =>
-        field ??= new SourceOrders(Host.Consensus, Host.Self, Host.NodeClient, Options, Logger);
+    /// <summary>Null in a build that replicates only within the Raft group.</summary>
+    public IExternalReplication? ExternalReplication { get; set; }
 
-    /// <summary>The plain replicas that this node feeds.</summary>
-    public required Replicas Replicas { get; init; }
+    public ConnectionHooks Hooks { get; } = new();
 
     /// <summary>The replicated state. Apply thread only, unless a member says otherwise.</summary>
     public required CommandContext Context { get; init; }
@@ -96,12 +88,6 @@ internal sealed class ClientServices
     public ForeignClusters ForeignClusters => Bootstrapping.ForeignClusters;
 
     public required NodeHealth Health { get; init; }
-
-    /// <summary>What clients of sentinel-port can call.</summary>
-    public required CommandTable SentinelTable { get; init; }
-
-    /// <summary>What they can subscribe to: news of the leader, and nothing that applications publish.</summary>
-    public Channels SentinelChannels { get; } = new();
 
     /// <summary>What the folders above keep for this node.</summary>
     public PartsOf<ClientServices> Parts => field ??= new PartsOf<ClientServices>(this);

@@ -67,8 +67,11 @@ internal sealed class ClientSession
     public bool IsStackExchange =>
         _hasStackExchangeHandshake || LibraryName.StartsWith("SE.Redis", StringComparison.Ordinal);
 
-    /// <summary>It connected to sentinel-port, so this node is a Redis Sentinel to it.</summary>
-    public bool IsOnSentinelPort { get; init; }
+    /// <summary>The module's port that the client connected to; null for the node's own ports.</summary>
+    public IModulePort? ModulePort { get; init; }
+
+    /// <summary>What modules keep for this connection. Apply thread only.</summary>
+    public PartsOf<ClientSession> Parts => field ??= new PartsOf<ClientSession>(this);
 
     /// <summary>It came over the Unix socket.</summary>
     public bool IsOnUnixSocket { get; init; }

@@ -30,7 +30,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     public Subscriptions Subscriptions { get; } = new();
 
     /// <summary>Where it subscribes.</summary>
-    public Channels Channels => connection.Session.IsOnSentinelPort ? services.SentinelChannels : services.Channels;
+    public Channels Channels => connection.Session.ModulePort?.Channels ?? services.Channels;
 
     /// <summary>Whether it sees what others ask (MONITOR).</summary>
     public bool IsMonitor { get; set; }
@@ -118,15 +118,15 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     public void Respond(RespWriter reply)
     {
         ReadOnlySpan<byte> head = reply.Head;
-        bool isMisled = head is [(byte)'-', (byte)'M', ..] && IsMisled(head);
+        bool isMoved = head is [(byte)'-', (byte)'M', ..] && head.StartsWith("-MOVED "u8);
         bool mayRedirect = head is [(byte)'-', (byte)'M' or (byte)'A', ..];
         if (mayRedirect && ClientPorts.Correct(head, connection) is { } corrected)
             connection.Output.Append(corrected);
         else
             reply.MoveTo(new ReplyQueue(connection.Output));
 
-        if (isMisled)
-            DismissWhenIdle();
+        if (isMoved)
+            services.Hooks.Moved?.Invoke(connection);
     }
 
     public void Answered()
@@ -199,13 +199,6 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
 
         connection.Kill();
     }
-
-    /// <summary>
-    /// A Sentinel has sent it here after this node ceased to lead. Such clients do not follow MOVED, and ask again only
-    /// after a disconnection. Between several groups there are clients of the other kind alone.
-    /// </summary>
-    private bool IsMisled(ReadOnlySpan<byte> reply) => services.Options.SentinelPort > 0
-        && !services.Options.Raft.FollowerProxy && services.Topology is null && reply.StartsWith("-MOVED "u8);
 
     private void LeaveIfIdle()
     {

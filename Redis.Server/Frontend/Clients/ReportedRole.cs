@@ -43,7 +43,7 @@ internal sealed class ReportedRole(ClientServices services)
 
     /// <summary>Whether the reply describes this node as a follower of the leader.</summary>
     public bool IsFollower(ClientSession session, RoleQuery query) =>
-        services.Host.IsFollower && (services.Following.Source is not null || !IsMaster(session, query));
+        services.Host.IsFollower && (services.Context.IsCopy || !IsMaster(session, query));
 
     /// <summary>The same, and the client is disconnected when the answer becomes wrong. Apply thread only.</summary>
     public bool Report(ClientSession session, RoleQuery query)
@@ -53,7 +53,7 @@ internal sealed class ReportedRole(ClientServices services)
         if (!isMaster && !ServesWrites)
             _hasReportedOutage = true;
 
-        return !isMaster || (services.Host.IsFollower && services.Following.Source is not null);
+        return !isMaster || (services.Host.IsFollower && services.Context.IsCopy);
     }
 
     /// <summary>

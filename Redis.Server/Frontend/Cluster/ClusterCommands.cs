@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text;
 using Raft.Storage;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Frontend;
 

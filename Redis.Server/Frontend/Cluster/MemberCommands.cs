@@ -1,7 +1,6 @@
 using System.Text;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Frontend;
 
@@ -91,11 +90,7 @@ internal static class MemberCommands
             case ("remove", 4):
                 reply.Error(Errors.Syntax);
                 return true;
-            case ("replicas", 2):
-                client.Services.Replicas.Propose();
-                reply.Ok();
-                return true;
-            case ("add" or "move" or "remove" or "instance" or "replicas" or "role" or "replace", _):
+            case ("add" or "move" or "remove" or "instance" or "role" or "replace", _):
                 reply.Error("ERR wrong number of arguments for 'raft.node' command"u8);
                 return true;
             default:

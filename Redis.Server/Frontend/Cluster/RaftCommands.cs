@@ -15,6 +15,7 @@ internal static class RaftCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
+        new(Gate.Explicit, -2, CommandFlags.None, AclCategories.None, handler: null),
         new LocalCommand("raft.cluster", -2, Flags, AclCategories.None, Cluster),
         new LocalCommand("raft.transfer_leader", -1, Flags, AclCategories.None, TransferLeader),
         new LocalCommand("raft.timeout_now", 1, Flags, AclCategories.None, TimeoutNow),

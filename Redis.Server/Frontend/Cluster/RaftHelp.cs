@@ -25,18 +25,6 @@ internal static class RaftHelp
             ("GET <pattern>", "Return raft.* options, named without the prefix."),
             ("SET <name> <value>", "Set a raft.* option on this node."),
         ],
-        ["RAFT.DEBUG"] =
-        [
-            ("COMPACT [<async>]", "Take a snapshot and compact the log."),
-            ("DIGEST", "Return a digest of all replicated data."),
-            ("NODECFG <id> [-voting|+voting]", "Show, take or return the vote of a member."),
-            ("SENDSNAPSHOT <id>", "Send the latest snapshot to a member."),
-            ("USED_NODE_IDS", "Return all node ids that were ever used."),
-            ("COMMANDSPEC <name>", "Show how a command is treated."),
-            ("EXEC <command> [<arg> ...]", "Run a command on this node alone. This can make nodes differ."),
-            ("DISABLE_APPLY 0|1", "Set raft.log-disable-apply."),
-            ("DELAY_APPLY <microseconds>", "Set raft.log-delay-apply."),
-        ],
     };
 
     /// <summary>Replies with the help, in Redis's layout, if that is what the request asks for.</summary>

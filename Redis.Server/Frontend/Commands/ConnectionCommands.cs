@@ -219,8 +219,8 @@ internal static class ConnectionCommands
     private static void Greet(ClientConnection client, int version, RespWriter reply)
     {
         reply.Version = version;
-        bool isSentinel = client.Session.IsOnSentinelPort;
-        reply.MapHeader(isSentinel ? 6 : 7);
+        IModulePort? port = client.Session.ModulePort;
+        reply.MapHeader(port is null ? 7 : 6);
         reply.BulkString("server"u8);
         reply.BulkString("redis"u8);
         reply.BulkString("version"u8);
@@ -230,12 +230,12 @@ internal static class ConnectionCommands
         reply.BulkString("id"u8);
         reply.Integer(client.Session.Id);
         reply.BulkString("mode"u8);
-        reply.BulkString(isSentinel ? "sentinel" : client.Services.Mode);
-        if (!isSentinel)
+        reply.BulkString(port?.Mode ?? client.Services.Mode);
+        if (port is null)
         {
             reply.BulkString("role"u8);
             bool isReplica = client.Services.Role.IsFollower(client.Session, RoleQuery.Routing)
-                || client.Services.Following.Source is not null;
+                || client.Services.Context.IsCopy;
             reply.BulkString(isReplica ? "replica"u8 : "master"u8);
         }
 

@@ -78,6 +78,12 @@ internal sealed class LocalCommand : Command
 
     public override bool ActsAhead => Ahead is not null;
 
+    /// <summary>Whether it may change replicated state although it is not flagged as a write.</summary>
+    public bool MayChangeCluster { get; init; }
+
+    /// <summary>Whether the argument at an index may be a password, which logs must redact.</summary>
+    public Func<CommandArgs, int, bool>? IsSecret { get; init; }
+
     /// <summary>It may not be queued by MULTI (a rule of RedisRaft's, which COMMAND INFO does not show).</summary>
     public bool IsBarredFromMulti { get; init; }
 

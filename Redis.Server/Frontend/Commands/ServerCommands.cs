@@ -1,8 +1,5 @@
 using System.Text;
-using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.RedisReplication;
-using Redis.Server.Modules.Sentinel;
 
 namespace Redis.Server.Frontend;
 
@@ -54,7 +51,7 @@ internal static class ServerCommands
         ReportedRole role = client.Services.Role;
         bool isFollower = sections.Contains("replication")
             ? role.Report(session, RoleQuery.Routing) : role.IsFollower(session, RoleQuery.Topology);
-        Describe(client.Services.Info.Write(sections, isFollower, session.IsOnSentinelPort), reply);
+        Describe(client.Services.Info.Write(sections, isFollower, session.ModulePort), reply);
     }
 
     private static HashSet<string> SectionsIn(CommandArgs args)
@@ -126,75 +123,12 @@ internal static class ServerCommands
         services.RequestShutdown(isHurried);
     }
 
-    /// <summary>
-    /// ROLE: the group in Redis's words, as in INFO replication; offsets are those of <see cref="ReplicationScale"/>.
-    /// </summary>
     private static void Role(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (client.Session.IsOnSentinelPort)
-        {
-            SentinelCommands.Role(client.Services.Sentinel, reply);
-            return;
-        }
-
-        RaftHost host = client.Services.Host;
-        RaftStatus? status = host.Consensus.Read((server, _) => server.Status(), null);
-        ReplicationScale scale = new(client.Services.Replicas, status, host.Self, host.Application, host.Consensus);
-        if (client.Services.Role.Report(client.Session, RoleQuery.Topology))
-        {
-            (string leader, int port) = status?.Configuration.Find(status.Leader) is { } found
-                ? HostPort.Parse(found.Address) : ("", 0);
-            reply.ArrayHeader(5);
-            reply.BulkString("slave"u8);
-            reply.BulkString(leader);
-            reply.Integer(port);
-            reply.BulkString(status is not { Leader: not 0 } ? "connect"u8 : host.Admission.State == NodeState.Loading
-                ? "sync"u8 : "connected"u8);
-            reply.Integer(scale.Applied);
-            return;
-        }
-
-        if (client.Services.Following.Source is { } source)
-        {
-            reply.ArrayHeader(5);
-            reply.BulkString("slave"u8);
-            reply.BulkString(source.Host);
-            reply.Integer(source.Port);
-            reply.BulkString(client.Services.SourceFollower.Link?.State switch
-            {
-                SourceLinkState.Connected => "connected"u8,
-                SourceLinkState.Copying => "sync"u8,
-                SourceLinkState.Connecting => "connecting"u8,
-                _ => "connect"u8,
-            });
-            reply.Integer(source.Offset);
-            return;
-        }
-
-        IReadOnlyList<PeerStatus> peers = status?.Peers ?? [];
-        ReplicaFeeding[] replicas =
-        [
-            .. client.Services.Replicas.All.Where(replica => replica.Description.State == ReplicaState.Online),
-        ];
-        reply.ArrayHeader(3);
-        reply.BulkString("master"u8);
-        reply.Integer(scale.Last);
-        reply.ArrayHeader(peers.Count + replicas.Length);
-        foreach (PeerStatus peer in peers)
-        {
-            (string address, int port) = HostPort.Parse(peer.Address);
-            reply.ArrayHeader(3);
-            reply.BulkString(address);
-            reply.BulkInteger(port);
-            reply.BulkInteger(scale.Of(peer.Match));
-        }
-
-        foreach (ReplicaFeeding replica in replicas)
-        {
-            reply.ArrayHeader(3);
-            reply.BulkString(replica.Host);
-            reply.BulkInteger(replica.Description.Port);
-            reply.BulkInteger(replica.Description.Offset);
-        }
+        ClientServices services = client.Services;
+        if (client.Session.ModulePort is { } port)
+            port.WriteRole(reply);
+        else
+            ReplicationInfo.WriteRole(reply, services, services.Role.Report(client.Session, RoleQuery.Topology));
     }
 }

@@ -35,7 +35,7 @@ internal static class SubscribeCommands
     private static bool Begin(ClientConnection client, CommandArgs args, RespWriter reply, SubscriptionKind kind)
     {
         if (client.Services.Host.Admission.State is (NodeState.Uninitialized or NodeState.Joining)
-            && !client.Session.IsOnSentinelPort)
+            && client.Session.ModulePort is null)
         {
             reply.Raw(client.Services.Host.Consensus.RefusalUnlessLeader()!);
             return true;
@@ -50,9 +50,9 @@ internal static class SubscribeCommands
             return true;
         }
 
-        if (client.Session.IsOnSentinelPort)
+        if (client.Session.ModulePort is not null)
         {
-            // news of a Sentinel do not come from the log, so there is nothing to wait for
+            // Messages on a module's port do not come from the log, so there is no need to catch up.
             Tell(client, reply, () => Subscribe(client, names, reply, kind));
             return true;
         }

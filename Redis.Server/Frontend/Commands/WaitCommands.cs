@@ -1,5 +1,4 @@
 using Raft.Storage;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Frontend;
 
@@ -70,10 +69,7 @@ internal static class WaitCommands
             return true;
         }
 
-        // Replicas tell how far they are every second, and when they are asked.
-        if (client.Services.Replicas.All.Count > 0)
-            client.Services.Replicas.Propose();
-
+        client.Services.ExternalReplication?.RequestAcknowledgements();
         _ = WaitAsync(client, wanted, client.Requests.Wait ??= new TaskCompletionSource<UnblockReason>());
         return false;
     }
@@ -103,8 +99,8 @@ internal static class WaitCommands
     private static (bool IsLocal, int Others) Count(ClientConnection client, Wanted wanted)
     {
         (bool isLocal, int others) = client.Services.Host.Consensus.HowManyHold(wanted.Index);
-        return (isLocal, others + client.Services.Replicas.All.Count(
-            replica => replica.Description.Has(wanted.Offset, wanted.Arguments.IsAof)));
+        int external = client.Services.ExternalReplication?.CountAcknowledged(wanted.Offset, wanted.Arguments.IsAof) ?? 0;
+        return (isLocal, others + external);
     }
 
     private static bool TryParse(ClientConnection client, CommandArgs args, RespWriter reply, out Wanted wanted)
@@ -123,7 +119,8 @@ internal static class WaitCommands
 
         long deadline = arguments.Timeout == 0 ? long.MaxValue
             : Platform.TickCount + Math.Min(arguments.Timeout, long.MaxValue / 2);
-        wanted = new Wanted(arguments, deadline, host.Application.AppliedIndex, client.Services.Replicas.Backlog.End);
+        long offset = client.Services.ExternalReplication?.Offsets?.Last ?? 0;
+        wanted = new Wanted(arguments, deadline, host.Application.AppliedIndex, offset);
         return true;
     }
 

@@ -20,7 +20,10 @@ internal static class OptionPairs
     private static readonly string[] Files =
         ["raft.log-filename", "dbfilename", "aclfile", "logfile", "pidfile", "unixsocket"];
 
-    private static readonly string[] Ports = ["port", "tls-port", "sentinel-port"];
+    /// <summary>Two ports that must differ, unless they are 0.</summary>
+    public static OptionPair DistinctPorts(OptionTable table, string one, string other) =>
+        new(one, other, () => table.Find(one)!.Text is var port && port != "0" && port == table.Find(other)!.Text
+            ? $"{one} and {other} cannot both be {port}" : null);
 
     public static IEnumerable<OptionPair> Of(ServerOptions options)
     {
@@ -35,12 +38,7 @@ internal static class OptionPairs
                 ? $"{tls} needs a tls-port at which the other nodes reach this one" : null);
         }
 
-        foreach ((string one, string other) in Combinations(Ports))
-        {
-            yield return new OptionPair(one, other, () => TextOf(one) is var port && port != "0" && port == TextOf(other)
-                ? $"{one} and {other} cannot both be {port}" : null);
-        }
-
+        yield return DistinctPorts(options.Table, "port", "tls-port");
         foreach ((string one, string other) in Combinations(Files))
         {
             yield return new OptionPair(one, other, () => PathOf(one) is { } path && path == PathOf(other)

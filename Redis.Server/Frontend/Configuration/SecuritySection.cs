@@ -25,12 +25,6 @@ internal sealed class SecuritySection(OptionTable table)
 
     public bool NewUsersSeeAllChannels => _aclPubSubDefault.Value == "allchannels";
 
-    private readonly EnumOption<CommandAccess> _debugCommand = table.Add(new EnumOption<CommandAccess>(
-        "enable-debug-command", CommandAccess.No, GeneralNames.CommandAccesses, OptionFlags.Immutable,
-        "Who may use DEBUG."));
-
-    public CommandAccess DebugCommand => _debugCommand.Value;
-
     private readonly EnumOption<CommandAccess> _protectedConfigs = table.Add(new EnumOption<CommandAccess>(
         "enable-protected-configs", CommandAccess.No, GeneralNames.CommandAccesses, OptionFlags.Immutable,
         "Who may CONFIG SET protected options (dir, dbfilename)."));

@@ -76,20 +76,6 @@ internal sealed class ServerOptions(OptionTable table)
     /// <summary>The permissions of the Unix socket; None leaves them to the umask.</summary>
     public UnixFileMode UnixSocketPermissions => (UnixFileMode)Convert.ToInt32(_unixSocketPermissions.Value, 8);
 
-    private readonly IntegerOption _sentinelPort = table.Add(new IntegerOption(
-        "sentinel-port", 0, 0, 65535, "", Immutable | OptionFlags.Ours,
-        "Second port, which is only a Redis Sentinel. Its distance from port must be the same on all nodes. 0: none."));
-
-    /// <summary>The port that serves the Sentinel protocol; 0 disables it.</summary>
-    public int SentinelPort => (int)_sentinelPort.Value;
-
-    private readonly TextOption _sentinelName = table.Add(new TextOption(
-        "sentinel-name", "", Immutable | OptionFlags.Ours,
-        "The cluster's name for clients that ask a Sentinel; empty: whatever they ask for.", accepts: "name"));
-
-    /// <summary>The master name reported to Sentinel clients; if empty, any name is accepted.</summary>
-    public string SentinelName => _sentinelName.Value;
-
     private readonly DirectoryOption _dir = table.Begin(OptionSection.General).Add(new DirectoryOption(
         "dir", Environment.CurrentDirectory, OptionFlags.Protected, "The data directory."));
 
@@ -181,8 +167,6 @@ internal sealed class ServerOptions(OptionTable table)
     public SecuritySection Security { get; } = new(table);
 
     public TlsSection Tls { get; } = new(table);
-
-    public ReplicationSection Replication { get; } = new(table);
 
     public DiagnosticsSection Diagnostics { get; } = new(table);
 

@@ -78,4 +78,9 @@ internal sealed class TlsSection(OptionTable table)
         "tls-ciphersuites", "", None, "Cipher suites of TLS 1.3.", accepts: "name:name:..."));
 
     public string CipherSuites => _cipherSuites.Value;
+
+    /// <summary>For each module that dials with these certificates, whether it is currently configured to.</summary>
+    public List<Func<bool>> ModuleUses { get; } = [];
+
+    public bool IsUsedByModule => ModuleUses.Exists(isUsed => isUsed());
 }

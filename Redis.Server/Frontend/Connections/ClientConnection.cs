@@ -3,7 +3,6 @@ using System.Runtime.InteropServices;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Frontend;
 
@@ -40,7 +39,7 @@ internal sealed class ClientConnection
     private bool _hasLeftWhileHeld;
     private bool _hasNoPlace;
     private PeerIntroduction? _peer;
-    private ReplicaFeeding? _replica;
+    private ReplicaHandler? _replica;
     private IConnectionRoute? _route;
     private long _timedSince;
     private long _timedRequest;
@@ -89,7 +88,7 @@ internal sealed class ClientConnection
     public TransactionQueue Transaction { get; }
 
     /// <summary>The commands that it can call.</summary>
-    public CommandTable Commands => Session.IsOnSentinelPort ? _services.SentinelTable : _services.Commands;
+    public CommandTable Commands => Session.ModulePort?.Commands ?? _services.Commands;
 
     /// <summary>Whether its latest request goes to another group.</summary>
     public bool IsElsewhere => _route is { IsRemote: true };
@@ -244,11 +243,8 @@ internal sealed class ClientConnection
     /// <summary>The other side is a node: from here on this is a link between nodes, not a client.</summary>
     public void BecomePeer(PeerIntroduction introduction) => _peer = introduction;
 
-    /// <summary>What a plain replica has said of itself (REPLCONF), and its state since.</summary>
-    public ReplicaDescription? Replica { get; set; }
-
     /// <summary>From SYNC or PSYNC on this client is a plain replica.</summary>
-    public void BecomeReplica(ReplicaFeeding feeding) => _replica = feeding;
+    public void BecomeReplica(ReplicaHandler handler) => _replica = handler;
 
     public void Stage(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes, WatchSet? watches = null) =>
         _staged.Add(new StagedRequest(kind, command, Asked(kind, bytes),
@@ -394,7 +390,7 @@ internal sealed class ClientConnection
 
             if (_replica is { } replica)
             {
-                await replica.RunAsync(_socket.Transport).ConfigureAwait(false);
+                await replica(_socket.Transport).ConfigureAwait(false);
                 return;
             }
 

@@ -41,7 +41,7 @@ internal sealed class Listener : IDisposable
         {
             ServerOptions options = _services.Options;
             (int Port, bool WithTls)[] ways = [(options.Port, false), (options.Tls.Port, true),
-                (options.SentinelPort, options.Port == 0)];
+                .. _services.Hooks.Ports.Select(port => (port.Number, options.Port == 0))];
             return from way in ways
                    where way.Port > 0
                    from address in options.Bind
@@ -297,8 +297,7 @@ internal sealed class Listener : IDisposable
             LocalAddress = isTcp ? $"{transport.Local}" : $"{_services.Options.UnixSocket}:0",
             Login = _services.Users.Anonymous,
             IsOnUnixSocket = !isTcp,
-            IsOnSentinelPort = transport.Local is IPEndPoint { Port: var port }
-                && port == _services.Options.SentinelPort,
+            ModulePort = _services.Hooks.Ports.Find(port => port.Number == (transport.Local as IPEndPoint)?.Port),
         });
         _services.Admit(client.Session);
         _services.Clients.Add(client);

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using Raft.Core;
 
 namespace Redis.Server.Frontend;
@@ -32,6 +33,10 @@ internal abstract class ServerModule
     /// <summary>Adds INFO rows and connection hooks to a node that has not started yet.</summary>
     /// <returns>The module's background work on this node; null if it has none.</returns>
     public virtual IModuleService? Attach(ClientServices services) => null;
+
+    /// <summary>A further file format from which a cluster can be bootstrapped; null if the module has none.</summary>
+    public virtual IInitialData? CreateInitialData(ServerOptions options, CommandContext context, ILogger logger) =>
+        null;
 }
 
 /// <summary>The life cycle of a module on one node. It is disposed before the node's Raft member.</summary>

@@ -3,7 +3,6 @@ using System.Text;
 using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Modules.Backups;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Frontend;
 

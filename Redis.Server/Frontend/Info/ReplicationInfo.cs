@@ -1,116 +1,137 @@
-using System.Globalization;
 using System.Text;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// INFO replication: describes the cluster in Redis's words. The leader is the master, and a follower is its replica or
-/// a master of its own (<see cref="ReportedRole"/>). Offsets are indexes of the Raft log.
+/// INFO replication and ROLE, which describe the Raft group in Redis's terms. The leader is the master, and a follower
+/// is either its replica or a master of its own (<see cref="ReportedRole"/>). Offsets are log indexes, except while
+/// external replicas are streamed to: then all are bytes of that stream, so that they can be compared. Apply thread
+/// only.
 /// </summary>
 internal static class ReplicationInfo
 {
-    public static void Write(StringBuilder text, ClientServices services, bool follows)
+    private const string Online = "online";
+
+    public static void Write(StringBuilder text, ClientServices services, bool asFollower)
     {
-        RaftHost host = services.Host;
-        FollowedSource? source = services.Following.Source;
-        RaftStatus? status = host.Consensus.Read((server, _) => server.Status(), null);
-        InfoText.Section(text, "Replication", ("role", follows || source is not null ? "slave" : "master"));
-        ReplicationScale scale = new(services.Replicas, status, host.Self, host.Application, host.Consensus);
-        if (follows)
-            WriteMaster(text, status, scale);
-        else if (source is not null)
-            WriteSource(text, source, services.SourceFollower);
+        RaftStatus? status = StatusOf(services);
+        ReplicationOffsets offsets = OffsetsOf(services, status);
+        InfoText.Section(text, "Replication", ("role", asFollower || services.Context.IsCopy ? "slave" : "master"));
+        if (asFollower)
+            WriteLeader(text, status, offsets);
+        else
+            services.ExternalReplication?.WriteUpstreamInfo(text);
 
-        IReadOnlyList<PeerStatus> peers = status?.Peers ?? [];
-        IReadOnlyList<ReplicaFeeding> replicas = services.Replicas.All;
-        Field(text, "connected_slaves", peers.Count + replicas.Count);
-        for (int i = 0; i < peers.Count; i++)
-        {
-            (string address, int port) = HostPort.Parse(peers[i].Address);
-            string state = peers[i].SnapshotSize is null ? "online" : "send_bulk";
-            long offset = scale.Of(peers[i].Match), lag = (long)peers[i].Silence.TotalSeconds;
-            Field(text, $"slave{i}", $"ip={address},port={port},state={state},offset={offset},lag={lag}");
-        }
+        ReplicaStatus[] replicas = [.. Followers(status, offsets), .. services.ExternalReplication?.Replicas ?? []];
+        InfoText.Fields(text, ("connected_slaves", replicas.Length));
+        foreach ((int i, (string host, int port, string state, long offset, long lag)) in replicas.Index())
+            InfoText.Fields(text, ($"slave{i}", $"ip={host},port={port},state={state},offset={offset},lag={lag}"));
 
-        for (int i = 0; i < replicas.Count; i++)
-        {
-            ReplicaDescription replica = replicas[i].Description;
-            string state = replica.State switch
-            {
-                ReplicaState.Waiting => "wait_bgsave",
-                ReplicaState.Copying => "send_bulk",
-                _ => "online",
-            };
-            long lag = (Environment.TickCount64 - replicas[i].LastHeard) / 1000;
-            Field(text, $"slave{peers.Count + i}",
-                $"ip={replicas[i].Host},port={replica.Port},state={state},offset={replica.Offset},lag={lag}");
-        }
-
-        bool isTransferring = status is { IsTransferring: true };
-        Field(text, "master_failover_state", isTransferring ? "failover-in-progress" : "no-failover");
-        Field(text, "master_replid", scale.History);
-        Field(text, "master_replid2", new string('0', 40));
-        Field(text, "master_repl_offset", scale.Last);
-        Field(text, "second_repl_offset", -1);
-        Field(text, "repl_backlog_active", status is null ? 0 : 1);
-        Field(text, "repl_backlog_size", scale.BacklogSize);
-        Field(text, "repl_backlog_first_byte_offset", status is null ? 0 : scale.First + 1);
-        Field(text, "repl_backlog_histlen", scale.Last - scale.First);
+        InfoText.Fields(text,
+            ("master_failover_state", status is { IsTransferring: true } ? "failover-in-progress" : "no-failover"),
+            ("master_replid", offsets.Id),
+            ("master_replid2", new string('0', 40)),
+            ("master_repl_offset", offsets.Last),
+            ("second_repl_offset", -1),
+            ("repl_backlog_active", status is null ? 0 : 1),
+            ("repl_backlog_size", offsets.BacklogSize),
+            ("repl_backlog_first_byte_offset", status is null ? 0 : offsets.First + 1),
+            ("repl_backlog_histlen", offsets.Last - offsets.First));
     }
 
-    /// <param name="text">Where to.</param>
-    /// <param name="status">Null before the node has taken up its place.</param>
-    /// <param name="scale">Of offsets.</param>
-    private static void WriteMaster(StringBuilder text, RaftStatus? status, ReplicationScale scale)
+    public static void WriteRole(RespWriter reply, ClientServices services, bool asFollower)
     {
-        (string address, int port) = status?.Configuration.Find(status.Leader) is { } leader
-            ? HostPort.Parse(leader.Address) : ("", 0);
+        RaftStatus? status = StatusOf(services);
+        ReplicationOffsets offsets = OffsetsOf(services, status);
+        if (asFollower)
+        {
+            (string host, int port) = LeaderOf(status);
+            string state = status is not { Leader: not 0 } ? "connect"
+                : services.Host.Admission.State == NodeState.Loading ? "sync" : "connected";
+            WriteReplicaRole(reply, host, port, state, offsets.Applied);
+            return;
+        }
+
+        if (services.ExternalReplication?.TryWriteUpstreamRole(reply) == true)
+            return;
+
+        ReplicaStatus[] replicas =
+        [
+            .. Followers(status, offsets),
+            .. services.ExternalReplication?.Replicas.Where(replica => replica.State == Online) ?? [],
+        ];
+        reply.ArrayHeader(3);
+        reply.BulkString("master"u8);
+        reply.Integer(offsets.Last);
+        reply.ArrayHeader(replicas.Length);
+        foreach (ReplicaStatus replica in replicas)
+        {
+            reply.ArrayHeader(3);
+            reply.BulkString(replica.Host);
+            reply.BulkInteger(replica.Port);
+            reply.BulkInteger(replica.Offset);
+        }
+    }
+
+    /// <summary>The reply to ROLE of a replica of the given master.</summary>
+    public static void WriteReplicaRole(RespWriter reply, string host, int port, string state, long offset)
+    {
+        reply.ArrayHeader(5);
+        reply.BulkString("slave"u8);
+        reply.BulkString(host);
+        reply.Integer(port);
+        reply.BulkString(state);
+        reply.Integer(offset);
+    }
+
+    /// <summary>The constant fields with which a replica's description of its master ends.</summary>
+    public static void WriteReplicaSettings(StringBuilder text) =>
+        InfoText.Fields(text, ("slave_priority", 100), ("slave_read_only", 1), ("replica_announced", 1));
+
+    private static void WriteLeader(StringBuilder text, RaftStatus? status, ReplicationOffsets offsets)
+    {
+        (string host, int port) = LeaderOf(status);
         bool isUp = status is { Leader: not 0 };
         long silence = status is null ? -1 : (long)status.LeaderSilence.TotalSeconds;
-        Field(text, "master_host", address);
-        Field(text, "master_port", port);
-        Field(text, "master_link_status", isUp ? "up" : "down");
-        Field(text, "master_last_io_seconds_ago", isUp ? silence : -1);
-        Field(text, "master_sync_in_progress", 0);
-        Field(text, "slave_read_repl_offset", scale.Last);
-        Field(text, "slave_repl_offset", scale.Applied);
+        InfoText.Fields(text,
+            ("master_host", host),
+            ("master_port", port),
+            ("master_link_status", isUp ? "up" : "down"),
+            ("master_last_io_seconds_ago", isUp ? silence : -1),
+            ("master_sync_in_progress", 0),
+            ("slave_read_repl_offset", offsets.Last),
+            ("slave_repl_offset", offsets.Applied));
         if (!isUp)
-            Field(text, "master_link_down_since_seconds", silence);
+            InfoText.Fields(text, ("master_link_down_since_seconds", silence));
 
-        Field(text, "slave_priority", 100);
-        Field(text, "slave_read_only", 1);
-        Field(text, "replica_announced", 1);
+        WriteReplicaSettings(text);
     }
 
-    /// <summary>While the cluster follows a Redis, the leader names that one as its master, with its offsets.</summary>
-    private static void WriteSource(StringBuilder text, FollowedSource source, SourceFollower follower)
+    /// <summary>Null until the node is a member of a cluster.</summary>
+    private static RaftStatus? StatusOf(ClientServices services) =>
+        services.Host.Consensus.Read((server, _) => server.Status(), null);
+
+    private static ReplicationOffsets OffsetsOf(ClientServices services, RaftStatus? status) =>
+        services.ExternalReplication?.Offsets ?? new ReplicationOffsets(
+            services.Host.Self.ClusterId.PadRight(40, '0'),
+            First: status?.LogBase.Index ?? 0,
+            Last: status?.Cursors.Last ?? 0,
+            services.Host.Application.AppliedIndex,
+            services.Host.Consensus.Read((_, log) => log.FileSize, 0L),
+            OfIndex: static index => index);
+
+    private static (string Host, int Port) LeaderOf(RaftStatus? status) =>
+        status?.Configuration.Find(status.Leader) is { } leader ? HostPort.Parse(leader.Address) : ("", 0);
+
+    private static IEnumerable<ReplicaStatus> Followers(RaftStatus? status, ReplicationOffsets offsets)
     {
-        SourceLink? link = follower.Link;
-        bool isUp = link is { State: SourceLinkState.Connected };
-        Field(text, "master_host", source.Host);
-        Field(text, "master_port", source.Port);
-        Field(text, "master_link_status", isUp ? "up" : "down");
-        Field(text, "master_last_io_seconds_ago", link?.Silence ?? -1);
-        Field(text, "master_sync_in_progress", link is { State: SourceLinkState.Copying } ? 1 : 0);
-        Field(text, "slave_read_repl_offset", source.Offset);
-        Field(text, "slave_repl_offset", source.Offset);
-        if (link is { State: SourceLinkState.Copying })
-            Field(text, "master_sync_read_keys", follower.CopiedKeys);
-
-        if (!isUp)
-            Field(text, "master_link_down_since_seconds", (Environment.TickCount64 - follower.EndedAt) / 1000);
-
-        if (source.Refusal.Length > 0)
-            Field(text, "master_refusal", source.Refusal.ReplaceLineEndings(" "));
-
-        Field(text, "slave_priority", 100);
-        Field(text, "slave_read_only", 1);
-        Field(text, "replica_announced", 1);
+        foreach (PeerStatus peer in status?.Peers ?? [])
+        {
+            (string host, int port) = HostPort.Parse(peer.Address);
+            yield return new ReplicaStatus(host, port, peer.SnapshotSize is null ? Online : "send_bulk",
+                offsets.OfIndex(peer.Match), (long)peer.Silence.TotalSeconds);
+        }
     }
-
-    private static void Field(StringBuilder text, string name, object value) =>
-        text.Append(CultureInfo.InvariantCulture, $"{name}:{value}\r\n");
 }

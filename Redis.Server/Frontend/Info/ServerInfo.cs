@@ -3,9 +3,11 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
 using Raft.Storage;
-using Redis.Server.Modules.Sentinel;
 
 namespace Redis.Server.Frontend;
+
+/// <summary>A section of INFO. A default one is included when the client names none.</summary>
+internal sealed record InfoSection(string Name, bool IsDefault, Action<StringBuilder> Write);
 
 /// <summary>INFO: Redis's sections and field names in Redis's order, and raft. Application's turn only.</summary>
 internal sealed class ServerInfo
@@ -13,9 +15,8 @@ internal sealed class ServerInfo
     // As in Redis, a client counts as active for so long after a request.
     private const int ActiveMilliseconds = 512;
 
-    private readonly (string Name, bool IsDefault, Action<StringBuilder> Write)[] _sections;
+    private readonly InfoSection[] _sections;
     private readonly ClientServices _services;
-    private readonly (string Name, bool IsDefault, Action<StringBuilder> Write)[] _ofSentinel;
     private readonly string _runId =
         Convert.ToHexStringLower(System.Security.Cryptography.RandomNumberGenerator.GetBytes(20));
     private bool _asFollower;
@@ -28,44 +29,40 @@ internal sealed class ServerInfo
         CommandStatistics statistics = services.Meter.Statistics;
         _sections =
         [
-            ("server", true, text => WriteServer(text, services.Mode, services.Options.Port)),
-            ("clients", true, WriteClients),
-            ("memory", true, text => MemoryInfo.Write(text, services)),
-            ("persistence", true, WritePersistence),
-            ("threads", true, WriteThreads),
-            ("stats", true, text => StatisticsInfo.WriteStats(text, services)),
-            ("replication", true, text => ReplicationInfo.Write(text, services, _asFollower)),
-            ("cpu", true, WriteCpu),
-            ("hotkeys", true, WriteHotKeys),
-            ("modules", true, text => InfoText.Section(text, "Modules",
+            new("server", true, text => WriteServer(text, services.Mode, services.Options.Port)),
+            new("clients", true, WriteClients),
+            new("memory", true, text => MemoryInfo.Write(text, services)),
+            new("persistence", true, WritePersistence),
+            new("threads", true, WriteThreads),
+            new("stats", true, text => StatisticsInfo.WriteStats(text, services)),
+            new("replication", true, text => ReplicationInfo.Write(text, services, _asFollower)),
+            new("cpu", true, WriteCpu),
+            new("hotkeys", true, WriteHotKeys),
+            new("modules", true, text => InfoText.Section(text, "Modules",
                 ("module", "name=raft,ver=1,api=1,filters=0,usedby=[],using=[],options=[]"))),
-            ("commandstats", false, text => StatisticsInfo.WriteCommands(text, statistics)),
-            ("errorstats", true, text => StatisticsInfo.WriteErrors(text, statistics)),
-            ("latencystats", false, text => StatisticsInfo.WriteLatencies(text, statistics,
+            new("commandstats", false, text => StatisticsInfo.WriteCommands(text, statistics)),
+            new("errorstats", true, text => StatisticsInfo.WriteErrors(text, statistics)),
+            new("latencystats", false, text => StatisticsInfo.WriteLatencies(text, statistics,
                 services.Options.Diagnostics.LatencyPercentiles)),
-            ("cluster", true, text => InfoText.Section(text, "Cluster", ("cluster_enabled", 1))),
-            ("keyspace", true, WriteKeyspace),
-            ("raft", true, raft.Write),
-        ];
-        _ofSentinel =
-        [
-            ("server", true, text => WriteServer(text, "sentinel", services.Options.SentinelPort)),
-            .. _sections.Where(section => section.Name is "clients" or "stats" or "cpu"),
-            ("sentinel", true, text => SentinelCommands.Info(services.Sentinel, text)),
+            new("cluster", true, text => InfoText.Section(text, "Cluster", ("cluster_enabled", 1))),
+            new("keyspace", true, WriteKeyspace),
+            new("raft", true, raft.Write),
         ];
     }
 
     /// <param name="wanted">Section names; none, or "default", for the default ones; "all" or "everything" for
     /// all.</param>
     /// <param name="asFollower">Whether the node is described as a replica of the leader.</param>
-    /// <param name="asSentinel">Whether it is asked as a Redis Sentinel, which tells less.</param>
-    public string Write(HashSet<string> wanted, bool asFollower, bool asSentinel = false)
+    /// <param name="port">The module's port on which the request arrived, if any.</param>
+    public string Write(HashSet<string> wanted, bool asFollower, IModulePort? port = null)
     {
         _asFollower = asFollower;
         bool all = wanted.Contains("all") || wanted.Contains("everything");
         bool standard = wanted.Count == 0 || wanted.Contains("default");
         StringBuilder text = new();
-        foreach ((string name, bool isDefault, Action<StringBuilder> write) in asSentinel ? _ofSentinel : _sections)
+        IEnumerable<InfoSection> sections = port is null ? _sections
+            : [new("server", true, own => WriteServer(own, port.Mode, port.Number)), .. port.InfoSections(_sections[1..])];
+        foreach ((string name, bool isDefault, Action<StringBuilder> write) in sections)
         {
             if (all || (standard && isDefault) || wanted.Contains(name))
             {

@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text;
 using Raft.Storage;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Frontend;
 
@@ -28,10 +27,9 @@ internal static class StatisticsInfo
             ("instantaneous_output_kbps", InfoText.Decimal(sampler.BytesOut.PerSecond / 1024)),
             ("instantaneous_input_repl_kbps", "0.00"),
             ("instantaneous_output_repl_kbps", "0.00"),
-            ("rejected_connections", services.Clients.Rejected),
-            ("sync_full", services.Replicas.CopyCount),
-            ("sync_partial_ok", services.Replicas.ResumptionCount),
-            ("sync_partial_err", 0),
+            ("rejected_connections", services.Clients.Rejected));
+        services.InfoRows.Write("stats.sync", text);
+        InfoText.Fields(text,
             ("expired_subkeys", databases.ExpiredFields),
             ("expired_subkeys_active", databases.ActivelyExpired.Fields),
             ("expired_keys", databases.ExpiredKeys),

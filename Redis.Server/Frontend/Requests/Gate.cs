@@ -1,6 +1,5 @@
 using System.Text;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Frontend;
 
@@ -85,7 +84,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
         {
             Refuse(command, refused);
         }
-        else if (services.SourceOrders.Refusal(client, command, args) is { } noOrder)
+        else if (services.Hooks.CheckRequest?.Invoke(client, command, args) is { } noOrder)
         {
             Refuse(command, noOrder);
         }
@@ -135,7 +134,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
             ? Encoding.ASCII.GetBytes($"-{refusal}\r\n")
         : TakesMemory(command) && services.IsOutOfMemory && !client.IsElsewhere && !HasToken
             ? MemoryRefusal.Of(services.Databases)
-        : services.Following.IsReadOnly && ChangesKeys(command) && !HasToken && KnowsReadOnly ? ReadOnly
+        : services.Context.Replacement.IsReadOnly && ChangesKeys(command) && !HasToken && KnowsReadOnly ? ReadOnly
         : client.IsInSubscribedMode && command is not LocalCommand { IsAllowedToSubscribers: true }
             ? Encoding.ASCII.GetBytes(
             $"-ERR Can't execute '{command.FullName}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context\r\n")

@@ -39,8 +39,8 @@ internal static class OnceRules
     /// <summary>
     /// Commands that one node carries out, and that change data or membership: no entry would record their token.
     /// </summary>
-    private static bool ChangesClusterFromNode(Command command) => command is LocalCommand
-        && (command.IsWrite || command == ClientCommands.Unblock || command.Name == "debug"
+    private static bool ChangesClusterFromNode(Command command) => command is LocalCommand local
+        && (command.IsWrite || command == ClientCommands.Unblock || local.MayChangeCluster
             || (command.Has(CommandFlags.Admin) && command.OwnName.StartsWith("raft."u8)
                 && command.Name != "raft.config"));
 

@@ -15,7 +15,8 @@ internal sealed class SecretArguments(OptionTable options)
     /// <summary>The placeholder that replaces a secret.</summary>
     public static byte[] Shown { get; } = "(redacted)"u8.ToArray();
 
-    public bool IsSecret(Command command, CommandArgs args, int index) => IsSecret(command.FullName, args, index);
+    public bool IsSecret(Command command, CommandArgs args, int index) =>
+        (command as LocalCommand)?.IsSecret?.Invoke(args, index) ?? IsSecret(command.FullName, args, index);
 
     /// <summary>Returns a copy of the request with all passwords redacted.</summary>
     public byte[] Hide(Command command, byte[] frame)
@@ -43,7 +44,6 @@ internal sealed class SecretArguments(OptionTable options)
             index > 1 && IsSecretOfRaft(Find(args[2]) ?? options.Find($"raft.{ByteText.Of(args[2])}"), index),
 
         // The remaining arguments are an arbitrary nested command, which may contain a password.
-        "raft.debug" => index > 2 && !args.Is(1, "nodecfg"u8),
         "command|getkeys" or "command|getkeysandflags" => index > 2,
         "acl|dryrun" => index > 3,
         _ => false,

@@ -41,7 +41,7 @@ internal sealed class TlsEndpoint
     /// <summary>The expiry times of the certificates. The list instance changes only when they are reloaded.</summary>
     public IReadOnlyList<CertificateTerm> Terms => _settings?.Terms ?? [];
 
-    private bool IsWanted => _options.Tls.Port > 0 || _options.PeersUseTls || _options.Replication.UsesTls;
+    private bool IsWanted => _options.Tls.Port > 0 || _options.PeersUseTls || _options.Tls.IsUsedByModule;
 
     private TlsSettings Settings => _settings ?? throw new IOException("TLS is not configured");
 

@@ -1,4 +1,3 @@
-using Redis.Server.Modules.RedisReplication;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;

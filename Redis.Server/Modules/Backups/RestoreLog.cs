@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Modules.Backups;
 

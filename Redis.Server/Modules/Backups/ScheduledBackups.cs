@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
-using Redis.Server.Modules.RedisReplication;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;

@@ -72,7 +72,7 @@ internal static class DebugCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("debug", -2, Flags, AclCategories.None, Run) { Refusal = RefusalOf },
+        new LocalCommand("debug", -2, Flags, AclCategories.None, Run) { Refusal = RefusalOf, MayChangeCluster = true },
     ];
 
     /// <summary>Runs a DEBUG subcommand without asking whether it is enabled. False: the reply comes later.</summary>
@@ -89,7 +89,7 @@ internal static class DebugCommands
     }
 
     private static string? RefusalOf(ClientConnection client) =>
-        client.Has(client.Services.Options.Security.DebugCommand)
+        client.Has(client.Services.Options.Debug.Access)
             ? null
             : "ERR not supported by RedisRaft: DEBUG needs enable-debug-command yes or local, in the configuration file";
 
@@ -204,7 +204,7 @@ internal static class DebugCommands
         {
             reply.Error("ERR Background save already in progress"u8);
         }
-        else if (client.Services.Following.Copy is not null)
+        else if (client.Services.Context.Replacement.Copy is not null)
         {
             reply.Error("ERR the cluster is copying the data of a Redis"u8);
         }

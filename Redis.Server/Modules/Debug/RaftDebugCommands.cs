@@ -3,22 +3,37 @@ using System.Text;
 
 namespace Redis.Server.Modules.Debugging;
 
-/// <summary>RAFT, RAFT.DEBUG and RAFT.NODESHUTDOWN: for operators and tests.</summary>
+/// <summary>RAFT.DEBUG, for operators and tests.</summary>
 internal static class RaftDebugCommands
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
         CommandFlags.Loading | CommandFlags.Stale;
 
+    private static readonly (string Syntax, string Summary)[] Help =
+    [
+        ("COMPACT [<async>]", "Take a snapshot and compact the log."),
+        ("DIGEST", "Return a digest of all replicated data."),
+        ("NODECFG <id> [-voting|+voting]", "Show, take or return the vote of a member."),
+        ("SENDSNAPSHOT <id>", "Send the latest snapshot to a member."),
+        ("USED_NODE_IDS", "Return all node ids that were ever used."),
+        ("COMMANDSPEC <name>", "Show how a command is treated."),
+        ("EXEC <command> [<arg> ...]", "Run a command on this node alone. This can make nodes differ."),
+        ("DISABLE_APPLY 0|1", "Set raft.log-disable-apply."),
+        ("DELAY_APPLY <microseconds>", "Set raft.log-delay-apply."),
+    ];
+
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new(Gate.Explicit, -2, CommandFlags.None, AclCategories.None, handler: null),
-        new LocalCommand("raft.debug", -2, Flags, AclCategories.None, Debug),
-        new LocalCommand("raft.nodeshutdown", 2, Flags, AclCategories.None, NodeShutdown),
+        new LocalCommand("raft.debug", -2, Flags, AclCategories.None, Debug)
+        {
+            // EXEC nests an arbitrary command, which may contain a password, and may be mistyped.
+            IsSecret = static (args, index) => index > 2 && !args.Is(1, "nodecfg"u8),
+        },
     ];
 
     private static bool Debug(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (RaftHelp.TryWrite("RAFT.DEBUG", args, reply))
+        if (RaftHelp.TryWrite("RAFT.DEBUG", args, reply, Help))
             return true;
 
         switch (Encoding.ASCII.GetString(args[1]).ToLowerInvariant(), args.Count)
@@ -204,42 +219,5 @@ internal static class RaftDebugCommands
             reply.BulkString(Encoding.UTF8.GetBytes(string.Create(
                 CultureInfo.InvariantCulture, $"id={member.Id} voting={(member.IsVoter ? 1 : 0)} addr={member.Address}")));
         }
-    }
-
-    private static bool NodeShutdown(ClientConnection client, CommandArgs args, RespWriter reply)
-    {
-        RaftHost host = client.Services.Host;
-        if (!host.Consensus.IsStarted)
-        {
-            reply.Raw(host.Admission.Refusal(null)!);
-            return true;
-        }
-
-        if (!Numbers.TryParseInteger(args[1], out long id) || id != host.Self.NodeId)
-        {
-            reply.Error("ERR invalid node id"u8);
-            return true;
-        }
-
-        _ = RetireAsync(client);
-        return false;
-    }
-
-    private static async Task RetireAsync(ClientConnection client)
-    {
-        RaftHost host = client.Services.Host;
-        string? objection = await host.Retirement.ObjectionAsync().ConfigureAwait(false);
-        host.Application.Complete(client.Requests, reply =>
-        {
-            if (objection is null)
-            {
-                reply.Ok();
-                host.Retire();
-            }
-            else
-            {
-                reply.Error($"ERR {objection}");
-            }
-        });
     }
 }

@@ -1,27 +1,28 @@
-using Redis.Server.Modules.Backups;
-
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>What following a Redis and feeding plain replicas add to the replicated state.</summary>
+/// <summary>The module's parts of a node's options, replicated state, services and client sessions.</summary>
 internal static class ReplicationParts
 {
+    extension(ServerOptions options)
+    {
+        public ReplicationOptions Replication => options.Parts.Get(static own => new ReplicationOptions(own.Table));
+    }
+
     extension(CommandContext context)
     {
-        /// <summary>The Redis whose data the cluster copies, where it does.</summary>
-        public Following Following => context.Parts.Get(static own =>
-        {
-            Following made = new(own);
-            own.WriteGuard = made;
-            return made;
-        });
+        public Following Following => context.Parts.Get(static own => new Following(own));
 
-        /// <summary>A backup whose data take the place of the cluster's.</summary>
-        public Restoring Restoring => context.Parts.Get(static own => new Restoring(own));
-
-        /// <summary>When the cluster was last backed up, and who is at it.</summary>
-        public BackupTimes BackupTimes => context.Parts.Get(static own => new BackupTimes(own));
-
-        /// <summary>What plain replicas are told.</summary>
         public ReplicaFeed ReplicaFeed => context.Parts.Get(static own => new ReplicaFeed(own));
+    }
+
+    extension(ClientServices services)
+    {
+        public Replicas Replicas => services.Parts.Get(static own => new Replicas(own));
+    }
+
+    extension(ClientSession session)
+    {
+        /// <summary>What the client has announced with REPLCONF, and its progress as a replica.</summary>
+        public ReplicaDescription Replica => session.Parts.Get(static _ => new ReplicaDescription());
     }
 }

@@ -1,7 +1,5 @@
 using System.Globalization;
 using System.Text;
-using Raft.Storage;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Modules.Sentinel;
 
@@ -13,13 +11,6 @@ internal static class SentinelCommands
 {
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
     private const string NoSuchMaster = "ERR No such master with that name";
-
-    // Other commands that a Redis Sentinel has.
-    private static readonly string[] OthersOnItsPort =
-    [
-        "acl", "auth", "client", "command", "hello", "info", "ping", "psubscribe", "punsubscribe", "quit", "reset",
-        "role", "subscribe", "unsubscribe",
-    ];
 
     private delegate void OfMaster(ClientConnection client, SentinelView view, string name, RespWriter reply);
 
@@ -39,41 +30,6 @@ internal static class SentinelCommands
             HelpRow.Of("SENTINEL"),
         ]),
     ];
-
-    /// <summary>The commands that sentinel-port takes.</summary>
-    public static CommandTable TableOf(CommandTable all) =>
-        new(all.Commands.Where(command => command.Name == "sentinel" || OthersOnItsPort.Contains(command.Name)));
-
-    /// <summary>ROLE on sentinel-port.</summary>
-    public static void Role(SentinelView view, RespWriter reply)
-    {
-        reply.ArrayHeader(2);
-        reply.BulkString("sentinel"u8);
-        reply.ArrayHeader(view.Names.Count);
-        foreach (string name in view.Names)
-            reply.BulkString(name);
-    }
-
-    /// <summary>The section that INFO has on sentinel-port.</summary>
-    public static void Info(SentinelView view, StringBuilder text)
-    {
-        IReadOnlyList<string> names = view.Master is null ? [] : view.Names;
-        InfoText.Section(text, "Sentinel",
-            ("sentinel_masters", names.Count),
-            ("sentinel_tilt", 0),
-            ("sentinel_tilt_since_seconds", -1),
-            ("sentinel_running_scripts", 0),
-            ("sentinel_scripts_queue_length", 0),
-            ("sentinel_simulate_failure_flags", 0));
-        string status = view.Group.Leader is null ? "odown" : "ok";
-        int members = view.Group.LeaderFirst.Count;
-        for (int i = 0; i < names.Count; i++)
-        {
-            string address = HostPort.Plain(view.Master!.Address);
-            text.Append(CultureInfo.InvariantCulture, $"master{i}:name={names[i]},status={status},address={address},");
-            text.Append(CultureInfo.InvariantCulture, $"slaves={members - 1},sentinels={members}\r\n");
-        }
-    }
 
     private static LocalCommand Row(string name, int arity, LocalReplyHandler run) =>
         new(name, arity, Flags, AclCategories.None, run) { IsTransparent = true };
@@ -163,7 +119,7 @@ internal static class SentinelCommands
         reply.ArrayHeader(others.Length);
         foreach (Raft.Core.Member other in others)
         {
-            (string, int) address = client.Session.IsOnSentinelPort
+            (string, int) address = client.Session.ModulePort is SentinelPort
                 ? view.SentinelOf(other) : ClientPorts.PlaceOf(other.Address, client);
             Write(reply,
             [

@@ -1,7 +1,34 @@
 namespace Redis.Server.Modules.Sentinel;
 
-/// <summary>Answers clients that find their master through a Redis Sentinel.</summary>
+/// <summary>Serves clients that discover their master through Redis Sentinel.</summary>
 internal sealed class SentinelModule : ServerModule
 {
     public override IEnumerable<Command> Commands => SentinelCommands.Rows;
+
+    public override void AddOptions(ServerOptions options)
+    {
+        _ = options.Sentinel;
+        options.Table.Pairs =
+        [
+            .. options.Table.Pairs,
+            OptionPairs.DistinctPorts(options.Table, "port", "sentinel-port"),
+            OptionPairs.DistinctPorts(options.Table, "tls-port", "sentinel-port"),
+        ];
+    }
+
+    public override IModuleService Attach(ClientServices services) => new SentinelService(services);
+}
+
+internal static class SentinelParts
+{
+    extension(ServerOptions options)
+    {
+        public SentinelOptions Sentinel => options.Parts.Get(static own => new SentinelOptions(own.Table));
+    }
+
+    extension(ClientServices services)
+    {
+        public SentinelView Sentinel => services.Parts.Get(static own =>
+            new SentinelView(own.Host.Consensus, own.Host.Mesh, own.Host.Self, own.Options, own.Channels));
+    }
 }

@@ -8,8 +8,7 @@ namespace Redis.Server.Modules.Sentinel;
 /// and it is down. There are no processes that watch it, because each node knows who leads. Application's turn only.
 /// </summary>
 internal sealed class SentinelView(
-    IConsensus consensus, PeerMesh mesh, NodeIdentity self, ServerOptions options, Channels channels,
-    Channels subscribers)
+    IConsensus consensus, PeerMesh mesh, NodeIdentity self, ServerOptions options, Channels channels)
 {
     private const string UsualName = "mymaster";
     private const int MostNames = 16;
@@ -21,10 +20,10 @@ internal sealed class SentinelView(
     private bool _isDown;
 
     /// <summary>Subscribers on sentinel-port.</summary>
-    public Channels Channels => subscribers;
+    public Channels Channels { get; } = new();
 
     /// <summary>The names of the cluster.</summary>
-    public IReadOnlyList<string> Names => options.SentinelName.Length > 0 ? [options.SentinelName] : _names;
+    public IReadOnlyList<string> Names => options.Sentinel.Name.Length > 0 ? [options.Sentinel.Name] : _names;
 
     public GroupView Group => GroupView.Of(consensus, self);
 
@@ -41,10 +40,10 @@ internal sealed class SentinelView(
         if (Master is null)
             return false;
 
-        if (options.SentinelName.Length == 0 && _names.Count < MostNames && !_names.Contains(name))
+        if (options.Sentinel.Name.Length == 0 && _names.Count < MostNames && !_names.Contains(name))
             _names.Add(name);
 
-        return options.SentinelName.Length == 0 || name == options.SentinelName;
+        return options.Sentinel.Name.Length == 0 || name == options.Sentinel.Name;
     }
 
     /// <summary>Whether this node has a connection to a member.</summary>
@@ -58,12 +57,12 @@ internal sealed class SentinelView(
     public (string Host, int Port) SentinelOf(Raft.Core.Member member)
     {
         (string address, int port) = HostPort.Parse(member.Address);
-        return (address, port + options.SentinelPort - HostPort.Parse(options.AdvertisedAddress).Port);
+        return (address, port + options.Sentinel.Port - HostPort.Parse(options.AdvertisedAddress).Port);
     }
 
     /// <summary>Tells subscribers of a new leader, in Sentinel's words.</summary>
     /// <param name="leaderId">Who leads now; 0: nobody.</param>
-    public void Look(int leaderId)
+    public void OnLeaderChanged(int leaderId)
     {
         Raft.Core.Member? before = Last;
         _lastLeader = leaderId != 0 ? leaderId : _lastLeader;

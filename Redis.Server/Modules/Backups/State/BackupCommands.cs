@@ -1,5 +1,3 @@
-using Redis.Server.Modules.RedisReplication;
-
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>

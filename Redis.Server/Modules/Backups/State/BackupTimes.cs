@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Modules.Backups;
 

@@ -1,5 +1,3 @@
-using Redis.Server.Modules.RedisReplication;
-
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>How far a restore has come.</summary>
@@ -29,7 +27,7 @@ internal sealed class Restoring(CommandContext context)
     private long _ended;
 
     /// <summary>Whether one is under way, so that clients may not write. Any thread.</summary>
-    public bool IsOn => Volatile.Read(ref _copy) is { } copy && copy == context.Following.Copy;
+    public bool IsOn => Volatile.Read(ref _copy) is { } copy && copy == context.Replacement.Copy;
 
     /// <summary>Null when none is under way. Any thread.</summary>
     public RestoreProgress? Progress => IsOn ? _progress : null;
@@ -45,7 +43,7 @@ internal sealed class Restoring(CommandContext context)
     /// <param name="error">Why it cannot begin.</param>
     public long Begin(bool replaces, out string error)
     {
-        error = context.Following.Source is not null ? "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE"
+        error = context.IsCopy ? "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE"
             : !replaces && context.Databases.Count > 0 ? $"ERR the cluster has {context.Databases.Count} keys"
             : "";
         if (error.Length > 0)
@@ -53,7 +51,7 @@ internal sealed class Restoring(CommandContext context)
 
         context.Waiting.UnblockAll();
         (_number, _progress) = (context.Entry.Index, new RestoreProgress(0, context.Now));
-        Volatile.Write(ref _copy, context.Following.BeginCopy());
+        Volatile.Write(ref _copy, context.Replacement.BeginCopy());
         Begun?.Invoke();
         return _number;
     }
@@ -91,7 +89,7 @@ internal sealed class Restoring(CommandContext context)
         if (Find(number) is not { } copy)
             return number == _ended && !IsOn ? null : NotOn; // the order may come twice
 
-        string? refusal = context.Following.Adopt(copy);
+        string? refusal = context.Replacement.Adopt(copy);
         if (refusal is null)
         {
             foreach (ISnapshotPart part in context.SnapshotParts)
@@ -114,7 +112,7 @@ internal sealed class Restoring(CommandContext context)
     {
         if (IsOn)
         {
-            context.Following.DropCopy();
+            context.Replacement.DropCopy();
             Ended?.Invoke(isRestored);
         }
 

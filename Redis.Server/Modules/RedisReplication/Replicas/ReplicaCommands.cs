@@ -17,7 +17,7 @@ internal static class ReplicaCommands
 
     private static void ReplConf(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        ReplicaDescription replica = client.Replica ??= new ReplicaDescription();
+        ReplicaDescription replica = client.Session.Replica;
         if (args.Count % 2 == 0)
         {
             reply.Error(Errors.Syntax);
@@ -57,7 +57,7 @@ internal static class ReplicaCommands
             else if (args.Is(i, ClusterIdentity.Option))
             {
                 if (ClusterIdentity.LeadsBack(value, client.Services.Host.Self.ClusterId,
-                    client.Services.Following.Source))
+                    client.Services.Context.Following.Source))
                 {
                     reply.Error(ClusterIdentity.Loop);
                     return;
@@ -88,7 +88,7 @@ internal static class ReplicaCommands
     private static void Begin(ClientConnection client, string? history, long offset, RespWriter reply)
     {
         if (client.Services.Host.Admission.State == NodeState.Up)
-            client.BecomeReplica(new ReplicaFeeding(client, client.Services.Replicas, history, offset));
+            client.BecomeReplica(new ReplicaFeeding(client, client.Services.Replicas, history, offset).RunAsync);
         else
             reply.Error("NOMASTERLINK Can't SYNC while not connected with my master"u8);
     }

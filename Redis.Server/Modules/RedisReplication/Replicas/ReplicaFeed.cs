@@ -18,8 +18,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     private const long FirstOffset = 1_000_000_000_000;
 
     private readonly OffsetMarks _marks = new();
-    private Action<ReadOnlySpan<byte>>? _listener;
-    private ReplicaEffects? _effects;
+    private readonly EffectStream _effects = context.EffectStream;
     private bool _isOn;
     private long _until;
 
@@ -39,41 +38,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
             Begin(history, context.Version >= GroupVersion.FieldTimesOfReplicas ? FirstOffset : 0, until);
 
         _until = Math.Max(_until, until);
-        _effects!.AskOffset();
-    }
-
-    /// <summary>An entry begins.</summary>
-    public void BeginEntry()
-    {
-        if (_effects is null)
-            return;
-
-        if (_isOn && context.Now > _until)
-            End();
-
-        _effects?.Clear();
-    }
-
-    /// <summary>An entry ends: what it has done happens at once at replicas, too.</summary>
-    public void EndEntry()
-    {
-        if (_effects is not { Count: > 0 } effects)
-            return;
-
-        effects.Finish();
-        _listener?.Invoke(effects.Commands.Written);
-        if (!_isOn)
-            return;
-
-        if (effects.Count > 1)
-            Backlog.Append("*1\r\n$5\r\nMULTI\r\n"u8);
-
-        Backlog.Append(effects.Commands.Written);
-        if (effects.Count > 1)
-            Backlog.Append("*1\r\n$4\r\nEXEC\r\n"u8);
-
-        Backlog.Publish();
-        _marks.Add(context.Entry.Index, Backlog.End);
+        _effects.Recorder!.AskOffset();
     }
 
     /// <summary>All members understand more: what replicas were not told before, a new copy tells them.</summary>
@@ -94,15 +59,6 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
                 : Backlog.End;
             Begin(Convert.ToHexStringLower(SHA256.HashData(seed).AsSpan(0, 20)), offset, _until);
         }
-    }
-
-    /// <summary>
-    /// Sets who is told on this node what each entry does; null: nobody. This does not change the feed.
-    /// </summary>
-    public void Listen(Action<ReadOnlySpan<byte>>? listener)
-    {
-        _listener = listener;
-        Adjust();
     }
 
     public void Save(RdbExtras extras)
@@ -136,11 +92,16 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 
     private void Begin(string history, long offset, long until)
     {
-        _isOn = true;
-        Adjust();
+        if (!_isOn)
+        {
+            _isOn = true;
+            _effects.EntryBeginning += EndIfExpired;
+            _effects.EntryApplied += Append;
+        }
+
         _until = until;
         _marks.Clear();
-        _effects!.Clear();
+        _effects.Recorder!.Clear();
         Backlog.Begin(history, offset);
     }
 
@@ -149,24 +110,30 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
         if (_isOn)
         {
             _isOn = false;
-            Adjust();
+            _effects.EntryBeginning -= EndIfExpired;
+            _effects.EntryApplied -= Append;
             Backlog.Begin("", 0);
         }
     }
 
-    /// <summary>Records what commands do while the feed or the listener needs it.</summary>
-    private void Adjust()
+    private void EndIfExpired()
     {
-        bool isWanted = _isOn || _listener is not null;
-        if (isWanted && _effects is null)
-        {
-            context.Effects = _effects = new ReplicaEffects(context, this);
-            context.Databases.Observe(_effects);
-        }
-        else if (!isWanted && _effects is { } effects)
-        {
-            context.Databases.Ignore(effects);
-            context.Effects = _effects = null;
-        }
+        if (context.Now > _until)
+            End();
+    }
+
+    /// <summary>Several effects of one entry become a transaction, so that replicas apply them atomically too.</summary>
+    private void Append(ReadOnlySpan<byte> commands)
+    {
+        bool isTransaction = _effects.Recorder!.Count > 1;
+        if (isTransaction)
+            Backlog.Append("*1\r\n$5\r\nMULTI\r\n"u8);
+
+        Backlog.Append(commands);
+        if (isTransaction)
+            Backlog.Append("*1\r\n$4\r\nEXEC\r\n"u8);
+
+        Backlog.Publish();
+        _marks.Add(context.Entry.Index, Backlog.End);
     }
 }

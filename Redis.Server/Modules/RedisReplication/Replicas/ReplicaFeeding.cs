@@ -22,7 +22,7 @@ internal sealed class ReplicaFeeding(ClientConnection client, Replicas replicas,
     private static readonly TimeSpan TimeToRead = TimeSpan.FromSeconds(10);
     private static readonly byte[] SignOfLife = [(byte)'\n'];
 
-    private readonly ReplicaDescription _description = client.Replica ??= new ReplicaDescription();
+    private readonly ReplicaDescription _description = client.Session.Replica;
 
     public ClientConnection Client => client;
 

@@ -30,16 +30,15 @@ internal sealed class Replicas : IDisposable
     private long _copies;
     private long _resumptions;
 
-    public Replicas(IConsensus consensus, NodeIdentity self, NodeClient nodeClient, SnapshotManager snapshots,
-        ReplicaFeed feed, ServerOptions options, ILogger logger)
+    public Replicas(ClientServices services)
     {
-        _consensus = consensus;
-        _self = self;
-        _nodeClient = nodeClient;
-        Snapshots = snapshots;
-        _options = options;
-        _logger = logger;
-        Feed = feed;
+        ServerOptions options = _options = services.Options;
+        _consensus = services.Host.Consensus;
+        _self = services.Host.Self;
+        _nodeClient = services.Host.NodeClient;
+        _logger = services.Loggers.CreateLogger<Replicas>();
+        Snapshots = services.Host.Snapshots;
+        Feed = services.Context.ReplicaFeed;
         Backlog.Size = () => options.Replication.BacklogSize;
         Backlog.MostBehind = () => options.OutputBufferLimits.Replica.Hard;
         _clock = Platform.Time.CreateTimer(_ => Look(), null, AskInterval, AskInterval);

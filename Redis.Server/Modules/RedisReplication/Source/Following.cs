@@ -1,7 +1,5 @@
 using System.Globalization;
 using System.Text;
-using Redis.Server.Engine.Scripting;
-using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Modules.RedisReplication;
 
@@ -9,11 +7,12 @@ namespace Redis.Server.Modules.RedisReplication;
 /// The cluster as a replica of a Redis: which one, how far, and its data as they come, all by entries of the log. So
 /// every node knows where to go on, and nothing is applied twice. Application's turn, but for the properties.
 /// </summary>
-internal sealed class Following(CommandContext context) : ISnapshotPart, IWriteGuard
+internal sealed class Following(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-source";
 
     private readonly SourceCommands _commands = new(context);
+    private readonly DataReplacement _replacement = context.Replacement;
     private volatile FollowedSource? _source;
 
     /// <summary>What is followed; null: nothing, the cluster's clients write. Any thread.</summary>
@@ -30,26 +29,13 @@ internal sealed class Following(CommandContext context) : ISnapshotPart, IWriteG
         }
     }
 
-    /// <summary>A full copy that is on its way, or null. Any thread.</summary>
-    public IncomingCopy? Copy
-    {
-        get => Volatile.Read(ref field);
-        private set => Volatile.Write(ref field, value);
-    }
-
-    /// <summary>Whether clients may not write: the data are another server's, or a backup is on its way. Any thread.</summary>
-    public bool IsReadOnly => _source is not null || context.Restoring.IsOn;
-
     /// <summary>Told that another server is followed, or none, or one no further. Application's turn.</summary>
     public event Action? Changed;
-
-    /// <summary>Whether a client, or its script, may not run a command, as the data are another server's.</summary>
-    public bool Forbids(Command command) => IsReadOnly && command.ChangesKeys && !_commands.AreRunning;
 
     /// <summary>REPLICAOF host port.</summary>
     public void Follow(string host, int port)
     {
-        DropCopy();
+        _replacement.DropCopy();
         context.Waiting.UnblockAll();
         Source = new FollowedSource(context.Entry.Index, host, port);
     }
@@ -57,28 +43,14 @@ internal sealed class Following(CommandContext context) : ISnapshotPart, IWriteG
     /// <summary>REPLICAOF NO ONE: the data are the cluster's own from here on.</summary>
     public void End()
     {
-        DropCopy();
+        _replacement.DropCopy();
         Source = null;
-    }
-
-    /// <summary>A full copy begins, and replaces an unfinished one.</summary>
-    public IncomingCopy BeginCopy()
-    {
-        DropCopy();
-        return Copy = new IncomingCopy(context.Options, context.Now, context.Version);
-    }
-
-    /// <summary>A full copy will not be finished.</summary>
-    public void DropCopy()
-    {
-        Copy?.Dispose();
-        Copy = null;
     }
 
     /// <summary>Whether applying the step takes microseconds.</summary>
     public bool IsQuick(ReadOnlySpan<byte> payload) => SourcePayload.StepOf(payload) switch
     {
-        SourceStep.CopyPiece => Copy is not { IsFull: true },
+        SourceStep.CopyPiece => _replacement.Copy is not { IsFull: true },
         SourceStep.Commands => payload.Length < 4 * 1024,
         SourceStep.CopyEnds => false,
         _ => true,
@@ -95,17 +67,17 @@ internal sealed class Following(CommandContext context) : ISnapshotPart, IWriteG
         switch (SourcePayload.StepOf(payload))
         {
             case SourceStep.CopyBegins:
-                BeginCopy();
+                _replacement.BeginCopy();
                 break;
             case SourceStep.CopyPiece:
-                Copy?.Add(bytes);
+                _replacement.Copy?.Add(bytes);
                 break;
             case SourceStep.CopyBreaksOff:
-                DropCopy();
+                _replacement.DropCopy();
                 break;
-            case SourceStep.CopyEnds when Copy is { } copy:
-                string? refusal = Adopt(copy);
-                DropCopy();
+            case SourceStep.CopyEnds when _replacement.Copy is { } copy:
+                string? refusal = _replacement.Adopt(copy);
+                _replacement.DropCopy();
                 Source = refusal is null
                     ? source with { History = Encoding.ASCII.GetString(bytes), Offset = offset, Database = 0 }
                     : source with { Refusal = refusal };
@@ -120,32 +92,10 @@ internal sealed class Following(CommandContext context) : ISnapshotPart, IWriteG
                 End();
                 break;
             case SourceStep.Refused:
-                DropCopy();
+                _replacement.DropCopy();
                 Source = source with { Refusal = ByteText.Of(bytes) };
                 break;
         }
-    }
-
-    /// <summary>
-    /// Puts a whole copy in the place of the cluster's data. Answers null, or what is in the way; then nothing has
-    /// changed.
-    /// </summary>
-    public string? Adopt(IncomingCopy copy)
-    {
-        if (copy.Complete() is { } refusal)
-            return refusal;
-
-        if (!context.Scripts.Libraries.TryRestore(copy.Extras.Functions, flushes: true, replaces: false,
-            out string error))
-        {
-            return $"a function library cannot be loaded: {error}";
-        }
-
-        copy.Databases.Now = context.Now;
-        context.Databases.Flush();
-        context.Databases.TakeOver(copy.Databases);
-        context.ReplicaFeed.Break();
-        return null;
     }
 
     public void Save(RdbExtras extras)
@@ -161,7 +111,7 @@ internal sealed class Following(CommandContext context) : ISnapshotPart, IWriteG
 
     public void Restore(RdbExtras extras)
     {
-        DropCopy();
+        _replacement.DropCopy();
         Source = extras.Find(Field) is { } bytes ? Read(ByteText.Of(bytes)) : null;
     }
 

@@ -9,9 +9,6 @@ internal sealed class SourceCommands(CommandContext context)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 
-    /// <summary>Whether such a command runs now.</summary>
-    public bool AreRunning { get; private set; }
-
     /// <summary>What the command that runs replies, to nobody.</summary>
     private RespWriter Reply { get; } = new();
 
@@ -32,14 +29,14 @@ internal sealed class SourceCommands(CommandContext context)
 
         context.IsInTransaction = true; // nothing waits: it has been served where it came from
         context.Databases.KeepDueKeys();
-        AreRunning = true;
+        context.Replacement.IsApplyingUpstream = true;
         try
         {
             return RunAll(source, commands);
         }
         finally
         {
-            AreRunning = false;
+            context.Replacement.IsApplyingUpstream = false;
             context.IsInTransaction = false;
             context.IsFromSource = false;
             context.Options = options;

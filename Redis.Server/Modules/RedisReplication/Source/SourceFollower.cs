@@ -32,14 +32,13 @@ internal sealed class SourceFollower : IDisposable
         _dial = dial;
         _logger = logger;
         context.Following.Changed += SourceChanged;
-        consensus.StateChanged += _ => Look();
     }
 
     /// <summary>The connection, or null. Any thread.</summary>
     public SourceLink? Link => _link;
 
     /// <summary>Keys read so far of the copy in progress. Any thread.</summary>
-    public long CopiedKeys => _context.Following.Copy?.Keys ?? 0;
+    public long CopiedKeys => _context.Replacement.Copy?.Keys ?? 0;
 
     /// <summary>When the last connection ended (<see cref="Environment.TickCount64"/>). Any thread.</summary>
     public long EndedAt { get; private set; } = Environment.TickCount64;
@@ -51,11 +50,11 @@ internal sealed class SourceFollower : IDisposable
         if (_context.Following.Source is { Refusal.Length: > 0 } source)
             _logger.LogError("{Host}:{Port} cannot be followed: {Reason}", source.Host, source.Port, source.Refusal);
 
-        Look();
+        Reconcile();
     }
 
     /// <summary>Begins or ends following where there is reason to. Any thread, at any time.</summary>
-    private void Look()
+    public void Reconcile()
     {
         long wanted = _consensus.State.Role == RaftRole.Leader
             && _context.Following.Source is { Refusal: "" } source ? source.Number : 0;
@@ -107,7 +106,7 @@ internal sealed class SourceFollower : IDisposable
                 return "this node does not lead";
             }
 
-            if (_context.Following.Copy is not null)
+            if (_context.Replacement.Copy is not null)
                 await intake.AddAsync(SourceStep.CopyBreaksOff, 0, default).ConfigureAwait(false);
 
             Transport transport = await _dial($"{source.Host}:{source.Port}", stop).ConfigureAwait(false);

@@ -122,7 +122,7 @@ internal sealed class SourceLink : IDisposable
 
     private async Task IntroduceAsync()
     {
-        ReplicationSection login = _options.Replication;
+        ReplicationOptions login = _options.Replication;
         if (login.Password.Length > 0)
         {
             string[] user = login.User.Length > 0 ? [login.User] : [];
@@ -218,10 +218,10 @@ internal sealed class SourceLink : IDisposable
 
     private async Task CopyPieceAsync(int length)
     {
-        while (_context.Following.Copy is { IsFull: true })
+        while (_context.Replacement.Copy is { IsFull: true })
             await Task.Delay(Pause).ConfigureAwait(false);
 
-        if (_context.Following.Copy?.Refusal is { } refusal)
+        if (_context.Replacement.Copy?.Refusal is { } refusal)
             await RefuseAsync(refusal).ConfigureAwait(false);
 
         if (length > 0)

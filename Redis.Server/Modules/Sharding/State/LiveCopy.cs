@@ -1,5 +1,3 @@
-using Redis.Server.Modules.RedisReplication;
-
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
@@ -49,7 +47,7 @@ internal sealed class LiveCopy : IDisposable
         if (copy._pieces is null)
             return null;
 
-        context.ReplicaFeed.Listen(copy.Hear);
+        context.EffectStream.EntryApplied += copy.Hear;
         return copy;
     }
 
@@ -87,7 +85,7 @@ internal sealed class LiveCopy : IDisposable
 
     public void Dispose()
     {
-        _context.ReplicaFeed.Listen(null);
+        _context.EffectStream.EntryApplied -= Hear;
         _pieces?.Dispose();
         _output.Dispose();
         _changes.Clear();

@@ -1,6 +1,5 @@
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Modules.Sharding;
 
@@ -247,7 +246,7 @@ internal sealed class ShardState : ISnapshotPart
     private string Change(ShardTable next, bool isNews = false)
     {
         ShardTable? before = _table;
-        if (!next.IsTrivial && _context.Following.Source is not null)
+        if (!next.IsTrivial && _context.IsCopy)
             return "ERR the cluster follows a Redis, which has all slots: end that with REPLICAOF NO ONE";
 
         if (!next.IsTrivial && HasOtherDatabases())

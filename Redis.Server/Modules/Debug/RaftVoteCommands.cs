@@ -1,7 +1,7 @@
 using System.Text;
 using Raft.Core;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Modules.Debugging;
 
 /// <summary>
 /// RAFT.DEBUG NODECFG id "-voting" or "+voting": takes a member's vote, and gives it back. In RedisRaft this changes

@@ -1,4 +1,4 @@
-namespace Redis.Server.Modules.RedisReplication;
+namespace Redis.Server.Frontend;
 
 /// <summary>Bytes that one thread adds in pieces and another reads as a stream.</summary>
 internal sealed class PieceStream : Stream

@@ -1,4 +1,4 @@
-namespace Redis.Server.Modules.RedisReplication;
+namespace Redis.Server.Engine;
 
 /// <summary>
 /// Tells any Redis when fields of a hash expire. Those before 7.4, and Valkey before 9, do not know the command for it:
@@ -31,7 +31,7 @@ internal static class FieldTimesCommand
 
     /// <summary>Says all of a hash's times.</summary>
     /// <returns>How many commands that took.</returns>
-    public static int Write(RespWriter commands, ReadOnlySpan<byte> key, Engine.ExpiryTable times)
+    public static int Write(RespWriter commands, ReadOnlySpan<byte> key, ExpiryTable times)
     {
         int count = 0;
         for (int i = 0; i < times.Count; i++)

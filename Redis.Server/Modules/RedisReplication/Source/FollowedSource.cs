@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
 /// The upstream Redis that the cluster replicates from, and the progress so far. Part of the replicated state.

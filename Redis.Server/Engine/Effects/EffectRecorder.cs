@@ -1,15 +1,15 @@
 using Redis.Server.Engine.Scripting;
 
-namespace Redis.Server.Modules.RedisReplication;
+namespace Redis.Server.Engine;
 
 /// <summary>
 /// Says what commands did in commands that do the same on any Redis 7.0: no scripts, no chance, no waiting, absolute
 /// times. The same on every node. Application's turn only.
 /// </summary>
-internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
+internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 {
     private readonly CommandContext _context;
-    private readonly ReplicaFeed _feed;
+    private readonly EffectStream _stream;
     private int _count;
     private int _pickedCount;
     private int _removedCount;
@@ -19,7 +19,7 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
     private int _database;
     private bool _isRunning;
 
-    public ReplicaEffects(CommandContext context, ReplicaFeed feed) => (_context, _feed) = (context, feed);
+    public EffectRecorder(CommandContext context, EffectStream stream) => (_context, _stream) = (context, stream);
 
     /// <summary>What the entry has done so far.</summary>
     public RespWriter Commands { get; } = new();
@@ -36,9 +36,9 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
     /// <summary>The key that the command which runs changed first.</summary>
     private ReadOnlySpan<byte> ChangedKey => _key.AsSpan(0, _keyLength);
 
-    public void BeginEntry() => _feed.BeginEntry();
+    public void BeginEntry() => _stream.BeginEntry();
 
-    public void EndEntry() => _feed.EndEntry();
+    public void EndEntry() => _stream.EndEntry();
 
     /// <summary>The entry ends: the next one begins with database 0.</summary>
     public void Finish() => Select(0);
@@ -62,8 +62,8 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
         if (_context.Reply.ErrorCount > errors || command is ScriptCommand || command.Form is not null)
             return; // nothing was changed; or what a script has called has been said
 
-        EffectWord word = EffectWords.Of(command, _context.Version);
-        if (_changes > 0 || word is EffectWord.AlwaysAsGiven or EffectWord.Group or EffectWord.Producers)
+        EffectForm word = EffectForms.Of(command, _context.Version);
+        if (_changes > 0 || word is EffectForm.AlwaysAsGiven or EffectForm.Group or EffectForm.Producers)
             Say(word, command, args);
     }
 
@@ -154,80 +154,80 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
             SayValue(database, key); // also of keys that come from other groups, or go there
     }
 
-    private void Say(EffectWord word, Command command, CommandArgs args)
+    private void Say(EffectForm word, Command command, CommandArgs args)
     {
         switch (word)
         {
-            case EffectWord.Bits when !BitCombination.TryParse(args[1], GroupVersion.Oldest, out _):
+            case EffectForm.Bits when !BitCombination.TryParse(args[1], GroupVersion.Oldest, out _):
                 SayString(args[2]);
                 break;
-            case EffectWord.Scores when SortedSetAlgebraQuery.Counts(args):
+            case EffectForm.Scores when SortedSetAlgebraQuery.Counts(args):
                 SayValue(_context.Keyspace.Number, args[1]);
                 break;
-            case EffectWord.AsGiven or EffectWord.AlwaysAsGiven or EffectWord.Bits or EffectWord.Scores:
+            case EffectForm.AsGiven or EffectForm.AlwaysAsGiven or EffectForm.Bits or EffectForm.Scores:
                 Select(_context.Keyspace.Number);
                 Commands.Raw(args.IsWhole ? args.Frame : FrameRewriting.Of(args));
                 _count++;
                 break;
-            case EffectWord.String:
+            case EffectForm.String:
                 SayString(args[1]);
                 break;
-            case EffectWord.ChangedString:
+            case EffectForm.ChangedString:
                 SayString(ChangedKey);
                 break;
-            case EffectWord.Strings:
+            case EffectForm.Strings:
                 SayStrings(args);
                 break;
-            case EffectWord.Expiry:
+            case EffectForm.Expiry:
                 SayExpiry(args[1]);
                 break;
-            case EffectWord.Field:
+            case EffectForm.Field:
                 SayField(args[1], args[2]);
                 break;
-            case EffectWord.Picks:
+            case EffectForm.Picks:
                 SayPicked(args[1]);
                 break;
-            case EffectWord.FieldTimes:
+            case EffectForm.FieldTimes:
                 SayFields(args, hasValues: false);
                 break;
-            case EffectWord.FieldValues:
+            case EffectForm.FieldValues:
                 SayFields(args, hasValues: true);
                 break;
-            case EffectWord.Restored:
+            case EffectForm.Restored:
                 SayValue(_context.Keyspace.Number, args[1]);
                 break;
-            case EffectWord.Stored:
+            case EffectForm.Stored:
                 SayValue(_context.Keyspace.Number, ChangedKey);
                 break;
-            case EffectWord.Pop:
-                Begin(2, EffectWords.WithoutWaiting(command)).With(ChangedKey);
+            case EffectForm.Pop:
+                Begin(2, EffectForms.WithoutWaiting(command)).With(ChangedKey);
                 break;
-            case EffectWord.Move:
-                Begin(args.Count - 1, EffectWords.WithoutWaiting(command));
+            case EffectForm.Move:
+                Begin(args.Count - 1, EffectForms.WithoutWaiting(command));
                 With(args, 1, args.Count - 1);
                 break;
-            case EffectWord.PopMany:
+            case EffectForm.PopMany:
                 SayPopMany(command, args);
                 break;
-            case EffectWord.StreamEntry:
+            case EffectForm.StreamEntry:
                 SayStreamEntry(args);
                 break;
-            case EffectWord.StreamRemovals:
+            case EffectForm.StreamRemovals:
                 SayRemoved(args[1]);
                 break;
-            case EffectWord.StreamLength when _removedCount > 0:
+            case EffectForm.StreamLength when _removedCount > 0:
                 SayRemoved(args[1]);
                 break;
-            case EffectWord.StreamLength:
+            case EffectForm.StreamLength:
                 Begin(5, "XTRIM"u8).With(args[1]).With("MAXLEN"u8).With("="u8).With(Find<StreamValue>(args[1])!.Count);
                 break;
-            case EffectWord.Group:
+            case EffectForm.Group:
                 SayGroup(args);
                 break;
-            case EffectWord.Producers when command.Name == "xcfgset":
+            case EffectForm.Producers when command.Name == "xcfgset":
                 BeginProducers(args[1], ids: 0);
                 break;
-            case EffectWord.Producers when BeginProducers(args[1], ids: 1):
+            case EffectForm.Producers when BeginProducers(args[1], ids: 1):
                 With(args, 2, 5);
                 break;
         }
@@ -379,7 +379,7 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
     private void SayPopMany(Command command, CommandArgs args)
     {
         int end = 3 + (Numbers.TryParseInteger(args[2], out long keys) ? (int)keys : 0);
-        Begin(3 + args.Count - end, EffectWords.WithoutWaiting(command)).With("1"u8).With(ChangedKey);
+        Begin(3 + args.Count - end, EffectForms.WithoutWaiting(command)).With("1"u8).With(ChangedKey);
         With(args, end, args.Count);
     }
 
@@ -469,9 +469,9 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
         where T : RedisObject => _context.Keyspace.Peek(key).Object as T;
 
     /// <summary>Begins a command of so many words with its name.</summary>
-    private ReplicaEffects Begin(int count, ReadOnlySpan<byte> name) => Begin(count, name, _context.Keyspace.Number);
+    private EffectRecorder Begin(int count, ReadOnlySpan<byte> name) => Begin(count, name, _context.Keyspace.Number);
 
-    private ReplicaEffects Begin(int count, ReadOnlySpan<byte> name, int database)
+    private EffectRecorder Begin(int count, ReadOnlySpan<byte> name, int database)
     {
         Select(database);
         _count++;
@@ -490,25 +490,25 @@ internal sealed class ReplicaEffects : IEffects, IKeyspaceObserver
         }
     }
 
-    private ReplicaEffects With(ReadOnlySpan<byte> word)
+    private EffectRecorder With(ReadOnlySpan<byte> word)
     {
         Commands.BulkString(word);
         return this;
     }
 
-    private ReplicaEffects With(PackedElement word)
+    private EffectRecorder With(PackedElement word)
     {
         Commands.BulkString(word);
         return this;
     }
 
-    private ReplicaEffects With(long number)
+    private EffectRecorder With(long number)
     {
         Commands.BulkInteger(number);
         return this;
     }
 
-    private ReplicaEffects With(StreamId id)
+    private EffectRecorder With(StreamId id)
     {
         Commands.StreamId(id);
         return this;

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Runtime.ExceptionServices;
 
-namespace Redis.Server.Modules.RedisReplication;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Puts keys into keyspaces on a thread of its own, in their order, while the next ones are being parsed: finding a

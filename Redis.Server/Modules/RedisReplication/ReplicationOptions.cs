@@ -1,14 +1,14 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>The options for Redis replication, both from an external master and to plain Redis replicas.</summary>
-internal sealed class ReplicationSection(OptionTable table)
+internal sealed class ReplicationOptions(OptionTable table)
 {
     private const OptionFlags None = OptionFlags.None;
 
-    private readonly TextOption _user = table.Begin(OptionSection.Replication).Add(new TextOption(
-        "masteruser", "", OptionFlags.Sensitive,
-        "User to log in as at the Redis that the cluster follows; empty: the default user.")
-    { ValkeyName = "primaryuser" });
+    private readonly TextOption _user = table.BeginBefore("slowlog-log-slower-than", OptionSection.Replication).Add(
+        new TextOption("masteruser", "", OptionFlags.Sensitive,
+            "User to log in as at the Redis that the cluster follows; empty: the default user.")
+        { ValkeyName = "primaryuser" });
 
     public string User => _user.Value;
 

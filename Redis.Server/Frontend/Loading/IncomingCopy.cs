@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Redis.Server.Modules.RedisReplication;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// A full copy of another server on its way: entries bring the pieces of its RDB file, and a thread makes keys of them

@@ -1,4 +1,4 @@
-namespace Redis.Server.Modules.RedisReplication;
+namespace Redis.Server.Engine;
 
 /// <summary>
 /// Sends a replica the state of a stream that Redis 7.0 lacks: the ids of producers (XADD IDMP, XCFGSET) and released

@@ -1,0 +1,62 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Publishes what each entry changed, as deterministic commands that another server can replay. Effects are recorded
+/// only while there is a subscriber, so they cost nothing otherwise. Apply thread only.
+/// </summary>
+internal sealed class EffectStream(CommandContext context)
+{
+    private Action<ReadOnlySpan<byte>>? _subscribers;
+
+    /// <summary>Raised before each entry, while effects are recorded.</summary>
+    public event Action? EntryBeginning;
+
+    /// <summary>Raised after an entry that had effects, with its commands. They start and end in database 0.</summary>
+    public event Action<ReadOnlySpan<byte>> EntryApplied
+    {
+        add
+        {
+            _subscribers += value;
+            if (Recorder is null)
+            {
+                context.Effects = Recorder = new EffectRecorder(context, this);
+                context.Databases.Observe(Recorder);
+            }
+        }
+        remove
+        {
+            _subscribers -= value;
+            if (_subscribers is null && Recorder is not null)
+            {
+                context.Databases.Ignore(Recorder);
+                context.Effects = Recorder = null;
+            }
+        }
+    }
+
+    /// <summary>The effects of the current entry; null without a subscriber.</summary>
+    public EffectRecorder? Recorder { get; private set; }
+
+    public void BeginEntry()
+    {
+        EntryBeginning?.Invoke();
+        Recorder?.Clear();
+    }
+
+    public void EndEntry()
+    {
+        if (Recorder is { Count: > 0 } recorder)
+        {
+            recorder.Finish();
+            _subscribers!(recorder.Commands.Written);
+        }
+    }
+}
+
+internal static class EffectParts
+{
+    extension(CommandContext context)
+    {
+        public EffectStream EffectStream => context.Parts.Get(static own => new EffectStream(own));
+    }
+}

@@ -1,0 +1,48 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>RAFT.NODESHUTDOWN id: stops this node for good and archives its files, as after its removal.</summary>
+internal static class NodeShutdownCommand
+{
+    private const CommandFlags Flags =
+        CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Loading | CommandFlags.Stale;
+
+    public static IReadOnlyList<Command> Rows { get; } =
+        [new LocalCommand("raft.nodeshutdown", 2, Flags, AclCategories.None, NodeShutdown)];
+
+    private static bool NodeShutdown(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        RaftHost host = client.Services.Host;
+        if (!host.Consensus.IsStarted)
+        {
+            reply.Raw(host.Admission.Refusal(null)!);
+            return true;
+        }
+
+        if (!Numbers.TryParseInteger(args[1], out long id) || id != host.Self.NodeId)
+        {
+            reply.Error("ERR invalid node id"u8);
+            return true;
+        }
+
+        _ = RetireAsync(client);
+        return false;
+    }
+
+    private static async Task RetireAsync(ClientConnection client)
+    {
+        RaftHost host = client.Services.Host;
+        string? objection = await host.Retirement.ObjectionAsync().ConfigureAwait(false);
+        host.Application.Complete(client.Requests, reply =>
+        {
+            if (objection is null)
+            {
+                reply.Ok();
+                host.Retire();
+            }
+            else
+            {
+                reply.Error($"ERR {objection}");
+            }
+        });
+    }
+}

@@ -1,0 +1,46 @@
+using System.Text;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>A replica, as INFO replication and ROLE list it.</summary>
+/// <param name="Host">Its host.</param>
+/// <param name="Port">The port that it listens on.</param>
+/// <param name="State">Redis's name of its state: wait_bgsave, send_bulk or online.</param>
+/// <param name="Offset">The offset that it has acknowledged.</param>
+/// <param name="Lag">Seconds since its last message.</param>
+internal sealed record ReplicaStatus(string Host, int Port, string State, long Offset, long Lag);
+
+/// <summary>The scale on which INFO replication and ROLE measure progress.</summary>
+/// <param name="Id">The replication id.</param>
+/// <param name="First">The offset before the oldest data that is retained.</param>
+/// <param name="Last">The newest offset.</param>
+/// <param name="Applied">The offset that this node has applied.</param>
+/// <param name="BacklogSize">Bytes that are retained for replicas.</param>
+/// <param name="OfIndex">Converts a log index to an offset.</param>
+internal sealed record ReplicationOffsets(
+    string Id, long First, long Last, long Applied, long BacklogSize, Func<long, long> OfIndex);
+
+/// <summary>
+/// Replication with servers outside the Raft group, which a module may provide. INFO replication, ROLE and WAIT add it
+/// to what they report of the group. Apply thread only, unless a member says otherwise.
+/// </summary>
+internal interface IExternalReplication
+{
+    /// <summary>The external replicas of this node.</summary>
+    IEnumerable<ReplicaStatus> Replicas { get; }
+
+    /// <summary>The offsets of the stream that they receive; null while there is no stream.</summary>
+    ReplicationOffsets? Offsets { get; }
+
+    /// <summary>How many of them have acknowledged an offset, in memory or on disk. Any thread.</summary>
+    int CountAcknowledged(long offset, bool isOnDisk);
+
+    /// <summary>Asks them to acknowledge now instead of within the next second.</summary>
+    void RequestAcknowledgements();
+
+    /// <summary>Writes the master_* fields of INFO, if the cluster replicates from another server.</summary>
+    void WriteUpstreamInfo(StringBuilder text);
+
+    /// <summary>Writes the reply to ROLE, if the cluster replicates from another server.</summary>
+    bool TryWriteUpstreamRole(RespWriter reply);
+}

@@ -1,0 +1,83 @@
+using Redis.Server.Engine.Scripting;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Replaces the whole dataset with an RDB file that arrives in log entries: a full sync from an upstream Redis, or a
+/// backup. The file is loaded beside the current data, which is swapped in a single entry, so readers never see half of
+/// it. Clients cannot write meanwhile, nor while the data mirrors another server, because their writes would be lost.
+/// Apply thread only, unless a member says otherwise.
+/// </summary>
+internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, IWriteGuard
+{
+    private volatile IncomingCopy? _copy;
+
+    /// <summary>Raised while the entry that swaps the data is applied.</summary>
+    public event Action? Replaced;
+
+    /// <summary>
+    /// The file that is arriving, or null. Its chunks exist only in the log, so no snapshot is taken meanwhile. Any
+    /// thread.
+    /// </summary>
+    public IncomingCopy? Copy => _copy;
+
+    /// <summary>Any thread.</summary>
+    public bool IsReadOnly => context.IsCopy || _copy is not null;
+
+    /// <summary>Set while commands of the mirrored server run, which may write.</summary>
+    public bool IsApplyingUpstream { get; set; }
+
+    public bool Forbids(Command command) => IsReadOnly && command.ChangesKeys && !IsApplyingUpstream;
+
+    /// <summary>Starts receiving a file, and discards an unfinished one.</summary>
+    public IncomingCopy BeginCopy()
+    {
+        DropCopy();
+        return _copy = new IncomingCopy(context.Options, context.Now, context.Version);
+    }
+
+    public void DropCopy()
+    {
+        _copy?.Dispose();
+        _copy = null;
+    }
+
+    /// <summary>Swaps in a complete file. Returns null, or the reason why the current data was kept.</summary>
+    public string? Adopt(IncomingCopy copy)
+    {
+        if (copy.Complete() is { } refusal)
+            return refusal;
+
+        if (!context.Scripts.Libraries.TryRestore(copy.Extras.Functions, flushes: true, replaces: false,
+            out string error))
+        {
+            return $"a function library cannot be loaded: {error}";
+        }
+
+        copy.Databases.Now = context.Now;
+        context.Databases.Flush();
+        context.Databases.TakeOver(copy.Databases);
+        Replaced?.Invoke();
+        return null;
+    }
+
+    /// <summary>There is nothing to save, because no snapshot is taken while a file is arriving.</summary>
+    void ISnapshotPart.Save(RdbExtras extras)
+    {
+    }
+
+    void ISnapshotPart.Restore(RdbExtras extras) => DropCopy();
+}
+
+internal static class DataReplacementParts
+{
+    extension(CommandContext context)
+    {
+        public DataReplacement Replacement => context.Parts.Get(static own =>
+        {
+            DataReplacement replacement = new(own);
+            own.WriteGuard = replacement;
+            return replacement;
+        });
+    }
+}

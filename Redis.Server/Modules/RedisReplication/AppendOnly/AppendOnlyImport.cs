@@ -1,0 +1,99 @@
+using System.Globalization;
+using System.Text;
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>
+/// Bootstraps a cluster from the append-only file of a Redis whose data directory this was. There may be an RDB file as
+/// well, and no file records whether appendonly was on, so the one that was written last is loaded.
+/// </summary>
+internal sealed class AppendOnlyImport(ServerOptions options, CommandContext context, ILogger logger) : IInitialData
+{
+    // An RDB file that was modified longer than this after its own ctime field has lost its timestamp in a copy.
+    private static readonly TimeSpan MaxSaveDuration = TimeSpan.FromHours(1);
+
+    public bool Exists => Find() is not null;
+
+    public bool TryLoad(InitialLoad load)
+    {
+        if (Find() is not { } files || (load.RdbPath is { } rdb && !IsNewer(files, rdb)))
+            return false;
+
+        load.RunOnApplyThread(context.Databases.Flush);
+        AppendOnlyCommands commands = new(context, load.RunOnApplyThread, () => RaftClock.Now);
+        foreach (string part in files.Parts)
+        {
+            using FileStream file = File.OpenRead(part);
+            bool hasRdbPreamble = file.ReadByte() is 'R' or 'V'; // REDIS or VALKEY
+            file.Position = 0;
+            if (hasRdbPreamble)
+                file.Position = load.LoadRdb(file);
+
+            long truncated = commands.Run(file, load.Stop);
+            if (truncated > 0 && part != files.Parts[^1])
+            {
+                throw new StorageException($"'{part}' ends in the middle of a command. "
+                    + "Copy it again, or check it with redis-check-aof.");
+            }
+
+            if (truncated > 0)
+            {
+                logger.LogWarning(
+                    "{File} ends in the middle of a command: its last {Bytes} bytes are left out", part, truncated);
+            }
+        }
+
+        logger.LogInformation("Loaded {Keys} keys from {File}", context.Databases.Count, files.Name);
+        return true;
+    }
+
+    private AppendOnlyFiles? Find() =>
+        AppendOnlyFiles.Find(options.Directory, TextOf("appenddirname"), TextOf("appendfilename"));
+
+    /// <exception cref="StorageException">The timestamps cannot be trusted.</exception>
+    private bool IsNewer(AppendOnlyFiles files, string rdb)
+    {
+        if (HasLostTimestamp(rdb) || files.Parts.Any(HasLostTimestamp))
+        {
+            throw new StorageException($"there are '{files.Name}' and '{rdb}', and which is newer cannot be told, "
+                + "as they were copied without their times. If the old server says 'no' to CONFIG GET appendonly, "
+                + "remove the first, otherwise the second; or copy both again with 'cp -a'");
+        }
+
+        bool isNewer = files.WrittenAt >= SavedAt(rdb);
+        logger.LogWarning("Of the two files with data, {Used} is newer and is loaded; {Other} is not",
+            isNewer ? files.Name : rdb, isNewer ? rdb : files.Name);
+        return isNewer;
+    }
+
+    private static bool HasLostTimestamp(string path) =>
+        File.GetLastWriteTimeUtc(path) - SavedAt(path) > MaxSaveDuration;
+
+    /// <summary>The ctime field of an RDB file; for any other file, its modification time.</summary>
+    private static DateTime SavedAt(string path)
+    {
+        using FileStream file = File.OpenRead(path);
+        return FieldsOf(file)?.Find("ctime") is { } seconds
+            && long.TryParse(Encoding.ASCII.GetString(seconds), CultureInfo.InvariantCulture, out long time)
+            ? DateTimeOffset.FromUnixTimeSeconds(time).UtcDateTime
+            : File.GetLastWriteTimeUtc(path);
+    }
+
+    private static RdbExtras? FieldsOf(Stream file)
+    {
+        RdbReader reader = new(file, new DataOptions());
+        try
+        {
+            reader.ReadFields();
+            return reader.Extras;
+        }
+        catch (Exception exception) when (exception is RdbFormatException or EndOfStreamException)
+        {
+            return null;
+        }
+    }
+
+    private string TextOf(string option) => options.Table.Find(option)!.Text;
+}

@@ -1,0 +1,126 @@
+using System.Text;
+using Raft.Core;
+
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>Redis replication on one node: the link to the upstream Redis, the replicas, and their status.</summary>
+internal sealed class ReplicationService : IModuleService, IExternalReplication
+{
+    private readonly IConsensus _consensus;
+    private readonly Following _following;
+    private readonly SourceFollower _follower;
+    private readonly Replicas _replicas;
+
+    public ReplicationService(ClientServices services)
+    {
+        ServerOptions options = services.Options;
+        _consensus = services.Host.Consensus;
+        _following = services.Context.Following;
+        _replicas = services.Replicas;
+        _follower = new SourceFollower(_consensus, services.Host.Self, services.Context, options,
+            (address, cancellation) =>
+                services.Tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation),
+            services.Loggers.CreateRaftLogger<SourceFollower>());
+        SourceOrders filter = new(_consensus, services.Host.Self, services.Host.NodeClient, options, services.Logger);
+        services.Hooks.CheckRequest = filter.Refusal;
+        services.ExternalReplication = this;
+        services.NodeSubcommands["replicas"] = RenewFeed;
+        services.InfoRows.Add("stats.sync", text => InfoText.Fields(text,
+            ("sync_full", _replicas.CopyCount),
+            ("sync_partial_ok", _replicas.ResumptionCount),
+            ("sync_partial_err", 0)));
+    }
+
+    public IEnumerable<ReplicaStatus> Replicas => _replicas.All.Select(replica => new ReplicaStatus(
+        replica.Host,
+        replica.Description.Port,
+        replica.Description.State switch
+        {
+            ReplicaState.Waiting => "wait_bgsave",
+            ReplicaState.Copying => "send_bulk",
+            _ => "online",
+        },
+        replica.Description.Offset,
+        (Environment.TickCount64 - replica.LastHeard) / 1000));
+
+    public ReplicationOffsets? Offsets => _replicas.Backlog is { History.Length: > 0 } backlog
+        ? new(backlog.History, backlog.First, backlog.End, backlog.End, backlog.Size(), _replicas.Feed.OffsetAt)
+        : null;
+
+    public int CountAcknowledged(long offset, bool isOnDisk) =>
+        _replicas.All.Count(replica => replica.Description.Has(offset, isOnDisk));
+
+    public void RequestAcknowledgements()
+    {
+        if (_replicas.All.Count > 0)
+            _replicas.Propose();
+    }
+
+    public void WriteUpstreamInfo(StringBuilder text)
+    {
+        if (_following.Source is not { } source)
+            return;
+
+        SourceLink? link = _follower.Link;
+        SourceLinkState? state = link?.State;
+        InfoText.Fields(text,
+            ("master_host", source.Host),
+            ("master_port", source.Port),
+            ("master_link_status", state == SourceLinkState.Connected ? "up" : "down"),
+            ("master_last_io_seconds_ago", link?.Silence ?? -1),
+            ("master_sync_in_progress", state == SourceLinkState.Copying ? 1 : 0),
+            ("slave_read_repl_offset", source.Offset),
+            ("slave_repl_offset", source.Offset));
+        if (state == SourceLinkState.Copying)
+            InfoText.Fields(text, ("master_sync_read_keys", _follower.CopiedKeys));
+
+        long downSeconds = (Environment.TickCount64 - _follower.EndedAt) / 1000;
+        if (state != SourceLinkState.Connected)
+            InfoText.Fields(text, ("master_link_down_since_seconds", downSeconds));
+
+        if (source.Refusal.Length > 0)
+            InfoText.Fields(text, ("master_refusal", source.Refusal.ReplaceLineEndings(" ")));
+
+        ReplicationInfo.WriteReplicaSettings(text);
+    }
+
+    public bool TryWriteUpstreamRole(RespWriter reply)
+    {
+        if (_following.Source is not { } source)
+            return false;
+
+        string state = _follower.Link?.State switch
+        {
+            SourceLinkState.Connected => "connected",
+            SourceLinkState.Copying => "sync",
+            SourceLinkState.Connecting => "connecting",
+            _ => "connect",
+        };
+        ReplicationInfo.WriteReplicaRole(reply, source.Host, source.Port, state, source.Offset);
+        return true;
+    }
+
+    public void OnLeaderChanged(in RaftChange change) => _follower.Reconcile();
+
+    public void Dispose()
+    {
+        _follower.Dispose();
+        _replicas.Dispose();
+    }
+
+    /// <summary>RAFT.NODE REPLICAS: a follower that has replicas asks the leader to keep the feed running.</summary>
+    private bool RenewFeed(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (_consensus.RefusalUnlessLeader() is { } refusal)
+        {
+            reply.Raw(refusal);
+        }
+        else
+        {
+            _replicas.Propose();
+            reply.Ok();
+        }
+
+        return true;
+    }
+}

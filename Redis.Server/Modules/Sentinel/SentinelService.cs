@@ -1,0 +1,61 @@
+using Raft.Core;
+
+namespace Redis.Server.Modules.Sentinel;
+
+/// <summary>
+/// Moves Sentinel clients to a new leader. They do not follow MOVED and query the Sentinel again only after a
+/// disconnect, so a node that stops serving them closes their connections.
+/// </summary>
+internal sealed class SentinelService : IModuleService
+{
+    private readonly ClientServices _services;
+    private readonly SentinelView _view;
+    private readonly bool _hasPort;
+    private bool _wasLeader;
+
+    public SentinelService(ClientServices services)
+    {
+        _services = services;
+        _view = services.Sentinel;
+        _hasPort = services.Options.Sentinel.Port > 0;
+        if (_hasPort)
+        {
+            services.Hooks.Ports.Add(new SentinelPort(services.Options.Sentinel.Port, services.Commands, _view));
+            services.Hooks.Moved = OnMoved;
+        }
+    }
+
+    public void OnLeaderChanged(in RaftChange change)
+    {
+        bool isLeader = change.Role == RaftRole.Leader;
+        if (_hasPort && _wasLeader && !isLeader && !_services.Host.AnswersClients)
+            _services.Host.Application.Add(Work.Run(DisconnectClients));
+
+        _wasLeader = isLeader;
+        int leader = change.Leader;
+        _services.Host.Application.Add(Work.Run(() => _view.OnLeaderChanged(leader)));
+    }
+
+    public void Dispose()
+    {
+    }
+
+    /// <summary>The clients of a sharded cluster follow MOVED, and stay connected.</summary>
+    private void OnMoved(ClientConnection client)
+    {
+        if (!_services.Options.Raft.FollowerProxy && _services.Topology is null)
+            client.Local.DismissWhenIdle();
+    }
+
+    /// <summary>Subscribers, operators and connections to the Sentinel port do not depend on the leader.</summary>
+    private void DisconnectClients()
+    {
+        foreach (ClientConnection client in _services.Clients.All)
+        {
+            bool stays = client.Session.ModulePort is not null || client.Local.Listens
+                || client.Session.LastCommand.StartsWith("raft", StringComparison.Ordinal);
+            if (!stays)
+                client.Local.Dismiss();
+        }
+    }
+}
