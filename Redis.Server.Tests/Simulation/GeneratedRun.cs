@@ -202,7 +202,7 @@ internal sealed class GeneratedRun : IDisposable
             _history.LeaderSkew = (Math.Min(_history.LeaderSkew.Least, skew), Math.Max(_history.LeaderSkew.Most, skew));
         }
 
-        (Node?, long, long) sample = (node.Server, host.States.SnapshotsReceived, node.AppliedIndex / DigestInterval);
+        (Node?, long, long) sample = (node.Server, host.Snapshots.ReceivedCount, node.AppliedIndex / DigestInterval);
         if (sample != _sampled.GetValueOrDefault(node.Id) && node.AppliedIndex > 0
             && host.Admission.State == NodeState.Up
             && !node.HasBlockedThread)

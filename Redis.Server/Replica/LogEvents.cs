@@ -11,9 +11,9 @@ internal sealed class LogEvents(
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
     /// <summary>Told how long each sync took.</summary>
-    public Action<TimeSpan> SyncMeasured { get; set; } = static _ => { };
+    public Action<TimeSpan>? SyncMeasured { get; set; }
 
-    public void ListenTo(RaftLog log) => log.Statistics.Measured = elapsed => SyncMeasured(elapsed);
+    public void ListenTo(RaftLog log) => log.Statistics.Measured = elapsed => SyncMeasured?.Invoke(elapsed);
 
     /// <summary>
     /// To latency monitoring a sync of the log is what that of an append-only file is to Redis, with appendfsync

@@ -25,9 +25,6 @@ internal sealed class NodeStates(
     /// <summary>The loading in progress, or the last one.</summary>
     public LoadingProgress Loading => loading.Progress;
 
-    /// <summary>Snapshots received from a leader since start.</summary>
-    public long SnapshotsReceived => consensus.Replica.Snapshots.ReceivedCount;
-
     /// <summary>
     /// Opens the data directory and, where it belongs to a cluster, begins to take up its place there. Clients may come
     /// meanwhile and are told LOADING; if it cannot, the node fails.

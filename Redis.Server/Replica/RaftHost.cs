@@ -174,6 +174,16 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     public LogEvents LogEvents { get; }
 
+    /// <summary>Raised on the log's thread with the duration of each sync.</summary>
+    public event Action<TimeSpan> SyncMeasured
+    {
+        add => LogEvents.SyncMeasured += value;
+        remove => LogEvents.SyncMeasured -= value;
+    }
+
+    /// <summary>How often uncommitted writes have paused all clients.</summary>
+    public long BackpressureCount => Consensus.Intake.HeldBack;
+
     /// <summary>Bytes of snapshots received from leaders since start.</summary>
     public long SnapshotBytesReceived => States.Files?.Snapshots.ReceivedBytes ?? 0;
 
@@ -200,6 +210,12 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         States.Open();
         Replica.StartClock();
     }
+
+    /// <inheritdoc cref="SharedOptions.Override"/>
+    public void OverrideDataOptions(Func<DataOptions, DataOptions> change) => SharedOptions.Override(change);
+
+    /// <summary>Saves the state to an in-memory snapshot and loads it again. Apply thread only.</summary>
+    public void ReloadData() => SnapshotFormat.Reload(Replica.ConfigurationAt(Application.AppliedIndex));
 
     /// <summary>Tells the other nodes the present address of this one.</summary>
     public void IntroduceAnew() => Consensus.Step(server => Mesh.IntroduceAnew(server.Configuration, Self.NodeId));

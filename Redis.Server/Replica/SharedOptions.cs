@@ -9,12 +9,12 @@ namespace Redis.Server;
 internal sealed class SharedOptions(ServerOptions options, CommandContext context, Consensus consensus)
 {
     private DataOptions? _proposed;
-    private volatile DataOptions _debugged = new();
+    private volatile DataOptions _overrides = new();
 
-    /// <summary>What DEBUG sets, where redis.conf has no option. Holds as long as this node leads.</summary>
-    public void Debug(Func<DataOptions, DataOptions> change)
+    /// <summary>Changes settings that redis.conf has no option for. They hold while this node leads.</summary>
+    public void Override(Func<DataOptions, DataOptions> change)
     {
-        _debugged = change(_debugged);
+        _overrides = change(_overrides);
         Offer();
     }
 
@@ -39,7 +39,7 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
     private DataOptions Wanted()
     {
         DataSection data = options.Data;
-        return _debugged with
+        return _overrides with
         {
             ProtoMaxBulkLen = options.ProtoMaxBulkLength,
             ListMaxListpackSize = data.ListMaxListpackSize,
@@ -54,7 +54,7 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
             StreamNodeMaxBytes = data.StreamNodeMaxBytes,
             StreamNodeMaxEntries = data.StreamNodeMaxEntries,
             StreamIdmp = context.Version >= GroupVersion.Redis88Details
-                ? (data.StreamIdmpDuration, data.StreamIdmpMaxSize) : _debugged.StreamIdmp,
+                ? (data.StreamIdmpDuration, data.StreamIdmpMaxSize) : _overrides.StreamIdmp,
             Databases = data.Databases,
             OnceRetention = data.OnceRetention,
         };

@@ -135,7 +135,7 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, Info
         Field(text, "snapshot_size", latest.Size);
         Field(text, "snapshot_time_secs", (long?)taking.LastDuration?.TotalSeconds ?? -1);
         Field(text, "snapshots_created", taking.TakenCount);
-        Field(text, "snapshots_received", host.States.SnapshotsReceived);
+        Field(text, "snapshots_received", host.Snapshots.ReceivedCount);
         Field(text, "snapshot_in_progress", taking.IsInProgress ? "yes" : "no");
         Field(text, "snapshot_in_progress_last_idx", taking.InProgress.Index);
         Field(text, "snapshot_in_progress_last_term", taking.InProgress.Term);

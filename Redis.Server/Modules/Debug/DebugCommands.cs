@@ -174,7 +174,7 @@ internal static class DebugCommands
     /// <summary>Changes an option that decides data, on all nodes by a log entry.</summary>
     private static void Adjust(ClientConnection client, RespWriter reply, Func<DataOptions, DataOptions> change)
     {
-        client.Services.Host.SharedOptions.Debug(change);
+        client.Services.Host.OverrideDataOptions(change);
         reply.Ok();
     }
 
@@ -191,26 +191,26 @@ internal static class DebugCommands
             }
         }
 
-        Redis.Server.RaftHost host = client.Services.Host;
+        ClientServices services = client.Services;
         if (!savesFirst)
         {
             reply.Error("ERR not supported by RedisRaft: only this node would have the data of the older file"u8);
         }
-        else if (!host.Consensus.IsStarted)
+        else if (!services.Host.Consensus.IsStarted)
         {
-            reply.Raw(host.Admission.Refusal(null)!);
+            reply.Raw(services.Host.Admission.Refusal(null)!);
         }
-        else if (host.Snapshots.IsInProgress)
+        else if (services.Host.Snapshots.IsInProgress)
         {
             reply.Error("ERR Background save already in progress"u8);
         }
-        else if (client.Services.Context.Replacement.Copy is not null)
+        else if (services.Context.Replacement.Copy is not null)
         {
             reply.Error("ERR the cluster is copying the data of a Redis"u8);
         }
         else
         {
-            host.SnapshotFormat.Reload(host.Replica.ConfigurationAt(host.Application.AppliedIndex));
+            services.Host.ReloadData();
             reply.Ok();
         }
     }

@@ -47,15 +47,15 @@ internal static class RaftDebugCommands
                 reply.SimpleString(Encoding.ASCII.GetBytes(Digest.Of(client.Services.Databases).ToString()));
                 return true;
             case ("nodecfg", 3):
-                WriteMember(client.Services.Host, args, reply);
+                WriteMember(client.Services, args, reply);
                 return true;
             case ("nodecfg", 4):
                 return RaftVoteCommands.Configure(client, args, reply);
             case ("sendsnapshot", 3):
-                SendSnapshot(client.Services.Host, args, reply);
+                SendSnapshot(client.Services, args, reply);
                 return true;
             case ("used_node_ids", 2):
-                WriteUsedIds(client.Services.Host, reply);
+                WriteUsedIds(client.Services, reply);
                 return true;
             case ("commandspec", 3):
                 WriteSpecification(client.Services.Commands.Find(args[2]), reply);
@@ -138,32 +138,32 @@ internal static class RaftDebugCommands
     }
 
     /// <summary>SENDSNAPSHOT id: the leader sends a member its latest snapshot.</summary>
-    private static void SendSnapshot(RaftHost host, CommandArgs args, RespWriter reply)
+    private static void SendSnapshot(ClientServices services, CommandArgs args, RespWriter reply)
     {
-        if (!host.Consensus.IsStarted)
+        if (!services.Host.Consensus.IsStarted)
         {
-            reply.Raw(host.Admission.Refusal(null)!);
+            reply.Raw(services.Host.Admission.Refusal(null)!);
         }
         else if (!Numbers.TryParseInteger(args[2], out long id))
         {
             reply.Error("ERR invalid node id"u8);
         }
-        else if (id == host.Self.NodeId)
+        else if (id == services.Host.Self.NodeId)
         {
             reply.Error("ERR cannot send snapshot itself"u8);
         }
-        else if (!host.Consensus.Read((server, _) => server.Configuration.Find((int)id) is not null, false))
+        else if (!services.Host.Consensus.Read((server, _) => server.Configuration.Find((int)id) is not null, false))
         {
             reply.Error("ERR node does not exist"u8);
         }
-        else if (host.Consensus.RefusalUnlessLeader() is { } refusal)
+        else if (services.Host.Consensus.RefusalUnlessLeader() is { } refusal)
         {
             reply.Raw(refusal);
         }
         else
         {
             bool isSent = false;
-            host.Consensus.Step(server => isSent = server.SendSnapshot((int)id));
+            services.Host.Consensus.Step(server => isSent = server.SendSnapshot((int)id));
             if (isSent)
                 reply.Ok();
             else
@@ -171,9 +171,9 @@ internal static class RaftDebugCommands
         }
     }
 
-    private static void WriteUsedIds(RaftHost host, RespWriter reply)
+    private static void WriteUsedIds(ClientServices services, RespWriter reply)
     {
-        int[] ids = host.Consensus.Read<int[]>((server, _) => [.. server.Configuration.UsedIds], []);
+        int[] ids = services.Host.Consensus.Read<int[]>((server, _) => [.. server.Configuration.UsedIds], []);
         reply.ArrayHeader(ids.Length);
         foreach (int id in ids)
             reply.Integer(id);
@@ -204,13 +204,13 @@ internal static class RaftDebugCommands
             | (command.Has(CommandFlags.Local) ? 1 << 4 : 0));
     }
 
-    private static void WriteMember(RaftHost host, CommandArgs args, RespWriter reply)
+    private static void WriteMember(ClientServices services, CommandArgs args, RespWriter reply)
     {
         if (!Numbers.TryParseInteger(args[2], out long id))
         {
             reply.Error("ERR invalid node id"u8);
         }
-        else if (host.Consensus.Read((server, _) => server.Configuration.Find((int)id), null) is not { } member)
+        else if (services.Host.Consensus.Read((server, _) => server.Configuration.Find((int)id), null) is not { } member)
         {
             reply.Error("ERR node does not exist"u8);
         }

@@ -12,10 +12,10 @@ internal static class RaftVoteCommands
 {
     public static bool Configure(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        RaftHost host = client.Services.Host;
-        if (!host.Consensus.IsStarted)
+        ClientServices services = client.Services;
+        if (!services.Host.Consensus.IsStarted)
         {
-            reply.Raw(host.Admission.Refusal(null)!);
+            reply.Raw(services.Host.Admission.Refusal(null)!);
             return true;
         }
 
@@ -25,13 +25,13 @@ internal static class RaftVoteCommands
             return true;
         }
 
-        if (host.Consensus.Read((server, _) => server.Configuration.Find((int)id), null) is not { } member)
+        if (services.Host.Consensus.Read((server, _) => server.Configuration.Find((int)id), null) is not { } member)
         {
             reply.Error("ERR node does not exist"u8);
             return true;
         }
 
-        if (host.Consensus.RefusalUnlessLeader() is { } refusal)
+        if (services.Host.Consensus.RefusalUnlessLeader() is { } refusal)
         {
             reply.Raw(refusal);
             return true;
@@ -43,13 +43,13 @@ internal static class RaftVoteCommands
                 reply.Error($"ERR the node is a learner: RAFT.NODE ROLE {member.Id} VOTER");
                 return true;
             case "+voting":
-                host.Consensus.Step(server => server.AllowPromotion(member.Id));
+                services.Host.Consensus.Step(server => server.AllowPromotion(member.Id));
                 reply.Ok();
                 return true;
             case "-voting" when !member.IsVoter:
                 reply.Ok();
                 return true;
-            case "-voting" when LivingMajority.LastVoice(host.Consensus, member.Id) is { } objection:
+            case "-voting" when LivingMajority.LastVoice(services.Host.Consensus, member.Id) is { } objection:
                 reply.Error($"ERR {objection}");
                 return true;
             case "-voting":

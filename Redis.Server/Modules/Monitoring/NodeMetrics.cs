@@ -51,7 +51,7 @@ internal static class NodeMetrics
         metrics.Gauge("raft.pending.bytes", "Uncommitted bytes on the leader",
             () => consensus.Read((server, _) => server.WaitingBytes, 0L));
         metrics.Counter("raft.intake.held", "Times that backpressure from uncommitted writes paused clients",
-            () => services.Host.Consensus.Intake.HeldBack);
+            () => services.Host.BackpressureCount);
         metrics.Counter("raft.proposals", "Entries proposed by this node for its clients", () => counters.Proposals);
         metrics.Counter("raft.reads", "Batches of reads confirmed for this node", () => counters.Reads);
         metrics.Counter("raft.read.rounds", "Heartbeat rounds that confirmed reads", () => counters.ReadRounds);
@@ -81,7 +81,7 @@ internal static class NodeMetrics
             () => SnapshotAge(services), "s");
         metrics.Counter("raft.snapshots.taken", "Snapshots taken", () => services.Host.Snapshots.TakenCount);
         metrics.Counter("raft.snapshots.received", "Snapshots received from a leader",
-            () => services.Host.States.SnapshotsReceived);
+            () => services.Host.Snapshots.ReceivedCount);
     }
 
     private static void AddPeers(ClientServices services, Meter meter)
@@ -114,7 +114,7 @@ internal static class NodeMetrics
         Histogram<double> durations = metrics.Meter.CreateHistogram(
             "raft.fsync.duration.seconds", "s", "Duration of log syncs", tags: null,
             new InstrumentAdvice<double> { HistogramBucketBoundaries = FsyncBuckets });
-        services.Host.LogEvents.SyncMeasured = elapsed => durations.Record(elapsed.TotalSeconds);
+        services.Host.SyncMeasured += elapsed => durations.Record(elapsed.TotalSeconds);
         metrics.Gauge("raft.log.bytes", "Size of the log files",
             () => services.Host.Consensus.Read((_, log) => log.FileSize, 0L));
         metrics.Gauge("raft.disk.free.bytes", "Free space for the data directory, if the file system reports it",
