@@ -1,6 +1,6 @@
-# Alerts for Prometheus: add this file to rule_files in prometheus.yml. Each cluster must be one job; other jobs do not
-# matter.
-# docs/operations.md describes the metrics.
+# Alerts for Prometheus: add this file to rule_files in prometheus.yml. Scrape each cluster as one job; other jobs
+# are ignored. docs/operations.md describes the metrics.
+# Generated from AlertRules.cs by the tests, with REWRITE_DOCS=1.
 groups:
   - name: redis-on-raft
     rules:
@@ -20,7 +20,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} leaders: its nodes belong to several clusters"
-          action: "Compare raft_dbid in INFO raft of the nodes. Let the wrong ones JOIN with an empty directory."
+          action: "Compare raft_dbid in INFO raft of the nodes. JOIN the wrong ones again with an empty directory."
 
       - alert: RedisRaftMemberSilent
         expr: max by (job, peer) (raft_peer_silence) > 10
@@ -47,7 +47,7 @@ groups:
           severity: critical
         annotations:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free. A leader whose disk is nearly full refuses writes"
-          action: "Make room, or give the data directory a larger disk."
+          action: "Free up disk space, or give the data directory a larger disk."
 
       - alert: RedisRaftMemoryFull
         expr: 100 * redis_memory_bytes / redis_memory_limit_bytes > 90
@@ -73,7 +73,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has other users or passwords for clients than another node"
+          summary: "{{ $labels.instance }} and another node have different users or passwords for clients"
           action: "redis-raft-server status HOST:PORT says which. Give all nodes the same requirepass and users."
 
       - alert: RedisRaftCertificateExpires
@@ -83,7 +83,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.option }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          action: "Renew it as in docs/security.md. Nodes and clients refuse an expired one."
+          action: "Renew it as in docs/security.md. Nodes and clients refuse an expired certificate."
 
       - alert: RedisRaftBackupOld
         expr: max by (job) (raft_backup_age_seconds) > 2 * max by (job) (raft_backup_interval_seconds)
@@ -92,7 +92,7 @@ groups:
           severity: warning
         annotations:
           summary: "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
-          action: "The nodes' logs say why the last one failed. Check the directory or program of backup-to."
+          action: "The nodes' logs say why the last backup failed. Check the directory or program of backup-to."
 
       - alert: RedisRaftRestoreUnfinished
         expr: max by (job) (raft_restore_unfinished) > 0
@@ -110,7 +110,7 @@ groups:
           severity: warning
         annotations:
           summary: "The newest snapshot of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
-          action: "The log grows behind it. Take a new one with RAFT.DEBUG COMPACT; the log says if that fails."
+          action: "The log keeps growing until the next one. Take a new one with RAFT.DEBUG COMPACT; the server log reports a failure."
 
       - alert: RedisRaftClockOff
         expr: abs(process_clock_seconds - timestamp(process_clock_seconds)) > 2
@@ -119,4 +119,4 @@ groups:
           severity: warning
         annotations:
           summary: "The clock of {{ $labels.instance }} is {{ $value }} s off"
-          action: "Set it by NTP: keys expire by the leader's clock, and certificates by each node's."
+          action: "Synchronize it with NTP: keys expire by the leader's clock, and certificates by each node's."
