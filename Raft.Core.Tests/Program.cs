@@ -18,6 +18,7 @@ internal static class Program
         ["planted-list"] => PlantedBugRunner.CheckList(),
         ["planted", .. string[] numbers] => PlantedBugRunner.Run(numbers),
         ["counter", .. string[] addresses] => Run(global::Embedding.NetworkCounter.Main(addresses)),
+        ["sqlite-counter", .. string[] addresses] => Run(global::Embedding.SqliteCounter.Main(addresses)),
         ["configuration", .. string[] options] => Run(global::Embedding.ConfigurationService.Main(options)),
         _ => Usage(),
     };
@@ -51,7 +52,7 @@ internal static class Program
     private static int Usage()
     {
         Console.Error.WriteLine(
-            "usage: soak MINUTES | seeds FIRST COUNT | nodes FIRST COUNT | node SEED | show SEED | replay FILE | planted [NUMBER…] | planted-list | counter ADDRESS… | configuration [--OPTION=VALUE…]");
+            "usage: soak MINUTES | seeds FIRST COUNT | nodes FIRST COUNT | node SEED | show SEED | replay FILE | planted [NUMBER…] | planted-list | [sqlite-]counter ADDRESS… | configuration [--OPTION=VALUE…]");
         return 2;
     }
 }

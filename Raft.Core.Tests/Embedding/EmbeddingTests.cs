@@ -6,12 +6,13 @@ namespace Raft.Core.Tests.Embedding;
 /// <summary>The programs in docs/examples run, and docs/embedding.md shows the first one as it is.</summary>
 public sealed class EmbeddingTests
 {
-    [Test]
+    [TestCase("counter")]
+    [TestCase("sqlite-counter")]
     [Category("Long")]
-    public void NetworkCounterLosesNothingWithANode()
+    public void NetworkCounterLosesNothingWithANode(string example)
     {
         using TemporaryDirectory directory = new();
-        string[] arguments = [typeof(Program).Assembly.Location, "counter"];
+        string[] arguments = [typeof(Program).Assembly.Location, example];
         Assert.That(
             () => CounterProcesses.Check("dotnet", arguments, TestCluster.FreeAddresses(3), directory.Path),
             Throws.Nothing);

@@ -91,6 +91,9 @@ public sealed class LibraryPackageTests
     {
         await _cli.RunAsync(".", "dotnet", "new", template, "-o", name, "--no-restore");
         await _cli.RunAsync(name, "dotnet", "add", "package", "Raft.Storage");
+        if (otherFiles.Any(file => Path.GetFileName(file) == "SqliteCounter.cs"))
+            await _cli.RunAsync(name, "dotnet", "add", "package", "Microsoft.Data.Sqlite");
+
         await File.WriteAllTextAsync(_cli[name, "Program.cs"], program);
         foreach (string file in otherFiles)
             File.Copy(file, _cli[name, Path.GetFileName(file)]);

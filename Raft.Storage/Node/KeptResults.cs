@@ -24,7 +24,8 @@ internal sealed class KeptResults<TResult>(IResultFormat<TResult>? format)
         return isKnown;
     }
 
-    public void Add(Guid token, long now, TResult result)
+    /// <returns>The result as it is stored.</returns>
+    public byte[] Add(Guid token, long now, TResult result)
     {
         if (format is null)
         {
@@ -32,7 +33,14 @@ internal sealed class KeptResults<TResult>(IResultFormat<TResult>? format)
                 $"An entry has a token, and the state machine does not implement IResultFormat<{typeof(TResult).Name}>.");
         }
 
-        _results.Add(token, format.Write(result));
+        byte[] encoded = format.Write(result);
+        AddEncoded(token, now, encoded);
+        return encoded;
+    }
+
+    public void AddEncoded(Guid token, long now, byte[] result)
+    {
+        _results.Add(token, result);
         _order.Enqueue((token, now + Kept));
     }
 

@@ -45,6 +45,9 @@ internal sealed class MemberFiles : IDisposable
     /// <summary>Whether it belongs to a cluster.</summary>
     public bool IsMember => Identity.ClusterId.Length > 0;
 
+    /// <summary>The locked directory.</summary>
+    public DataDirectory Directory => _directory;
+
     public SnapshotStore Snapshots { get; } = null!;
 
     /// <summary>Bytes of the disk that all this is on; <see cref="long.MaxValue"/> if nobody knows.</summary>

@@ -410,6 +410,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
             MemberFiles files = _options.OpenFiles();
             _member.Replica.Open(files);
+            _loop.Open(files);
             if (files.IsMember)
                 EnterCluster(files);
 

@@ -17,11 +17,13 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 {
     private readonly IStateMachine<TResult> _machine;
     private readonly KeptResults<TResult> _results;
+    private readonly DurableState<TResult>? _durable;
     private readonly Watchers<TResult> _watchers;
     private readonly HashSet<long> _passedOver;
     private readonly ILogger _logger;
     private readonly TimeSpan _stopTimeout;
     private volatile bool _isStopped;
+    private volatile bool _isAbandoned;
 
     public StateMachineLoop(
         IStateMachine<TResult> machine, Watchers<TResult> watchers, RaftNodeOptions options, ILogger logger)
@@ -34,12 +36,17 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         _stopTimeout = TimeSpan.FromMilliseconds(Math.Clamp(options.Timeout.TotalMilliseconds, 1000, int.MaxValue));
         _logger = logger;
         Watchdog = new StateMachineWatchdog(options.Timeout, logger);
-        Snapshots = new StateMachineSnapshots<TResult>(machine, _results, watchers, Watchdog, () => Replica, options);
+        _durable = machine is IDurableStateMachine<TResult> durable ? new(durable, options) : null;
+        Snapshots = new StateMachineSnapshots<TResult>(
+            machine, _durable, _results, watchers, Watchdog, () => Replica, options);
     }
 
     public StateMachineWatchdog Watchdog { get; }
 
     public StateMachineSnapshots<TResult> Snapshots { get; }
+
+    /// <inheritdoc cref="DurableState{TResult}.Open"/>
+    public void Open(MemberFiles files) => _durable?.Open(files);
 
     public override void Enqueue(Action action) => Enqueue(new StateMachineWork(default, default, null, action));
 
@@ -61,10 +68,12 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
         else if (work.Action is { } action)
         {
+            _durable?.Commit(LastApplied);
             action();
         }
         else if (work.Entry.Index == 0)
         {
+            _durable?.Commit(LastApplied);
             Watchdog.Enter(StateMachineActivity.Reading);
             work.Request!.Read();
         }
@@ -80,6 +89,9 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 
     protected override void OnBatchCompleted(bool hasApplied)
     {
+        if (!_isAbandoned)
+            _durable?.Commit(LastApplied);
+
         Watchdog.Enter(StateMachineActivity.Idle);
         if (hasApplied)
             Replica.Snapshots.TakeIfDue();
@@ -93,6 +105,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         base.Dispose(disposing);
         JoinUnlessStuck();
         Replica.Snapshots.JoinWriter();
+        _durable?.Dispose();
     }
 
     private void FailUnfinished()
@@ -110,7 +123,9 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         {
             if (Watchdog.Activity is StateMachineActivity.Applying or StateMachineActivity.Reading)
             {
-                _logger.LogWarning("The node stops although the state machine is still {Activity}", Watchdog.Description);
+                _isAbandoned = true;
+                _logger.LogWarning(
+                    "The node stops although the state machine is still {Activity}", Watchdog.Description);
                 return;
             }
         }
@@ -118,7 +133,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 
     private void Apply(in LogEntry entry, Request<TResult>? waiter)
     {
-        if (entry.Type != EntryType.Application)
+        if (_durable?.Holds(entry.Id) == true)
+        {
+            Replay(entry);
+        }
+        else if (entry.Type != EntryType.Application)
         {
             SetApplied(entry.Id, entry.Time);
         }
@@ -141,6 +160,19 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
     }
 
+    /// <summary>Recovers the token of an entry that the state machine's own database holds already.</summary>
+    private void Replay(in LogEntry entry)
+    {
+        if (entry.Type == EntryType.Application && !_passedOver.Contains(entry.Index)
+            && TokenEntry.TryRead(entry.Payload, out Guid token, out _) && !_results.TryFind(token, entry.Time, out _)
+            && _durable!.ResultOf(entry.Index) is { } result)
+        {
+            _results.AddEncoded(token, entry.Time, result);
+        }
+
+        SetApplied(entry.Id, entry.Time);
+    }
+
     private void ApplyByMachine(in LogEntry entry, Request<TResult>? waiter)
     {
         TResult? result;
@@ -159,13 +191,19 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
         catch (Exception exception) when (_machine.IsRefusal(exception))
         {
+            if (hasToken)
+                _durable?.AddResult(entry.Index, result: null);
+
             SetApplied(entry.Id, entry.Time);
             waiter?.Fail(exception);
             return;
         }
 
         if (hasToken)
-            _results.Add(token, entry.Time, result);
+        {
+            byte[] encoded = _results.Add(token, entry.Time, result);
+            _durable?.AddResult(entry.Index, encoded);
+        }
 
         SetApplied(entry.Id, entry.Time);
         _watchers.Tell(proper, result);

@@ -8,12 +8,16 @@ namespace Raft.Storage;
 /// entries with a token, and the program's state, within the frame of <see cref="NodeSnapshot"/>.
 /// </summary>
 internal sealed class StateMachineSnapshots<TResult>(
-    IStateMachine<TResult> machine, KeptResults<TResult> results, Watchers<TResult> watchers,
-    StateMachineWatchdog watchdog, Func<RaftReplica> replica, RaftNodeOptions options) : ISnapshotFormat
+    IStateMachine<TResult> machine, DurableState<TResult>? durable, KeptResults<TResult> results,
+    Watchers<TResult> watchers, StateMachineWatchdog watchdog, Func<RaftReplica> replica, RaftNodeOptions options)
+    : ISnapshotFormat
 {
     public AppliedProposals Proposals { get; } = new();
 
     public long MaxLogBytes => options.MostLogAfter(replica().Snapshots.Latest.Size);
+
+    public string? Obstacle =>
+        replica().Loop.AppliedIndex < durable?.CheckpointIndex ? "the log is being replayed up to the database" : null;
 
     private MemberFiles Files => replica().Files!;
 
@@ -22,7 +26,8 @@ internal sealed class StateMachineSnapshots<TResult>(
         watchdog.Enter(StateMachineActivity.Saving);
         byte[] proposals = Proposals.Encode();
         Action<Stream> writeResults = results.Capture();
-        Action<Stream>? view = machine.Capture();
+        (Action<Stream>? view, StagingDirectory? files) =
+            durable is null ? (machine.Capture(), null) : durable.Capture();
         Action<Stream> writeState = view ?? machine.Save;
         NodeSnapshotContent content = proposals.Length > 0 ? NodeSnapshotContent.ProposalsResultsAndState
             : results.IsAny ? NodeSnapshotContent.ResultsAndState : NodeSnapshotContent.State;
@@ -37,7 +42,8 @@ internal sealed class StateMachineSnapshots<TResult>(
             writeState(stream);
         });
         return new SnapshotCapture(
-            file => NodeSnapshot.Write(file, Files.Identity.ClusterId, copy), IsConcurrent: view is not null);
+            file => NodeSnapshot.Write(file, Files.Identity.ClusterId, copy),
+            IsConcurrent: view is not null && options.HasThreads, Release: files is null ? null : files.Dispose);
     }
 
     /// <summary>Writes a backup of the current state. Called on the apply loop.</summary>
@@ -48,10 +54,22 @@ internal sealed class StateMachineSnapshots<TResult>(
         SnapshotCapture capture =
             Capture(loop.LastApplied, loop.ClusterTime, replica().ConfigurationAt(loop.AppliedIndex));
         if (capture.IsConcurrent)
-            return () => capture.Write(destination);
+            return Write;
 
-        capture.Write(destination);
+        Write();
         return null;
+
+        void Write()
+        {
+            try
+            {
+                capture.Write(destination);
+            }
+            finally
+            {
+                capture.Release?.Invoke();
+            }
+        }
     }
 
     public string? Verify(Stream file, SnapshotId id)
@@ -74,7 +92,12 @@ internal sealed class StateMachineSnapshots<TResult>(
             file, store.Path, Files.Identity.ClusterId, out Stream state, out NodeSnapshotContent content);
         Proposals.Restore(content == NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
         results.Restore(content == NodeSnapshotContent.State ? null : state);
-        machine.Restore(new StreamPart(state, state.Position, state.Length - state.Position));
+        StreamPart own = new(state, state.Position, state.Length - state.Position);
+        if (durable is null)
+            machine.Restore(own);
+        else if (durable.CheckpointIndex < snapshot.Id.Last.Index)
+            durable.Restore(own, snapshot.Id.Last);
+
         return snapshot;
     }
 

@@ -4,14 +4,14 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>Keeps every value that was proposed, in order; answers its place.</summary>
-internal sealed class ListMachine(int node, EntryLedger ledger) : IStateMachine<long>
+internal class ListMachine(int node, EntryLedger ledger) : IStateMachine<long>
 {
-    private readonly List<long> _values = [];
-
-    public IReadOnlyList<long> Values => _values;
+    public IReadOnlyList<long> Values => Stored;
 
     /// <summary>How often a snapshot became the state.</summary>
     public int Restores { get; private set; }
+
+    protected List<long> Stored { get; } = [];
 
     public static byte[] Entry(long value, int length)
     {
@@ -24,14 +24,14 @@ internal sealed class ListMachine(int node, EntryLedger ledger) : IStateMachine<
     {
         long value = BinaryPrimitives.ReadInt64LittleEndian(entry.Payload.Span);
         ledger.Apply(node, entry, value);
-        _values.Add(value);
-        return _values.Count;
+        Stored.Add(value);
+        return Stored.Count;
     }
 
     public void Save(Stream snapshot)
     {
         Span<byte> bytes = stackalloc byte[sizeof(long)];
-        foreach (long value in _values)
+        foreach (long value in Stored)
         {
             BinaryPrimitives.WriteInt64LittleEndian(bytes, value);
             snapshot.Write(bytes);
@@ -41,12 +41,12 @@ internal sealed class ListMachine(int node, EntryLedger ledger) : IStateMachine<
     public void Restore(Stream snapshot)
     {
         Restores++;
-        _values.Clear();
+        Stored.Clear();
         byte[] bytes = new byte[sizeof(long)];
         while (snapshot.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false) is > 0 and int count)
         {
             Rule.Holds(count == bytes.Length, "a snapshot ends in the middle of a value");
-            _values.Add(BinaryPrimitives.ReadInt64LittleEndian(bytes));
+            Stored.Add(BinaryPrimitives.ReadInt64LittleEndian(bytes));
         }
     }
 }

@@ -212,6 +212,9 @@ internal sealed record NodeWorldSettings(int Seed)
 
     public int SlowSync { get; init; } = 20;
 
+    /// <summary>Whether the state machines have databases of their own, and proposals have tokens.</summary>
+    public bool IsDurable => Seed % 5 == 4;
+
     /// <summary>By how much timers are late. In every other world so much that they hide no other delay.</summary>
     public int TimerDelay => Seed % 2 * 100;
 

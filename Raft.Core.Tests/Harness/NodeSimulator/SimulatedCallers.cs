@@ -29,7 +29,11 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
         ProposeResult result = ProposeResult.NotLeader;
         node.Do(member => member.Step(server =>
         {
-            result = member.Propose(server, ListMachine.Entry(value, length), request);
+            byte[] entry = ListMachine.Entry(value, length);
+            if (world.Settings.IsDurable)
+                entry = TokenEntry.Wrap(new Guid(ListMachine.Entry(value, 16)), entry);
+
+            result = member.Propose(server, entry, request);
             server.Replicate();
         }));
         if (result == ProposeResult.Accepted)

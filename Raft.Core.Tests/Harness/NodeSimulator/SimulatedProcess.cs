@@ -14,6 +14,7 @@ internal sealed class SimulatedProcess : IDisposable
     private readonly NodeWorld _world;
     private readonly FaultyDisk _disk = new();
     private readonly Queue<Action> _deferred = new();
+    private readonly List<(string Checkpoint, long[] Values)> _database = [];
     private readonly ILogger _logger;
     private NodeMember _member = null!;
     private MemberFiles? _files;
@@ -70,7 +71,8 @@ internal sealed class SimulatedProcess : IDisposable
         IsUp = true;
         (_isSyncing, _isWorking) = (false, false);
         Links = new SimulatedLinks(_world, this);
-        Machine = new ListMachine(Id, _world.Ledger);
+        Machine = _world.Settings.IsDurable
+            ? new DurableListMachine(Id, _world.Ledger, _database) : new ListMachine(Id, _world.Ledger);
         TimeSpan election = TimeSpan.FromMilliseconds(_world.Settings.ElectionTimeout);
         RaftNodeOptions options = new()
         {
@@ -102,6 +104,7 @@ internal sealed class SimulatedProcess : IDisposable
         {
             _files = new MemberFiles(Folder, "log", "snapshot", _disk);
             _member.Replica.Open(_files);
+            _loop.Open(_files);
             _member.Start();
             _restores = Machine.Restores;
             ReportSyncsLate(_files.Log!);
@@ -143,6 +146,12 @@ internal sealed class SimulatedProcess : IDisposable
         Clients.Died();
         _loop.Dispose();
         _disk.Crash(kind, _world.Random);
+        if (kind != CrashKind.Killed && _database.Count > 0)
+        {
+            int kept = _world.Random.Next(2) == 0 ? _database.Count : _world.Random.Next(_database.Count);
+            _database.RemoveRange(kept, _database.Count - kept);
+        }
+
         foreach (SimulatedProcess other in _world.Nodes.Where(other => other != this))
         {
             // Nobody says that a machine has lost its power.

@@ -1,0 +1,157 @@
+using System.Globalization;
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// Keeps the database of an <see cref="IDurableStateMachine{TResult}"/> in step with the log, so that each entry changes
+/// it exactly once. Used at startup, and then only on the apply loop.
+/// </summary>
+/// <remarks>
+/// The checkpoint in the database names its last entry. After a restart, Raft delivers all entries after the snapshot
+/// again. Those up to the checkpoint are <i>replayed</i>: they update the node's own tables of proposals and tokens,
+/// but do not reach the state machine. A database that is older than the snapshot is restored from it instead.
+/// <para>
+/// The checkpoint also names the node's directory. Indexes mean nothing in another cluster, and only this directory has
+/// the <see cref="ResultJournal"/> that a replay needs.
+/// </para>
+/// </remarks>
+internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machine, RaftNodeOptions options) : IDisposable
+{
+    private const string StagingName = "raft.staging";
+
+    private MemberFiles? _files;
+    private ResultJournal? _journal;
+    private string? _staging;
+    private EntryId _checkpoint;
+    private long _checkpointIndex;
+
+    /// <summary>The last entry that the database holds. Readable from any thread.</summary>
+    public long CheckpointIndex => Volatile.Read(ref _checkpointIndex);
+
+    /// <summary>Reads the checkpoint and the journal.</summary>
+    /// <exception cref="StorageException">The database belongs to another directory, and cannot be restored.</exception>
+    public void Open(MemberFiles files)
+    {
+        _files = files;
+        if (machine.ReadCheckpoint() is { } stored)
+        {
+            if (TryParse(stored, out EntryId last))
+            {
+                SetCheckpoint(last);
+            }
+            else if (!files.Snapshots.Exists)
+            {
+                throw new StorageException(
+                    $"The state machine's database has the checkpoint '{stored}', which the node in "
+                    + $"'{files.Directory.Path}' did not write. Keep a database together with its directory; a node "
+                    + "with an empty directory needs an empty database.");
+            }
+        }
+
+        // The directory of a test's node may exist only in memory.
+        _staging = options.Disk is null ? files.Directory.PathOf(StagingName) : null;
+        if (_staging is not null)
+            StagingDirectory.Delete(_staging);
+
+        _journal = new ResultJournal(files.Directory);
+        _journal.Load();
+    }
+
+    /// <summary>Whether the database already holds an entry, which must then not be applied.</summary>
+    /// <exception cref="InvalidOperationException">The database holds another entry at that index.</exception>
+    public bool Holds(EntryId entry)
+    {
+        if (entry.Index > _checkpoint.Index)
+            return false;
+
+        // Terms never decrease along a log. Only a forced recovery can replace entries that were committed.
+        return entry.Index == _checkpoint.Index ? entry.Term == _checkpoint.Term || Diverged(entry)
+            : entry.Term <= _checkpoint.Term || Diverged(entry);
+    }
+
+    /// <summary>Records the result of an entry with a token; null if the state machine refused it.</summary>
+    public void AddResult(long index, byte[]? result) => _journal!.Add(index, result);
+
+    /// <summary>The recorded result of an entry with a token that the database holds; null if it was refused.</summary>
+    public byte[]? ResultOf(long index) => _journal!.TryFind(index, out byte[]? result)
+        ? result : throw Mismatch($"the result of entry {index} is not in the node's directory");
+
+    /// <summary>Ends the current batch, if there is one.</summary>
+    public void Commit(EntryId last)
+    {
+        if (last.Index <= _checkpoint.Index)
+            return;
+
+        if (_journal!.HasUnwritten)
+            _journal.Sync(_files!.Snapshots.Id.Last.Index);
+
+        Store(last);
+    }
+
+    /// <summary>Lets the state machine save its files.</summary>
+    /// <returns>The function that packs them, and the directory to dispose of afterwards.</returns>
+    public (Action<Stream> Write, StagingDirectory? Files) Capture()
+    {
+        StagingDirectory? staging = null;
+        try
+        {
+            staging = new StagingDirectory(_staging);
+            machine.SaveFiles(staging.Path);
+            return (staging.Pack, staging);
+        }
+        catch (Exception exception)
+        {
+            // The state is unchanged, so this fails only the snapshot. Each database has its own type for a full disk.
+            return (_ => throw new IOException($"SaveFiles failed: {exception.Message}", exception), staging);
+        }
+    }
+
+    /// <summary>Replaces the database by a snapshot's files.</summary>
+    public void Restore(Stream archive, EntryId last)
+    {
+        using (StagingDirectory staging = new(_staging))
+        {
+            staging.Unpack(archive);
+            machine.RestoreFiles(staging.Path);
+        }
+
+        Store(last);
+    }
+
+    public void Dispose() => _journal?.Dispose();
+
+    private static InvalidOperationException Mismatch(string reason) => new(
+        $"The state machine's database does not match the log: {reason}. Delete the database; the node rebuilds it.");
+
+    private bool Diverged(EntryId entry) =>
+        throw Mismatch($"it ends with entry {_checkpoint}, but the log has entry {entry}");
+
+    private void Store(EntryId last)
+    {
+        machine.Commit(
+            string.Create(CultureInfo.InvariantCulture, $"{_files!.Identity.StoreId:x}:{last.Term}:{last.Index}"));
+        SetCheckpoint(last);
+    }
+
+    private void SetCheckpoint(EntryId last)
+    {
+        _checkpoint = last;
+        Volatile.Write(ref _checkpointIndex, last.Index);
+    }
+
+    private bool TryParse(string checkpoint, out EntryId last)
+    {
+        last = default;
+        if (checkpoint.Split(':') is not [string store, string termText, string indexText]
+            || store != _files!.Identity.StoreId.ToString("x", CultureInfo.InvariantCulture)
+            || !long.TryParse(termText, CultureInfo.InvariantCulture, out long term)
+            || !long.TryParse(indexText, CultureInfo.InvariantCulture, out long index))
+        {
+            return false;
+        }
+
+        last = new EntryId(term, index);
+        return true;
+    }
+}

@@ -1,0 +1,59 @@
+namespace Raft.Storage;
+
+/// <summary>
+/// A state machine that keeps its state in a database or files of its own, which survive a restart. The node then
+/// applies only the entries that the database lacks, and restores a snapshot only if the database is older than that.
+/// </summary>
+/// <remarks>
+/// Let <see cref="IStateMachine{TResult}.Apply"/> write within a transaction, and end the transaction in
+/// <see cref="Commit"/>. Commits have to be atomic, but need not be synced: the node's log is, and the node applies
+/// again what a power cut has undone.
+/// </remarks>
+/// <typeparam name="TResult">The result of a proposal.</typeparam>
+public interface IDurableStateMachine<TResult> : IStateMachine<TResult>
+{
+    /// <summary>
+    /// Returns the checkpoint that the database holds, or null if it is empty. Called when the node starts.
+    /// </summary>
+    string? ReadCheckpoint();
+
+    /// <summary>
+    /// Ends a batch of entries: stores the checkpoint atomically with all changes since the last call. It is called
+    /// before any read and before <see cref="SaveFiles"/>, and after <see cref="RestoreFiles"/>. An exception stops
+    /// the node.
+    /// </summary>
+    /// <param name="checkpoint">A short text that identifies the node's directory and the last applied entry.</param>
+    void Commit(string checkpoint);
+
+    /// <summary>
+    /// Puts a consistent copy of the state into a directory, for a snapshot or a backup. No entry is applied meanwhile;
+    /// the node packs the files afterwards, on another thread. An exception fails only this snapshot.
+    /// </summary>
+    /// <param name="directory">
+    /// An empty directory within the node's own, so immutable files can be hard-linked. The node deletes it.
+    /// </param>
+    void SaveFiles(string directory);
+
+    /// <summary>
+    /// Replaces the whole state by files that <see cref="SaveFiles"/> wrote, here or on another node. If this is
+    /// interrupted, the database must be unchanged, or have no checkpoint.
+    /// </summary>
+    /// <param name="directory">Holds the files, which may be moved away. The node deletes it.</param>
+    void RestoreFiles(string directory);
+
+    /// <inheritdoc/>
+    void IStateMachine<TResult>.Save(Stream snapshot)
+    {
+        using StagingDirectory staging = new(parent: null);
+        SaveFiles(staging.Path);
+        staging.Pack(snapshot);
+    }
+
+    /// <inheritdoc/>
+    void IStateMachine<TResult>.Restore(Stream snapshot)
+    {
+        using StagingDirectory staging = new(parent: null);
+        staging.Unpack(snapshot);
+        RestoreFiles(staging.Path);
+    }
+}

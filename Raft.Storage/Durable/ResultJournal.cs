@@ -1,0 +1,121 @@
+using System.Buffers;
+using System.Buffers.Binary;
+
+namespace Raft.Storage;
+
+/// <summary>The results of the entries with a token since the latest snapshot, in a file. Apply loop only.</summary>
+/// <remarks>
+/// A restart does not apply the entries that a <see cref="IDurableStateMachine{TResult}"/> already holds, so it cannot
+/// compute their results again. Without them, this node would apply a retry that the other nodes recognize. The
+/// journal is therefore synced before the state machine commits.
+/// <para>
+/// A record is little-endian: the CRC-32C of the rest (4 bytes), the entry's index (8), the result's length (4; -1 if
+/// the entry was refused), and the result. Reading ends at the first damaged record, which a crash has torn.
+/// </para>
+/// </remarks>
+internal sealed class ResultJournal(DataDirectory directory) : IDisposable
+{
+    private const string FileName = "raft.results";
+    private const int HeaderSize = sizeof(uint) + sizeof(long) + sizeof(int);
+    private const int Refused = -1;
+
+    private readonly string _path = directory.PathOf(FileName);
+    private readonly Dictionary<long, byte[]?> _results = [];
+    private readonly ArrayBufferWriter<byte> _unwritten = new();
+    private IDiskFile? _file;
+    private long _length;
+    private long _compactedThrough;
+
+    public bool HasUnwritten => _unwritten.WrittenCount > 0;
+
+    /// <summary>Reads the file, if there is one.</summary>
+    public void Load()
+    {
+        if (!directory.Disk.Exists(_path))
+            return;
+
+        using IDiskFile file = directory.Disk.Open(_path, DiskOpen.Read);
+        byte[] header = new byte[HeaderSize];
+        for (long offset = 0; file.Read(header, offset) == HeaderSize;)
+        {
+            int length = BinaryPrimitives.ReadInt32LittleEndian(header.AsSpan(HeaderSize - sizeof(int)));
+            offset += HeaderSize;
+            if (length < Refused || length > file.Length - offset)
+                return;
+
+            byte[] result = new byte[Math.Max(length, 0)];
+            offset += file.Read(result, offset);
+            uint checksum = Crc32C.Append(Crc32C.Of(header.AsSpan(sizeof(uint))), result);
+            if (checksum != BinaryPrimitives.ReadUInt32LittleEndian(header))
+                return;
+
+            _results[BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(sizeof(uint)))] =
+                length == Refused ? null : result;
+        }
+    }
+
+    /// <summary>Finds the result of an entry; it is null if the entry was refused.</summary>
+    public bool TryFind(long index, out byte[]? result) => _results.TryGetValue(index, out result);
+
+    /// <summary>Adds the result of an entry, or null for a refusal. It is durable after <see cref="Sync"/>.</summary>
+    public void Add(long index, byte[]? result)
+    {
+        _results[index] = result;
+        Encode(index, result);
+    }
+
+    /// <summary>Makes all results durable, and drops those that a snapshot holds.</summary>
+    /// <param name="snapshotIndex">The last entry of the latest snapshot on disk.</param>
+    public void Sync(long snapshotIndex)
+    {
+        // The first write after a start also replaces the file, so that no record follows a torn one.
+        if (_file is null || snapshotIndex > _compactedThrough)
+        {
+            Rewrite(snapshotIndex);
+        }
+        else
+        {
+            _file.Write(_unwritten.WrittenSpan, _length);
+            _file.Sync();
+        }
+
+        _length += _unwritten.WrittenCount;
+        _unwritten.ResetWrittenCount();
+    }
+
+    public void Dispose() => _file?.Dispose();
+
+    private void Rewrite(long snapshotIndex)
+    {
+        _unwritten.ResetWrittenCount();
+        foreach ((long index, byte[]? result) in _results)
+        {
+            if (index <= snapshotIndex)
+                _results.Remove(index);
+            else
+                Encode(index, result);
+        }
+
+        IDisk disk = directory.Disk;
+        string temporary = _path + ".tmp";
+        using (IDiskFile file = disk.Open(temporary, DiskOpen.Create))
+        {
+            file.Write(_unwritten.WrittenSpan, 0);
+            file.Sync();
+        }
+
+        _file?.Dispose();
+        disk.Rename(temporary, _path);
+        disk.SyncDirectory(directory.Path);
+        (_file, _length, _compactedThrough) = (disk.Open(_path, DiskOpen.ReadWrite), 0, snapshotIndex);
+    }
+
+    private void Encode(long index, byte[]? result)
+    {
+        int size = HeaderSize + (result?.Length ?? 0);
+        Span<byte> record = _unwritten.GetSpan(size)[..size];
+        new ByteWriter(record[sizeof(uint)..]).Put(index).Put(result?.Length ?? Refused).Put(result.AsSpan()).End();
+        BinaryPrimitives.WriteUInt32LittleEndian(record, Crc32C.Of(record[sizeof(uint)..]));
+        _unwritten.Advance(size);
+    }
+}

@@ -1,0 +1,39 @@
+using System.Formats.Tar;
+
+namespace Raft.Storage;
+
+/// <summary>A temporary directory for the files of one snapshot, which holds them as a tar archive.</summary>
+internal sealed class StagingDirectory : IDisposable
+{
+    /// <param name="parent">The directory in which it is created; null for the system's temporary directory.</param>
+    public StagingDirectory(string? parent) => Path = parent is null
+        ? Directory.CreateTempSubdirectory("raft-").FullName
+        : Directory.CreateDirectory(System.IO.Path.Combine(parent, System.IO.Path.GetRandomFileName())).FullName;
+
+    public string Path { get; }
+
+    /// <summary>Deletes a directory with its content, if that is possible.</summary>
+    public static void Delete(string path)
+    {
+        try
+        {
+            if (Directory.Exists(path))
+                Directory.Delete(path, recursive: true);
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            // A leftover only takes space. The next start tries again.
+        }
+    }
+
+    public void Pack(Stream archive) => TarFile.CreateFromDirectory(Path, archive, includeBaseDirectory: false);
+
+    public void Unpack(Stream archive)
+    {
+        // The archive of an empty directory has no bytes.
+        if (!archive.CanSeek || archive.Length > 0)
+            TarFile.ExtractToDirectory(archive, Path, overwriteFiles: false);
+    }
+
+    public void Dispose() => Delete(Path);
+}
