@@ -26,8 +26,9 @@ internal enum Verdict
 /// Answering is cheap and safe under any lock: the caller's continuation runs later, on the thread pool.
 /// </summary>
 /// <remarks>
-/// Successful proposals are pooled, so whoever answers a request must drop its reference. All members may be called on
-/// any thread, except those that belong to the <see cref="RequestQueue"/>.
+/// Successful proposals are pooled, so an answered request must not be answered again, except by a node that is
+/// stopping. The methods are thread-safe. The settable properties belong to the <see cref="RequestQueue"/>, under its
+/// lock.
 /// </remarks>
 internal abstract class Request : IThreadPoolWorkItem
 {
@@ -66,7 +67,9 @@ internal abstract class Request : IThreadPoolWorkItem
     /// <summary>The encoded entry of a proposal.</summary>
     public byte[] Entry { get; set; } = [];
 
-    /// <summary>Whether the entry has an idempotency token, which makes a retry after an unknown outcome safe.</summary>
+    /// <summary>
+    /// Whether the entry has an idempotency token, which makes a retry after an unknown outcome safe.
+    /// </summary>
     public bool HasToken { get; set; }
 
     /// <summary>Whether any attempt of a proposal had an unknown outcome. A later refusal does not undo that.</summary>
@@ -99,7 +102,11 @@ internal abstract class Request : IThreadPoolWorkItem
     }
 
     /// <summary>Prepares an answered request for another attempt, or for another call.</summary>
-    public void Reset() => (_phase, _verdict) = (Waiting, Verdict.Pending);
+    public void Reset()
+    {
+        _phase = Waiting;
+        Interlocked.Exchange(ref _verdict, Verdict.Pending);
+    }
 
     /// <summary>Runs the read function. Called between entries, with exclusive access to the state machine.</summary>
     public virtual void Read() => throw new NotSupportedException();

@@ -18,8 +18,8 @@ namespace Raft.Storage;
 /// of the queue, so that later proposals cannot overtake it. Reads do not wait for it.
 /// </para>
 /// <para>
-/// Deadlines: all requests have the same timeout, so they expire in the order of arrival, and one timer serves them all.
-/// Submission and expiry both hold the lock. Otherwise a proposal could be appended after its caller was told that
+/// Deadlines: all requests have the same timeout, so they expire in the order of arrival, and one timer serves them
+/// all. Submission and expiry both hold the lock. Otherwise a proposal could be appended after its caller was told that
 /// nothing was done. Lock order: consensus first, then this queue.
 /// </para>
 /// </remarks>
@@ -86,9 +86,9 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         lock (_lock)
         {
             Request<TResult> request = _pool.TryPop(out Request? idle) ? (Request<TResult>)idle : new();
-            request.Reset();
             (request.Entry, request.HasToken, request.MayBeApplied) = (entry, hasToken, false);
             task = request.Task;
+            request.Reset(); // last, because a stopping apply loop may answer it through a stale reference
             submitsNow = Add(request, cancellation);
         }
 
@@ -166,7 +166,9 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             ? new OperationCanceledException(request.Cancellation) : _describeFailure(request);
     }
 
-    /// <summary>Refuses all requests that were not submitted. The node itself answers the others when it stops.</summary>
+    /// <summary>
+    /// Refuses all requests that were not submitted. The node itself answers the others when it stops.
+    /// </summary>
     public void Dispose()
     {
         lock (_lock)
