@@ -98,6 +98,12 @@ Task("EmbeddedBenchmark")
     .IsDependentOn("Build")
     .Does(() => Benchmarks($"embedded {PassedOn("values", "length", "rate", "rounds", "election-timeout", "in-place")}"));
 
+Task("LibraryBenchmark")
+    .Description("Compares RaftNode with other Raft libraries, on Linux; --libraries=raft,dotnext,kommander, --rounds=N, --only=LOAD, --failover, --output=FILE; --verify checks with strace that writes wait for a follower's disk.")
+    .Does(() => DotNetRun("benchmarks/LibraryBenchmark/LibraryBenchmark.csproj",
+        PassedOn("libraries", "rounds", "milliseconds", "only", "failover", "verify", "output"),
+        new DotNetRunSettings { Configuration = configuration }));
+
 Task("StorageBenchmark")
     .Description("Measures snapshots under load, restarts and memory on three nodes; --keys=N, --rounds=N.")
     .IsDependentOn("Build")

@@ -172,6 +172,8 @@ jobs:
       - uses: actions/cache@v4
         with: {path: history, key: "benchmark-${{ github.run_id }}", restore-keys: benchmark-}
       - run: dotnet cake --target=ClusterBenchmark --rounds=3 --recorded=docs/cluster-benchmark.json --output="history/$(date -u +%F)-${GITHUB_SHA::8}.json"
+      - run: dotnet cake --target=LibraryBenchmark --libraries=raft,dotnext,kommander --failover --output="history/$(date -u +%F)-${GITHUB_SHA::8}-library.md"
+        if: ${{ !cancelled() }}
       - uses: actions/upload-artifact@v5
         if: always()
         with: {name: benchmark-history, path: history, retention-days: 90}

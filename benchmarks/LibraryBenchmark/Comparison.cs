@@ -28,7 +28,10 @@ internal sealed class Comparison(Plan plan, string directory)
         string table = comparison.Table();
         Console.Write(table);
         if (plan.Output is { } file)
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(Path.GetFullPath(file))!);
             await File.WriteAllTextAsync(file, table);
+        }
 
         return comparison._rows.Values.Any(row => row.Any(sample => sample.Library == plan.Libraries[0])) ? 0 : 1;
     }

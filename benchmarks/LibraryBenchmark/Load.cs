@@ -5,7 +5,9 @@ namespace Benchmarks.LibraryBenchmark;
 /// <summary>The outcome of a <see cref="Load"/>. Latencies are in milliseconds; the failure is the first one.</summary>
 internal sealed record LoadResult(long Answers, long Failures, double Seconds, double P50, double P99, string? Failure);
 
-/// <summary>A closed-loop load inside the leader's process: each caller awaits its answer before the next call.</summary>
+/// <summary>
+/// A closed-loop load inside the leader's process: each caller awaits its answer before the next call.
+/// </summary>
 /// <param name="Callers">The number of concurrent callers.</param>
 /// <param name="Bytes">The size of each write; 0 for linearizable reads.</param>
 internal sealed record Load(int Callers, int Bytes)

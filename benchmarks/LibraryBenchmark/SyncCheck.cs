@@ -53,7 +53,8 @@ internal static class SyncCheck
             await Task.WhenAll(tracers.Select(tracer => tracer.WaitForExitAsync()));
         }
 
-        bool isConclusive = normal.P50 < DelayMilliseconds / 2 && delayed.All(run => run is { Failures: 0, Answers: > 0 });
+        bool isConclusive = normal.P50 < DelayMilliseconds / 2
+            && delayed.All(run => run is { Failures: 0, Answers: > 0 });
         string verdict = !isConclusive ? "inconclusive, the machine is too busy"
             : delayed.All(run => run.P50 >= DelayMilliseconds) ? "waits for a follower's sync"
             : "DOES NOT wait for a follower's sync";
