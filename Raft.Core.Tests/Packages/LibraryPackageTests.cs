@@ -49,6 +49,23 @@ public sealed class LibraryPackageTests
     }
 
     [Test]
+    public async Task The_election_moves_the_work_when_the_leader_is_killed()
+    {
+        string[] command = ["dotnet", await BuildAsync("election", "web", await ReadExampleAsync("LeaderElection"))];
+        Assert.That(
+            () => HostedProcesses.CheckElection(command, TestCluster.FreeAddresses(3), _cli["election"]),
+            Throws.Nothing);
+    }
+
+    [Test]
+    public async Task The_scheduler_runs_its_jobs_when_the_leader_is_killed()
+    {
+        string[] command = ["dotnet", await BuildAsync("jobs", "web", await ReadExampleAsync("JobScheduler"))];
+        Assert.That(
+            () => HostedProcesses.CheckScheduler(command, TestCluster.FreeAddresses(3), _cli["jobs"]), Throws.Nothing);
+    }
+
+    [Test]
     public async Task All_examples_compile_and_those_of_the_core_run()
     {
         const string main = """

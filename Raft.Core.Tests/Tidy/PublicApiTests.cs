@@ -1,4 +1,7 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
+using System.Runtime.CompilerServices;
+using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Raft.Storage;
 
@@ -30,5 +33,26 @@ public sealed class PublicApiTests
 
         Assert.That(api, Is.EqualTo(File.ReadAllText(file)),
             "if the change is meant, run this test with REWRITE_API=1");
+    }
+
+    /// <summary>Keeps the API small. The types of release 0.2.0, in released-types.txt, predate this rule.</summary>
+    [TestCaseSource(nameof(Packages))]
+    public void EveryNewStableTypeAppearsInAnExample(object package)
+    {
+        string[] released =
+            File.ReadAllLines(Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Tidy", "released-types.txt"));
+        string examples = string.Join('\n', Directory
+            .EnumerateFiles(Path.Combine(SourceTree.Root, "docs", "examples"), "*.cs", SearchOption.AllDirectories)
+            .Select(File.ReadAllText));
+        IEnumerable<string> unused =
+            from type in ((Assembly)package).GetExportedTypes()
+            where !type.IsNested && !type.IsDefined(typeof(ExperimentalAttribute))
+            let name = type.Name.Split('`')[0]
+            let extensions = type.GetMethods().Where(method => method.IsDefined(typeof(ExtensionAttribute)))
+            where !released.Contains(name) && !extensions.Select(method => method.Name).Append(name)
+                .Any(word => Regex.IsMatch(examples, $@"\b{word}\b"))
+            select name;
+
+        Assert.That(unused, Is.Empty, "use it in docs/examples, mark it as experimental, or make it internal");
     }
 }

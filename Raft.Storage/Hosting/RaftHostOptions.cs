@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Net;
 using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Logging;
@@ -45,7 +46,11 @@ public sealed class RaftHostOptions
     /// <inheritdoc cref="RaftNodeOptions.SnapshotInterval"/>
     public long? SnapshotInterval { get; set; }
 
-    /// <inheritdoc cref="RaftNodeOptions.PassedOver"/>
+    /// <inheritdoc cref="RaftNodeOptions.SkippedEntries"/>
+    public long[] SkippedEntries { get; set; } = [];
+
+    /// <summary>The earlier name of <see cref="SkippedEntries"/>. The entries of both lists are skipped.</summary>
+    [EditorBrowsable(EditorBrowsableState.Never)]
     public long[] PassedOver { get; set; } = [];
 
     /// <summary>
@@ -85,7 +90,7 @@ public sealed class RaftHostOptions
             ClusterName = ClusterName ?? "",
             AllowDowngrade = AllowDowngrade,
             Listen = Listen is null ? null : Endpoint(Listen),
-            PassedOver = PassedOver,
+            SkippedEntries = (long[])[.. SkippedEntries, .. PassedOver],
             LoggerFactory = loggers,
         };
         node = node with

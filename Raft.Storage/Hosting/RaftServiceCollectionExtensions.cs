@@ -53,4 +53,14 @@ public static class RaftServiceCollectionExtensions
         });
         return services.AddOptions<RaftHostOptions>(name);
     }
+
+    /// <summary>
+    /// Adds a node without a state machine, for leader election alone. The container provides it as
+    /// <c>IRaftNode&lt;NoState&gt;</c>, for example to a <see cref="RaftLeaderService{TResult}"/>.
+    /// </summary>
+    /// <param name="services">The service collection.</param>
+    /// <param name="name">For a program with several nodes: the service key, and the name of the options.</param>
+    /// <returns>A builder for the node's settings.</returns>
+    public static OptionsBuilder<RaftHostOptions> AddRaftNode(this IServiceCollection services, string? name = null) =>
+        services.AddRaftNode<NoState, NoState>(name);
 }

@@ -31,8 +31,10 @@ public interface IStateMachine<TResult>
     /// Narrow it if <see cref="Apply"/> also reads local files, where these may be a fault of one node.
     /// </summary>
     /// <param name="exception">What was thrown.</param>
-    bool IsRefusal(Exception exception) => exception is ArgumentException or FormatException or JsonException
-        or SerializationException or EndOfStreamException or InvalidDataException;
+    bool IsRefusal(Exception exception) => IsParserException(exception);
+
+    internal static bool IsParserException(Exception exception) => exception is ArgumentException or FormatException
+        or JsonException or SerializationException or EndOfStreamException or InvalidDataException;
 
     /// <summary>
     /// A view of the whole state as it is now: a function that writes what <see cref="Save"/> would. It is called on

@@ -39,6 +39,15 @@ public static class RaftNode
     }
 
     /// <summary>
+    /// Starts a node without a state machine, for leader election alone (<see cref="RaftNode{TResult}.LeadAsync"/>). It
+    /// still needs its directory, for its vote and the list of members.
+    /// </summary>
+    /// <inheritdoc cref="StartAsync{TResult}" path="/param[@name!='stateMachine']|/exception"/>
+    public static Task<RaftNode<NoState>> StartAsync(
+        RaftNodeOptions options, CancellationToken cancellationToken = default) =>
+        StartAsync(options, new NoState(), cancellationToken);
+
+    /// <summary>
     /// Makes the first node of a new cluster that begins with a backup. Start it then with the same options; the others
     /// begin with empty directories, as always.
     /// </summary>
@@ -103,6 +112,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member.Replica.StartClock();
         _meter = new NodeMeter(options, () => Status, () => _member.Replica.Files?.Log?.FileSize ?? 0);
         _ending = EndWaitingAsync();
+        (stateMachine as INodeBound<TResult>)?.Bind(this);
     }
 
     /// <summary>
@@ -126,6 +136,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public RaftStatus? Status => _member.Look<RaftStatus?>(server => server.Status(), null);
 
     internal NodeMember Member => _member;
+
+    internal TimeProvider TimeProvider => _options.TimeProvider;
 
     /// <summary>Completes at the first call that needs the node to be open.</summary>
     internal Task Called => _called.Task;
@@ -429,8 +441,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         await _stop.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    private Task<TResult> ProposeEntryAsync(ReadOnlyMemory<byte> payload, Guid? token, CancellationToken cancellation) =>
-        _meter.IsObserved
+    private Task<TResult> ProposeEntryAsync(
+        ReadOnlyMemory<byte> payload, Guid? token, CancellationToken cancellation) => _meter.IsObserved
             ? MeasureProposalAsync(payload, token, cancellation) : QueueProposalAsync(payload, token, cancellation);
 
     private async Task<TResult> MeasureProposalAsync(

@@ -1,6 +1,6 @@
 namespace Raft.Storage;
 
-/// <summary>A proposal or a read was refused: it did nothing, and will not. It may be tried again.</summary>
+/// <summary>A call had no effect, and never will. It is safe to retry.</summary>
 public sealed class RaftUnavailableException : Exception
 {
     /// <inheritdoc/>
@@ -17,25 +17,23 @@ public sealed class RaftUnavailableException : Exception
 }
 
 /// <summary>
-/// The state machine threw at an entry, and the node has stopped. It would stop there at each start again: mend the
-/// state machine, or pass over the entry on all nodes (<see cref="RaftNodeOptions.PassedOver"/>).
+/// The state machine failed at an entry, so the node has stopped. It would stop there again after a restart: fix the
+/// state machine, or skip the entry on all nodes (<see cref="RaftNodeOptions.SkippedEntries"/>).
 /// </summary>
 public sealed class RaftEntryFailedException(long index, Exception cause) : Exception(
-    $"The state machine failed at entry {index}: {cause.Message} Correct it, or let all nodes pass over the entry"
-    + $" ({nameof(RaftNodeOptions)}.{nameof(RaftNodeOptions.PassedOver)}).", cause)
+    $"The state machine failed at entry {index}: {cause.Message} Fix it, or skip the entry on all nodes"
+    + $" ({nameof(RaftNodeOptions)}.{nameof(RaftNodeOptions.SkippedEntries)}).", cause)
 {
-    /// <summary>The entry's place in the log.</summary>
+    /// <summary>The entry's index in the log.</summary>
     public long Index { get; } = index;
 }
 
-/// <summary>
-/// Whoever watched a node has missed entries, or there will be no more: read the state, and watch anew.
-/// </summary>
-public sealed class RaftWatchEndedException(string reason) : Exception($"Watching has ended: {reason}.");
+/// <summary>A watch cannot continue without a gap, or its node has stopped. Read the state, and watch again.</summary>
+public sealed class RaftWatchEndedException(string reason) : Exception($"The watch has ended: {reason}.");
 
 /// <summary>
-/// Nobody can tell what became of a proposal: it may have been applied, may still be, or never will. To try again is
-/// safe only where applying it twice does no harm.
+/// A call may have taken effect, may do so later, or may never. Retry a proposal only with an idempotency token, or if
+/// applying it twice is harmless.
 /// </summary>
 public sealed class RaftOutcomeUnknownException : Exception
 {

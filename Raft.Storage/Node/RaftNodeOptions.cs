@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Net;
 using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Logging;
@@ -72,10 +73,19 @@ public sealed record RaftNodeOptions
     }
 
     /// <summary>
-    /// Entries that the state machine does not get, by <see cref="RaftEntryFailedException.Index"/>: it cannot apply
-    /// them. Stop all nodes and start them with the same list, and keep it. Default: none.
+    /// Indexes of entries that are not applied, because the state machine fails at them
+    /// (<see cref="RaftEntryFailedException.Index"/>). Stop all nodes, start them with the same list, and keep it.
+    /// Default: none.
     /// </summary>
-    public IReadOnlyCollection<long> PassedOver { get; init; } = [];
+    public IReadOnlyCollection<long> SkippedEntries { get; init; } = [];
+
+    /// <summary>The earlier name of <see cref="SkippedEntries"/>.</summary>
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public IReadOnlyCollection<long> PassedOver
+    {
+        get => SkippedEntries;
+        init => SkippedEntries = value;
+    }
 
     /// <summary>
     /// Settings of the algorithm. Unless they are set explicitly, <see cref="RaftOptions.MaxEntryBytes"/> is 16 MiB and
@@ -172,7 +182,7 @@ public sealed record RaftNodeOptions
         ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(Timeout, TimeSpan.Zero, nameof(Timeout));
         ArgumentOutOfRangeException.ThrowIfGreaterThan(Timeout, MaxTimeout, nameof(Timeout));
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(SnapshotInterval, nameof(SnapshotInterval));
-        ArgumentNullException.ThrowIfNull(PassedOver);
+        ArgumentNullException.ThrowIfNull(SkippedEntries);
         ArgumentNullException.ThrowIfNull(Raft);
         ValidateRaft(Raft);
         if (Transport is not null && (Listen is not null || Certificate is not null))

@@ -32,7 +32,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         _machine = machine;
         _watchers = watchers;
         _results = new KeptResults<TResult>(machine as IResultFormat<TResult>);
-        _passedOver = [.. options.PassedOver];
+        _passedOver = [.. options.SkippedEntries];
         _stopTimeout = TimeSpan.FromMilliseconds(Math.Clamp(options.Timeout.TotalMilliseconds, 1000, int.MaxValue));
         _logger = logger;
         Watchdog = new StateMachineWatchdog(options.Timeout, logger);

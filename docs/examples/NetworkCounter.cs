@@ -1,38 +1,27 @@
-using Raft.Core;
+using System.Text.Json;
 using Raft.Storage;
 
 namespace Embedding;
 
-/// <summary>A replicated counter. An acknowledged addition survives the loss of any one node.</summary>
-public sealed class NetworkCounter : IStateMachine<long>
+/// <summary>A replicated counter. Its state, commands and results are numbers, and it starts at 0.</summary>
+public sealed class NetworkCounter() : RaftStateMachine<long, long, long>(0, JsonSerializerOptions.Default)
 {
-    private long _value;
-
-    public long Apply(in LogEntry entry) => _value += BitConverter.ToInt64(entry.Payload.Span);
-
-    public void Save(Stream snapshot) => snapshot.Write(BitConverter.GetBytes(_value));
-
-    public void Restore(Stream snapshot) => _value = new BinaryReader(snapshot).ReadInt64();
+    protected override long Apply(long command) => State += command;
 
     /// <summary>Runs one node; its own address comes first. A number is added, and an empty line reads.</summary>
     public static async Task Main(string[] addresses)
     {
         NetworkCounter counter = new();
-        RaftNodeOptions options = new()
-        {
-            ClusterName = "counter",
-            Directory = $"node-{addresses[0].Split(':')[1]}",
-            Address = addresses[0],
-            Members = addresses,
-        };
-        await using RaftNode<long> node = await RaftNode.StartAsync(options, counter);
+        (string self, string directory) = (addresses[0], $"node-{addresses[0].Split(':')[1]}");
+        await using RaftNode<long> node = await RaftNode.StartAsync(
+            new() { ClusterName = "counter", Directory = directory, Address = self, Members = addresses }, counter);
         while (await Console.In.ReadLineAsync() is { } line)
         {
             try
             {
                 Console.WriteLine(long.TryParse(line, out long amount)
-                    ? await node.ProposeAsync(BitConverter.GetBytes(amount))
-                    : await node.ReadAsync(() => counter._value));
+                    ? await counter.ProposeAsync(amount)
+                    : await counter.ReadAsync(sum => sum));
             }
             catch (Exception e) when (e is RaftUnavailableException or RaftOutcomeUnknownException)
             {

@@ -18,7 +18,8 @@ public sealed class HostOptionsTests
     public void Text_becomes_settings()
     {
         RaftNodeOptions node = Read([.. Needed, "Members:1=b.example:7000", "Listen=0.0.0.0:7001", "Timeout=00:00:03",
-            "ElectionTimeout=00:00:00.4", "SnapshotInterval=1000", "PassedOver:0=17", "ClusterName=orders",
+            "ElectionTimeout=00:00:00.4", "SnapshotInterval=1000", "PassedOver:0=17", "SkippedEntries:0=9",
+            "ClusterName=orders",
             "AllowDowngrade=true"]);
         Assert.That((node.ClusterName, node.AllowDowngrade), Is.EqualTo(("orders", true)));
         Assert.That(node.Directory, Is.EqualTo("data"));
@@ -28,7 +29,7 @@ public sealed class HostOptionsTests
         Assert.That(node.Timeout, Is.EqualTo(TimeSpan.FromSeconds(3)));
         Assert.That(node.Raft.ElectionTimeout, Is.EqualTo(TimeSpan.FromMilliseconds(400)));
         Assert.That(node.SnapshotInterval, Is.EqualTo(1000));
-        Assert.That(node.PassedOver, Is.EqualTo(new[] { 17 }));
+        Assert.That(node.SkippedEntries, Is.EqualTo(new[] { 9, 17 }));
     }
 
     [Test]

@@ -1,0 +1,123 @@
+using System.Text.Json;
+using NUnit.Framework;
+using Raft.Storage;
+using Item = Raft.Storage.RaftDictionaryItem<int>;
+
+namespace Raft.Core.Tests.Storage.Typed;
+
+/// <summary>The replicated dictionary: versions, compare-and-set, watches and snapshots.</summary>
+public sealed class RaftDictionaryTests
+{
+    private readonly RaftDictionary<int>[] _maps = new RaftDictionary<int>[3];
+
+    [Test]
+    public async Task A_condition_holds_only_for_the_current_version()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(1);
+        RaftDictionary<int> map = _maps[0];
+        Assert.That(await map.TrySetAsync("a", 1, expectedVersion: 0), Is.EqualTo(1));
+        Assert.That(await map.TrySetAsync("a", 2, expectedVersion: 0), Is.Null);
+        Assert.That(await map.SetAsync("a", 3), Is.EqualTo(2));
+        Assert.That(await map.RemoveAsync("a", expectedVersion: 1), Is.False);
+        Assert.That(await map.GetAsync("a"), Is.EqualTo(new Item("a", 3, 2)));
+        Assert.That(await map.RemoveAsync("a", expectedVersion: 2), Is.True);
+        Assert.That(await map.RemoveAsync("a"), Is.False);
+        Assert.That(await map.GetAsync("a"), Is.Null);
+        Assert.That(await map.SetAsync("a", 3), Is.EqualTo(4), "a key that returns never reuses a version");
+        Assert.That(await map.TrySetAsync("a", 5, expectedVersion: 2), Is.Null);
+    }
+
+    [Test]
+    public async Task Keys_are_any_valid_text_and_bad_input_stops_no_node()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(1);
+        foreach (string key in new[] { "b", "a/ü", "", "a/\0", "A/", "a/", "a" })
+            await _maps[0].SetAsync(key, 0);
+
+        Assert.That(() => _maps[0].SetAsync("\ud800", 0), Throws.InstanceOf<ArgumentException>());
+        Assert.That(() => _maps[0].TrySetAsync("a", 0, -1), Throws.InstanceOf<ArgumentException>());
+        byte[][] entries =
+            [[], [1], new byte[13], [1, .. new byte[8], 255, 255, 255, 127], [1, .. new byte[8], 1, 0, 0, 0, 255]];
+        foreach (byte[] entry in entries)
+        {
+            Assert.That(() => cluster[0].ProposeAsync(entry),
+                Throws.InstanceOf<InvalidDataException>().Or.InstanceOf<ArgumentException>());
+        }
+
+        Assert.That((await _maps[0].ListAsync("a/")).Select(item => item.Key),
+            Is.EqualTo(new[] { "a/", "a/\0", "a/ü" }));
+        Assert.That(await _maps[0].ListAsync(), Has.Count.EqualTo(7));
+    }
+
+    [Test]
+    public async Task Compare_and_set_on_all_nodes_loses_no_increment()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(3);
+        await Task.WhenAll(_maps.Select(async map =>
+        {
+            for (int done = 0; done < 10;)
+            {
+                Item? item = await map.GetAsync("sum");
+                done += await map.TrySetAsync("sum", (item?.Value ?? 0) + 1, item?.Version ?? 0) is null ? 0 : 1;
+            }
+        }));
+        Assert.That(await _maps[1].GetAsync("sum"), Is.EqualTo(new Item("sum", 30, 30)));
+    }
+
+    [Test]
+    public async Task A_watch_begins_with_the_items_and_resumes_on_another_node()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(3);
+        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(20));
+        int leader = await cluster.LeaderAsync();
+        int follower = (leader + 1) % 3;
+        RaftDictionary<int> map = _maps[leader];
+        await Task.WhenAll(
+            map.SetAsync("x/a", 0), map.SetAsync("x/b", 1), map.SetAsync("x/a", 2), map.SetAsync("y", 3));
+        await using IAsyncEnumerator<Item> watch = _maps[follower].WatchAsync("x/").GetAsyncEnumerator(limit.Token);
+        Assert.That(await NextAsync(), Is.EqualTo(new Item("x/b", 1, 2)));
+        await _maps[follower].RemoveAsync("x/b");
+        Assert.That(await NextAsync(), Is.EqualTo(new Item("x/a", 2, 3)));
+        Assert.That(await NextAsync(), Is.EqualTo(new Item("x/b", 0, 5, IsRemoved: true)));
+
+        Task<Item> waiting = NextAsync();
+        await cluster.StopAsync(follower);
+        Assert.That(() => waiting, Throws.InstanceOf<RaftWatchEndedException>());
+        await Task.WhenAll(map.SetAsync("y", 4), map.SetAsync("x/c", 5));
+        Assert.That(await map.WatchAsync("x/", 5).FirstAsync(limit.Token), Is.EqualTo(new Item("x/c", 5, 7)));
+        Assert.That(async () => await map.WatchAsync("x/", 8).FirstAsync(limit.Token),
+            Throws.InstanceOf<RaftWatchEndedException>(), "a version from another history");
+
+        async Task<Item> NextAsync() => await watch.MoveNextAsync() ? watch.Current : throw new EndOfStreamException();
+    }
+
+    [Test]
+    public void A_snapshot_keeps_items_versions_and_the_bounded_history()
+    {
+        byte[] large = new byte[(DictionaryState.MaxHistoryBytes / 2) + 1];
+        (string Key, byte[]? Value)[] changes =
+            [("old", [1]), ("gone", [2]), ("large", large), ("gone", null), ("large", large), ("new", [])];
+        DictionaryState state = changes.Aggregate(DictionaryState.Empty, (before, change) => before.Apply(
+        [
+            .. DictionaryState.Command(change.Key, DictionaryState.AnyVersion, change.Value is null),
+            .. change.Value ?? [],
+        ]));
+        using MemoryStream snapshot = new();
+        state.Write(snapshot);
+        snapshot.Position = 0;
+        foreach (DictionaryState copy in new[] { state, DictionaryState.Read(snapshot) })
+        {
+            Assert.That(copy.Items.Select(item => (item.Key, item.Value!.Length, item.Version)),
+                Is.EqualTo(new[] { ("large", large.Length, 5L), ("new", 0, 6L), ("old", 1, 1L) }));
+            Assert.That(copy.ChangesAfter(3)!.Select(change => change.Key),
+                Is.EqualTo(new[] { "gone", "large", "new" }));
+            Assert.That(copy.ChangesAfter(2), Is.Null);
+            Assert.That(copy.ChangesAfter(6), Is.Empty);
+            Assert.That((copy.Version, copy.HistoryBytes), Is.EqualTo((6L, state.HistoryBytes)));
+        }
+    }
+
+    private Task<RaftTestCluster<long>> StartAsync(int nodes) => RaftTestCluster.StartAsync(
+        nodes, node => _maps[node] = new RaftDictionary<int>(JsonSerializerOptions.Default),
+        options => options with { TimeProvider = new ManualTime() });
+}

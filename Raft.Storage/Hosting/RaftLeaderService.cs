@@ -1,0 +1,67 @@
+using Microsoft.Extensions.Hosting;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// A hosted service that works only while its node is the leader. Implement <see cref="LeadAsync"/>, and register the
+/// class with <c>AddHostedService</c> on every node.
+/// </summary>
+/// <typeparam name="TResult">The node's result type; <see cref="NoState"/> for leader election alone.</typeparam>
+/// <param name="node">The node whose leadership starts and stops the work.</param>
+public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : BackgroundService
+{
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>
+    /// Does the leader's work. It is called each time this node becomes the leader, after the node has applied all
+    /// entries of earlier leaders, and never concurrently. It is called again after a
+    /// <see cref="RaftUnavailableException"/> or <see cref="RaftOutcomeUnknownException"/>. Any other exception fails
+    /// the service, which by default stops the host.
+    /// </summary>
+    /// <param name="term">Greater than the term of every earlier leader. A partitioned leader notices late that it was
+    /// replaced, so pass this to other systems as a fencing token.</param>
+    /// <param name="cancellationToken">Cancelled when the leadership ends or the host stops.</param>
+    protected abstract Task LeadAsync(long term, CancellationToken cancellationToken);
+
+    /// <inheritdoc/>
+    protected sealed override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        while (await NextLeadershipAsync(stoppingToken).ConfigureAwait(false) is { } leadership)
+        {
+            using CancellationTokenSource ended =
+                CancellationTokenSource.CreateLinkedTokenSource(leadership.Ended, stoppingToken);
+            try
+            {
+                // A linearizable read returns only after the entries of earlier terms are applied here.
+                await node.ReadAsync(static () => true, ended.Token).ConfigureAwait(false);
+                ended.Token.ThrowIfCancellationRequested();
+                await LeadAsync(leadership.Term, ended.Token).ConfigureAwait(false);
+                await Task.Delay(Timeout.Infinite, ended.Token).ConfigureAwait(false); // once per leadership
+            }
+            catch (Exception exception) when (exception is OperationCanceledException or ObjectDisposedException
+                && (leadership.Ended.IsCancellationRequested || stoppingToken.IsCancellationRequested))
+            {
+                // The leadership has ended, or the host is stopping.
+            }
+            catch (Exception exception) when (exception is RaftUnavailableException or RaftOutcomeUnknownException)
+            {
+                await Task.Delay(RetryPause, ended.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+    }
+
+    /// <summary>Null once the host or the node stops. A node reports its own failure.</summary>
+    private async Task<RaftLeadership?> NextLeadershipAsync(CancellationToken stopping)
+    {
+        try
+        {
+            stopping.ThrowIfCancellationRequested();
+            return await node.LeadAsync(stopping).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (
+            exception is OperationCanceledException or RaftUnavailableException or ObjectDisposedException)
+        {
+            return null;
+        }
+    }
+}

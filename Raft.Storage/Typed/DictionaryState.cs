@@ -1,0 +1,145 @@
+using System.Buffers.Binary;
+using System.Collections.Immutable;
+
+namespace Raft.Storage;
+
+/// <summary>A key with its serialized value, or with null if the change removed it.</summary>
+internal sealed record DictionaryChange(string Key, byte[]? Value, long Version);
+
+/// <summary>
+/// The replicated state of a <see cref="RaftDictionary{TValue}"/>, and its stored formats. It is immutable, so scans,
+/// watches and snapshots run beside the apply loop. Values stay serialized, so applying never runs the user's code.
+/// </summary>
+/// <param name="Items">The latest change of each existing key, in ordinal order of the keys.</param>
+/// <param name="History">The latest changes, with consecutive versions up to <paramref name="Version"/>.</param>
+/// <param name="HistoryBytes">The size of their keys and values.</param>
+/// <param name="Version">The number of changes so far.</param>
+internal sealed record DictionaryState(
+    ImmutableSortedSet<DictionaryChange> Items, ImmutableList<DictionaryChange> History, long HistoryBytes,
+    long Version)
+{
+    /// <summary>The expected version of an unconditional command.</summary>
+    public const long AnyVersion = -1;
+
+    public const int MaxHistoryCount = 100_000;
+    public const long MaxHistoryBytes = 32 * 1024 * 1024;
+
+    public static readonly DictionaryState Empty = new(
+        ImmutableSortedSet.Create<DictionaryChange>(
+            Comparer<DictionaryChange>.Create(static (a, b) => string.CompareOrdinal(a.Key, b.Key))),
+        [], 0, 0);
+
+    // A command is its kind (1 byte), the expected version (8), the key's length (4), the key, and for Set the value.
+    private const byte SetKind = 1;
+    private const byte RemoveKind = 2;
+    private const int HeaderSize = 13;
+    private const byte SnapshotFormat = 1;
+
+    /// <summary>Encodes a command, up to its value.</summary>
+    public static byte[] Command(string key, long expectedVersion, bool removes)
+    {
+        int keyLength = StrictUtf8.Encoding.GetByteCount(key);
+        byte[] command = new byte[HeaderSize + keyLength];
+        command[0] = removes ? RemoveKind : SetKind;
+        BinaryPrimitives.WriteInt64LittleEndian(command.AsSpan(1), expectedVersion);
+        BinaryPrimitives.WriteInt32LittleEndian(command.AsSpan(9), keyLength);
+        StrictUtf8.Encoding.GetBytes(key, command.AsSpan(HeaderSize));
+        return command;
+    }
+
+    public static DictionaryState Read(Stream snapshot)
+    {
+        using BinaryReader reader = new(snapshot, StrictUtf8.Encoding, leaveOpen: true);
+        if (reader.ReadByte() != SnapshotFormat)
+            throw new InvalidDataException("The snapshot was written by another state machine, or by a later release.");
+
+        DictionaryState older = Empty with { Items = Empty.Items.Union(ReadChanges(reader)) };
+        return ReadChanges(reader).Aggregate(older, static (state, change) => state.With(change));
+    }
+
+    public DictionaryChange? Find(string key) =>
+        Items.TryGetValue(new DictionaryChange(key, null, 0), out DictionaryChange? item) ? item : null;
+
+    public IEnumerable<DictionaryChange> StartingWith(string prefix)
+    {
+        int index = Items.IndexOf(new DictionaryChange(prefix, null, 0));
+        for (index = index < 0 ? ~index : index;
+            index < Items.Count && Items[index].Key.StartsWith(prefix, StringComparison.Ordinal); index++)
+        {
+            yield return Items[index];
+        }
+    }
+
+    /// <summary>The changes after a version; null if the history no longer has them all.</summary>
+    public IEnumerable<DictionaryChange>? ChangesAfter(long version) => Version - version > History.Count
+        ? null : History.GetRange(History.Count - (int)(Version - version), (int)(Version - version));
+
+    /// <summary>
+    /// Returns the next state, or this one if the command's condition fails or it has nothing to remove.
+    /// </summary>
+    /// <exception cref="InvalidDataException">The bytes are no command.</exception>
+    /// <exception cref="ArgumentException">The key is not UTF-8.</exception>
+    public DictionaryState Apply(ReadOnlySpan<byte> command)
+    {
+        int keyLength = command.Length < HeaderSize ? -1 : BinaryPrimitives.ReadInt32LittleEndian(command[9..]);
+        if (keyLength < 0 || keyLength > command.Length - HeaderSize || command[0] is not (SetKind or RemoveKind))
+            throw new InvalidDataException("The entry was not proposed by a RaftDictionary.");
+
+        long expected = BinaryPrimitives.ReadInt64LittleEndian(command[1..]);
+        string key = StrictUtf8.Encoding.GetString(command.Slice(HeaderSize, keyLength));
+        long current = Find(key)?.Version ?? 0;
+        bool removes = command[0] == RemoveKind;
+        if ((expected != AnyVersion && expected != current) || (removes && current == 0))
+            return this;
+
+        byte[]? value = removes ? null : command[(HeaderSize + keyLength)..].ToArray();
+        return With(new DictionaryChange(key, value, Version + 1));
+    }
+
+    /// <summary>
+    /// Writes the items that are older than the history, then the history, which restores the others.
+    /// </summary>
+    public void Write(Stream snapshot)
+    {
+        using BinaryWriter writer = new(snapshot, StrictUtf8.Encoding, leaveOpen: true);
+        writer.Write(SnapshotFormat);
+        WriteChanges(writer, [.. Items.Where(item => item.Version <= Version - History.Count)]);
+        WriteChanges(writer, History);
+    }
+
+    private static void WriteChanges(BinaryWriter writer, ImmutableList<DictionaryChange> changes)
+    {
+        writer.Write(changes.Count);
+        foreach (DictionaryChange change in changes)
+        {
+            writer.Write(change.Key);
+            writer.Write(change.Version);
+            writer.Write(change.Value?.Length ?? -1);
+            writer.Write(change.Value ?? []);
+        }
+    }
+
+    private static IEnumerable<DictionaryChange> ReadChanges(BinaryReader reader)
+    {
+        for (int left = reader.ReadInt32(); left > 0; left--)
+        {
+            (string key, long version, int length) = (reader.ReadString(), reader.ReadInt64(), reader.ReadInt32());
+            yield return new DictionaryChange(key, length < 0 ? null : reader.ReadBytes(length), version);
+        }
+    }
+
+    private static long SizeOf(DictionaryChange change) => (2L * change.Key.Length) + (change.Value?.Length ?? 0);
+
+    private DictionaryState With(DictionaryChange change)
+    {
+        ImmutableList<DictionaryChange> history = History.Add(change);
+        long bytes = HistoryBytes + SizeOf(change);
+
+        // The latest change always stays: a snapshot takes the version from it.
+        while (history.Count > MaxHistoryCount || (bytes > MaxHistoryBytes && history.Count > 1))
+            (history, bytes) = (history.RemoveAt(0), bytes - SizeOf(history[0]));
+
+        ImmutableSortedSet<DictionaryChange> others = Items.Remove(change);
+        return new DictionaryState(change.Value is null ? others : others.Add(change), history, bytes, change.Version);
+    }
+}

@@ -1,0 +1,19 @@
+namespace Raft.Storage;
+
+/// <summary>
+/// Serializes commands, results, states and dictionary values, for programs that do not use System.Text.Json. It must
+/// be thread-safe, give the same results on all nodes, and leave the streams open.
+/// </summary>
+public interface IRaftSerializer
+{
+    /// <summary>Writes a value.</summary>
+    /// <typeparam name="T">The declared type of the value.</typeparam>
+    /// <param name="destination">Receives nothing else after the value. It may not be seekable.</param>
+    /// <param name="value">The value.</param>
+    void Serialize<T>(Stream destination, T value);
+
+    /// <summary>Reads a value that <see cref="Serialize"/> wrote, on this node or another.</summary>
+    /// <typeparam name="T">The declared type of the value.</typeparam>
+    /// <param name="source">Ends with the value.</param>
+    T Deserialize<T>(Stream source);
+}

@@ -1,0 +1,43 @@
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// System.Text.Json through the options' own metadata, so that source-generated options need no reflection.
+/// </summary>
+internal sealed class JsonRaftSerializer : IRaftSerializer
+{
+    private readonly JsonSerializerOptions _options;
+
+    /// <param name="json">The options; they become read-only.</param>
+    /// <param name="types">Checked now, because a missing type would otherwise stop all nodes at their first
+    /// snapshot.</param>
+    public JsonRaftSerializer(JsonSerializerOptions json, params ReadOnlySpan<Type> types)
+    {
+        ArgumentNullException.ThrowIfNull(json);
+        if (json.TypeInfoResolver is null)
+        {
+            throw new ArgumentException(
+                "The options have no TypeInfoResolver. Use those of a JsonSerializerContext, or copy "
+                + "JsonSerializerOptions.Default.",
+                nameof(json));
+        }
+
+        json.MakeReadOnly();
+        foreach (Type type in types)
+        {
+            if (!json.TryGetTypeInfo(type, out _))
+                throw new ArgumentException($"The context needs [JsonSerializable] for {type}.", nameof(json));
+        }
+
+        _options = json;
+    }
+
+    public void Serialize<T>(Stream destination, T value) =>
+        JsonSerializer.Serialize(destination, value, TypeInfo<T>());
+
+    public T Deserialize<T>(Stream source) => JsonSerializer.Deserialize(source, TypeInfo<T>())!;
+
+    private JsonTypeInfo<T> TypeInfo<T>() => (JsonTypeInfo<T>)_options.GetTypeInfo(typeof(T));
+}

@@ -1,0 +1,195 @@
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// A replicated dictionary with versions, compare-and-set and watches. It is a state machine: give it to
+/// <see cref="RaftNode.StartAsync{TResult}"/>, then call it on any node and thread. All operations are linearizable,
+/// and fail like <see cref="RaftNode{TResult}.ProposeAsync(ReadOnlyMemory{byte}, CancellationToken)"/> and
+/// <see cref="RaftNode{TResult}.ReadAsync"/>. Keys are compared ordinally, and all data is in memory.
+/// </summary>
+/// <typeparam name="TValue">The type of the values. They are stored serialized, so each read returns a
+/// copy.</typeparam>
+public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<long>
+{
+    private readonly IRaftSerializer _serializer;
+    private readonly ChangeSignal _changed = new();
+    private volatile DictionaryState _state = DictionaryState.Empty;
+    private volatile RaftNode<long>? _node;
+
+    /// <summary>Creates an empty dictionary whose values are serialized by System.Text.Json.</summary>
+    /// <param name="json">The options of a <see cref="System.Text.Json.Serialization.JsonSerializerContext"/>, or
+    /// <see cref="JsonSerializerOptions.Default"/> for reflection.</param>
+    /// <exception cref="ArgumentException">The options have no metadata for the values.</exception>
+    public RaftDictionary(JsonSerializerOptions json)
+        : this(new JsonRaftSerializer(json, typeof(TValue)))
+    {
+    }
+
+    /// <summary>Creates an empty dictionary with a serializer of your choice.</summary>
+    /// <param name="serializer">Serializes the values.</param>
+    public RaftDictionary(IRaftSerializer serializer)
+    {
+        ArgumentNullException.ThrowIfNull(serializer);
+        _serializer = serializer;
+    }
+
+    private RaftNode<long> Node => _node ?? throw INodeBound<long>.Unbound(this);
+
+    /// <summary>Gets a key's value and version; null if the key does not exist.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    public async Task<RaftDictionaryItem<TValue>?> GetAsync(string key, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        return (await ReadAsync(cancellationToken).ConfigureAwait(false)).Find(key) is { } item ? Decode(item) : null;
+    }
+
+    /// <summary>
+    /// Gets all items whose keys begin with a prefix, as of one moment and in the order of their keys.
+    /// </summary>
+    /// <param name="prefix">Empty for all items.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    public async Task<IReadOnlyList<RaftDictionaryItem<TValue>>> ListAsync(
+        string prefix = "", CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(prefix);
+        return [.. (await ReadAsync(cancellationToken).ConfigureAwait(false)).StartingWith(prefix).Select(Decode)];
+    }
+
+    /// <summary>Adds or replaces a value.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="value">The new value.</param>
+    /// <param name="cancellationToken">Cancels the wait. The value may still be set.</param>
+    /// <returns>The key's new version.</returns>
+    public Task<long> SetAsync(string key, TValue value, CancellationToken cancellationToken = default) =>
+        ProposeSetAsync(key, value, DictionaryState.AnyVersion, cancellationToken);
+
+    /// <summary>Compare-and-set: adds or replaces a value only if the key has the expected version.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="value">The new value.</param>
+    /// <param name="expectedVersion">The version that was read, or 0 if the key must not exist.</param>
+    /// <param name="cancellationToken">Cancels the wait. The value may still be set.</param>
+    /// <returns>The key's new version; null if it had another version, and nothing was changed.</returns>
+    public async Task<long?> TrySetAsync(
+        string key, TValue value, long expectedVersion, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(expectedVersion);
+        long version = await ProposeSetAsync(key, value, expectedVersion, cancellationToken).ConfigureAwait(false);
+        return version == 0 ? null : version;
+    }
+
+    /// <summary>Removes a key.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="expectedVersion">If given, the key is removed only if it has this version.</param>
+    /// <param name="cancellationToken">Cancels the wait. The key may still be removed.</param>
+    /// <returns>Whether this call removed it.</returns>
+    public async Task<bool> RemoveAsync(
+        string key, long? expectedVersion = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        ArgumentOutOfRangeException.ThrowIfNegative(expectedVersion ?? 0, nameof(expectedVersion));
+        byte[] command = DictionaryState.Command(key, expectedVersion ?? DictionaryState.AnyVersion, removes: true);
+        return await Node.ProposeAsync(command, cancellationToken).ConfigureAwait(false) != 0;
+    }
+
+    /// <summary>
+    /// Streams the changes of all keys with a prefix, in the order of their versions and without gaps. To resume, on
+    /// any node, pass the last version received. The latest 100,000 changes are kept for that, up to 32 MiB.
+    /// </summary>
+    /// <param name="prefix">Empty for all keys.</param>
+    /// <param name="afterVersion">The stream begins after this version. Null: it begins with the existing
+    /// items.</param>
+    /// <param name="cancellationToken">Ends the stream with an <see cref="OperationCanceledException"/>.</param>
+    /// <exception cref="RaftWatchEndedException">The next change is no longer kept, so watch again without a version;
+    /// or the node has stopped.</exception>
+    public async IAsyncEnumerable<RaftDictionaryItem<TValue>> WatchAsync(
+        string prefix = "", long? afterVersion = null,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(prefix);
+        ArgumentOutOfRangeException.ThrowIfNegative(afterVersion ?? 0, nameof(afterVersion));
+        DictionaryState state = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        if (afterVersion > state.Version)
+            throw new RaftWatchEndedException($"the dictionary has not reached version {afterVersion}");
+
+        IEnumerable<DictionaryChange> changes = afterVersion is { } version
+            ? ChangesAfter(state, version, prefix) : state.StartingWith(prefix).OrderBy(item => item.Version);
+        while (true)
+        {
+            foreach (DictionaryChange change in changes)
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                yield return Decode(change);
+            }
+
+            long seen = state.Version;
+            state = await NextStateAsync(seen, cancellationToken).ConfigureAwait(false);
+            changes = ChangesAfter(state, seen, prefix);
+        }
+    }
+
+    void INodeBound<long>.Bind(RaftNode<long> node)
+    {
+        _node = node;
+        _ = node.Completion.ContinueWith(_ => _changed.Notify(), TaskScheduler.Default);
+    }
+
+    // The result is the version of the change, or 0 if nothing has changed.
+    long IStateMachine<long>.Apply(in LogEntry entry)
+    {
+        DictionaryState next = _state.Apply(entry.Payload.Span);
+        if (next.Version == _state.Version)
+            return 0;
+
+        Publish(next);
+        return next.Version;
+    }
+
+    Action<Stream> IStateMachine<long>.Capture() => _state.Write;
+
+    void IStateMachine<long>.Save(Stream snapshot) => _state.Write(snapshot);
+
+    void IStateMachine<long>.Restore(Stream snapshot) => Publish(DictionaryState.Read(snapshot));
+
+    private static IEnumerable<DictionaryChange> ChangesAfter(DictionaryState state, long version, string prefix) =>
+        state.ChangesAfter(version)?.Where(change => change.Key.StartsWith(prefix, StringComparison.Ordinal))
+        ?? throw new RaftWatchEndedException($"the changes after version {version} are no longer kept");
+
+    private Task<DictionaryState> ReadAsync(CancellationToken cancellation) =>
+        Node.ReadAsync(() => _state, cancellation);
+
+    private Task<long> ProposeSetAsync(string key, TValue value, long expectedVersion, CancellationToken cancellation)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        byte[] header = DictionaryState.Command(key, expectedVersion, removes: false);
+        return Node.ProposeAsync(_serializer.ToBytes(value, header), cancellation);
+    }
+
+    private async Task<DictionaryState> NextStateAsync(long version, CancellationToken cancellation)
+    {
+        while (true)
+        {
+            Task changed = _changed.Next;
+            if (_state is var state && state.Version > version)
+                return state;
+
+            if (Node.Completion.IsCompleted)
+                throw new RaftWatchEndedException("the node has stopped");
+
+            await changed.WaitAsync(cancellation).ConfigureAwait(false);
+        }
+    }
+
+    private void Publish(DictionaryState state)
+    {
+        _state = state;
+        _changed.Notify();
+    }
+
+    private RaftDictionaryItem<TValue> Decode(DictionaryChange change) => new(
+        change.Key, change.Value is null ? default! : _serializer.FromBytes<TValue>(change.Value), change.Version,
+        IsRemoved: change.Value is null);
+}

@@ -1,0 +1,9 @@
+namespace Raft.Storage;
+
+/// <summary>A key of a <see cref="RaftDictionary{TValue}"/>, as one change left it.</summary>
+/// <typeparam name="TValue">The type of the values.</typeparam>
+/// <param name="Key">The key.</param>
+/// <param name="Value">A copy of the value; the type's default if the key was removed.</param>
+/// <param name="Version">The number of that change. The dictionary counts the changes of all keys, from 1.</param>
+/// <param name="IsRemoved">Whether the change removed the key. Only a watch returns such items.</param>
+public sealed record RaftDictionaryItem<TValue>(string Key, TValue Value, long Version, bool IsRemoved = false);

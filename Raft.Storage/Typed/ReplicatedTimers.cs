@@ -1,0 +1,146 @@
+using System.Text;
+
+namespace Raft.Storage;
+
+/// <summary>The timers of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>. Thread-safe.</summary>
+/// <remarks>
+/// Timers are replicated state, changed only by entries. When one is due by its clock, the leader proposes a tick: an
+/// entry that fires the earliest timer that is due at the entry's time, and removes it. A tick names no timer, so a
+/// duplicate or late tick from a deposed leader can neither fire a timer twice nor fire one early or after it was
+/// cancelled. A lost tick leaves the timer in place for the next leader.
+/// </remarks>
+internal sealed class ReplicatedTimers
+{
+    private const int MaxTicksInFlight = 256;
+
+    // The wall clock may be set while the leader sleeps.
+    private const long MaxSleepMilliseconds = 1000;
+
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<string, Timer> _byName = new(StringComparer.Ordinal);
+    private readonly SortedSet<Timer> _byDueTime = new(Comparer<Timer>.Create(
+        static (a, b) => (a.Due, a.Sequence).CompareTo((b.Due, b.Sequence))));
+
+    private readonly ChangeSignal _earliestChanged = new();
+    private long _sequence;
+
+    // Entry times never decrease, so after a leader with a fast clock they are ahead of this node's clock.
+    private long _latestEntryTime;
+
+    /// <summary>The number of timers that have not fired.</summary>
+    public int Count
+    {
+        get
+        {
+            lock (_lock)
+                return _byName.Count;
+        }
+    }
+
+    /// <summary>Adds a timer, or replaces the one with this name. Times are in milliseconds.</summary>
+    public void Set(string name, long entryTime, long delay, byte[] command)
+    {
+        lock (_lock)
+        {
+            Cancel(name);
+            _latestEntryTime = entryTime;
+            Timer timer = new(name, entryTime + delay, ++_sequence, command);
+            _byName.Add(name, timer);
+            _byDueTime.Add(timer);
+            if (_byDueTime.Min!.Sequence == timer.Sequence)
+                _earliestChanged.Notify();
+        }
+    }
+
+    public bool Cancel(string name)
+    {
+        lock (_lock)
+            return _byName.Remove(name, out Timer? timer) && _byDueTime.Remove(timer);
+    }
+
+    /// <summary>Applies a tick: removes the earliest due timer and returns its command. Null if none is due.</summary>
+    public byte[]? Fire(long entryTime)
+    {
+        lock (_lock)
+            return _byDueTime.Min is { } timer && timer.Due <= entryTime && Cancel(timer.Name) ? timer.Command : null;
+    }
+
+    /// <summary>Returns a function that writes the timers as they are now, in the order in which they fire.</summary>
+    public Action<Stream> Capture()
+    {
+        Timer[] timers;
+        lock (_lock)
+            timers = [.. _byDueTime];
+
+        return snapshot =>
+        {
+            using BinaryWriter writer = new(snapshot, Encoding.UTF8, leaveOpen: true);
+            writer.Write(timers.Length);
+            foreach (Timer timer in timers)
+            {
+                writer.Write(timer.Name);
+                writer.Write(timer.Due);
+                writer.Write(timer.Command.Length);
+                writer.Write(timer.Command);
+            }
+        };
+    }
+
+    public void Restore(Stream snapshot)
+    {
+        using BinaryReader reader = new(snapshot, Encoding.UTF8, leaveOpen: true);
+        lock (_lock)
+        {
+            _byName.Clear();
+            _byDueTime.Clear();
+            for (int left = reader.ReadInt32(); left > 0; left--)
+                Set(reader.ReadString(), entryTime: 0, reader.ReadInt64(), reader.ReadBytes(reader.ReadInt32()));
+        }
+    }
+
+    /// <summary>Proposes ticks whenever the node is the leader, until the node stops.</summary>
+    public async Task RunAsync<TResult>(RaftNode<TResult> node, ReadOnlyMemory<byte> tick)
+    {
+        while (!node.Completion.IsCompleted)
+        {
+            try
+            {
+                RaftLeadership leadership = await node.LeadAsync().ConfigureAwait(false);
+                Task changed = _earliestChanged.Next;
+                (int due, TimeSpan sleep) = FindDue(node.Member.Time);
+                if (due > 0)
+                {
+                    await Task.WhenAll(node.ProposeEach(Enumerable.Repeat(tick, due))).ConfigureAwait(false);
+                }
+                else
+                {
+                    await changed.WaitAsync(sleep, node.TimeProvider, leadership.Ended)
+                        .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                }
+            }
+            catch (Exception)
+            {
+                // A tick was refused or lost, or the node has stopped. Timers that have not fired are still due.
+                await Task.Delay(RetryPause).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private (int Due, TimeSpan Sleep) FindDue(long clock)
+    {
+        lock (_lock)
+        {
+            if (_byDueTime.Min is not { } earliest)
+                return (0, Timeout.InfiniteTimeSpan);
+
+            long now = Math.Max(clock, _latestEntryTime);
+            int due = _byDueTime.Take(MaxTicksInFlight).TakeWhile(timer => timer.Due <= now).Count();
+            return (due, TimeSpan.FromMilliseconds(Math.Clamp(earliest.Due - now, 0, MaxSleepMilliseconds)));
+        }
+    }
+
+    /// <summary>The sequence number orders timers with the same due time as they were set.</summary>
+    private sealed record Timer(string Name, long Due, long Sequence, byte[] Command);
+}

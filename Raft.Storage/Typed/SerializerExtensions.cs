@@ -1,0 +1,23 @@
+using System.Runtime.InteropServices;
+
+namespace Raft.Storage;
+
+/// <summary>Applies an <see cref="IRaftSerializer"/> to bytes in memory.</summary>
+internal static class SerializerExtensions
+{
+    /// <summary>Returns the header, followed by the serialized value.</summary>
+    public static byte[] ToBytes<T>(this IRaftSerializer serializer, T value, ReadOnlySpan<byte> header = default)
+    {
+        using MemoryStream stream = new();
+        stream.Write(header);
+        serializer.Serialize(stream, value);
+        return stream.ToArray();
+    }
+
+    public static T FromBytes<T>(this IRaftSerializer serializer, ReadOnlyMemory<byte> bytes)
+    {
+        ArraySegment<byte> array = MemoryMarshal.TryGetArray(bytes, out ArraySegment<byte> own) ? own : bytes.ToArray();
+        using MemoryStream stream = new(array.Array!, array.Offset, array.Count, writable: false);
+        return serializer.Deserialize<T>(stream);
+    }
+}

@@ -1,0 +1,12 @@
+using System.Text;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// UTF-8 that throws an <see cref="ArgumentException"/> for invalid text, so that no two keys become equal.
+/// </summary>
+internal static class StrictUtf8
+{
+    public static readonly UTF8Encoding Encoding =
+        new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+}

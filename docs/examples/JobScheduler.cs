@@ -1,0 +1,122 @@
+using System.Collections.Immutable;
+using System.IO.Compression;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Raft.Storage;
+
+namespace Embedding;
+
+[JsonDerivedType(typeof(Schedule), "schedule")]
+[JsonDerivedType(typeof(Cancel), "cancel")]
+[JsonDerivedType(typeof(Release), "release")]
+[JsonDerivedType(typeof(Finish), "finish")]
+public abstract record JobCommand(string Job)
+{
+    public sealed record Schedule(string Job, uint Seconds) : JobCommand(Job);
+
+    public sealed record Cancel(string Job) : JobCommand(Job);
+
+    public sealed record Release(string Job) : JobCommand(Job);
+
+    public sealed record Finish(string Job) : JobCommand(Job);
+}
+
+/// <summary>The state machine. A job is a timer until it is due, and then in the state until it has finished.</summary>
+public sealed class Jobs() : RaftStateMachine<ImmutableList<string>, JobCommand, string>([], new JobSerializer())
+{
+    protected override bool IsStateImmutable => true;
+
+    protected override string Apply(JobCommand command)
+    {
+        switch (command)
+        {
+            case JobCommand.Schedule(string job, uint seconds):
+                SetTimer(job, TimeSpan.FromSeconds(seconds), new JobCommand.Release(job));
+                return "scheduled";
+            case JobCommand.Cancel(string job):
+                return CancelTimer(job) ? "cancelled" : "not scheduled";
+            case JobCommand.Release(string job):
+                State = State.Add(job);
+                return "due";
+            case JobCommand.Finish(string job):
+                State = State.Remove(job);
+                return "finished";
+            default:
+                throw new ArgumentException($"{command} is no command."); // refused; the nodes continue
+        }
+    }
+}
+
+/// <summary>
+/// Runs due jobs on the leader. A job runs again if its leader fails before recording that it finished.
+/// </summary>
+public sealed class JobRunner(IRaftNode<string> node, Jobs jobs) : RaftLeaderService<string>(node)
+{
+    protected override async Task LeadAsync(long term, CancellationToken cancellationToken)
+    {
+        using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(100));
+        while (await timer.WaitForNextTickAsync(cancellationToken))
+        {
+            foreach (string job in await jobs.ReadAsync(due => due, cancellationToken))
+            {
+                Console.WriteLine($"{job} runs in term {term}");
+                await jobs.ProposeAsync(new JobCommand.Finish(job), cancellationToken);
+            }
+        }
+    }
+}
+
+[JsonSerializable(typeof(ImmutableList<string>))]
+[JsonSerializable(typeof(JobCommand))]
+internal sealed partial class JobJson : JsonSerializerContext;
+
+/// <summary>Compressed JSON. For plain JSON, pass <c>JobJson.Default.Options</c> instead of a serializer.</summary>
+internal sealed class JobSerializer : IRaftSerializer
+{
+    public void Serialize<T>(Stream destination, T value)
+    {
+        using DeflateStream compressed = new(destination, CompressionLevel.Fastest, leaveOpen: true);
+        JsonSerializer.Serialize(compressed, value, typeof(T), JobJson.Default);
+    }
+
+    public T Deserialize<T>(Stream source)
+    {
+        using DeflateStream plain = new(source, CompressionMode.Decompress, leaveOpen: true);
+        return (T)JsonSerializer.Deserialize(plain, typeof(T), JobJson.Default)!;
+    }
+}
+
+/// <summary>A job scheduler. On any node, "backup 10" runs the job "backup" in 10 s, and "backup" cancels it.</summary>
+public static class JobScheduler
+{
+    public static async Task Main(string[] arguments)
+    {
+        HostApplicationBuilder builder = Host.CreateApplicationBuilder(arguments);
+        builder.Services.AddRaftNode<Jobs, string>().BindConfiguration("Raft");
+        builder.Services.AddHostedService<JobRunner>();
+        IHost host = builder.Build();
+        Jobs jobs = host.Services.GetRequiredService<Jobs>();
+        await host.StartAsync();
+        _ = Task.Run(() => ReadCommandsAsync(jobs));
+        await host.WaitForShutdownAsync();
+    }
+
+    private static async Task ReadCommandsAsync(Jobs jobs)
+    {
+        while (await Console.In.ReadLineAsync() is { } line)
+        {
+            JobCommand command = line.Split(' ') is [string job, string delay] && uint.TryParse(delay, out uint seconds)
+                ? new JobCommand.Schedule(job, seconds) : new JobCommand.Cancel(line);
+            try
+            {
+                Console.WriteLine($"{command.Job} is {await jobs.ProposeAsync(command)}");
+            }
+            catch (Exception e) when (e is RaftUnavailableException or RaftOutcomeUnknownException)
+            {
+                Console.WriteLine(e.Message);
+            }
+        }
+    }
+}
