@@ -2,23 +2,23 @@ using Microsoft.Extensions.Hosting;
 
 namespace Raft.Storage;
 
-/// <summary>Starts and stops a node with its host, and the host with its node.</summary>
+/// <summary>Starts and stops a node with its host, and stops the host if the node fails.</summary>
 /// <remarks>
 /// Hosted services start in the order of registration and stop in reverse. So that any of them can use the node, it
-/// opens at its own turn or at the first call, whichever is earlier, and stops after all of them. It does not always
-/// open first, because an earlier service may prepare its directory, for example from a backup.
+/// opens when its own StartAsync runs or at the first call, whichever is earlier, and stops after all of them. It does
+/// not always open first, because an earlier service may prepare its directory, for example from a backup.
 /// </remarks>
-/// <param name="host">The program's.</param>
+/// <param name="host">Used to stop the host.</param>
 internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHostedLifecycleService, IAsyncDisposable
 {
-    private readonly TaskCompletionSource _ownTurn = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _startRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Task? _opening;
     private bool _hasLifecycle;
     private RaftNode<TResult>? _node;
     private bool _stopsHost;
 
     /// <summary>
-    /// Makes the node. This is not called where the tests of a program have put something else in its place.
+    /// Creates the node. Not called if a test has registered its own <see cref="IRaftNode{TResult}"/>.
     /// </summary>
     public RaftNode<TResult> Make(RaftNodeOptions options, IStateMachine<TResult> stateMachine, bool stopsHost)
     {
@@ -35,7 +35,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
 
     public Task StartAsync(CancellationToken cancellationToken)
     {
-        _ownTurn.TrySetResult();
+        _startRequested.TrySetResult();
         return (_opening ??= OpenAsync()).WaitAsync(cancellationToken);
     }
 
@@ -43,7 +43,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
 
     public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
-    /// <summary>Stops the node only under a host that knows no more than <see cref="IHostedService"/>.</summary>
+    /// <summary>Stops the node only if the host supports just <see cref="IHostedService"/>.</summary>
     public Task StopAsync(CancellationToken cancellationToken) =>
         _hasLifecycle ? Task.CompletedTask : StoppedAsync(cancellationToken);
 
@@ -55,7 +55,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
         await HandOverAsync(_node, cancellationToken).ConfigureAwait(false);
         await DisposeAsync().ConfigureAwait(false);
         if (_stopsHost && _opening is { IsCompletedSuccessfully: true })
-            await _node.Completion.ConfigureAwait(false); // what runs the host throws this, as for its own services
+            await _node.Completion.ConfigureAwait(false); // the host's Run throws the node's failure
     }
 
     public ValueTask DisposeAsync() => _node?.DisposeAsync() ?? default;
@@ -65,7 +65,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
         if (_node is not { } node)
             return;
 
-        await Task.WhenAny(_ownTurn.Task, node.Called).ConfigureAwait(false);
+        await Task.WhenAny(_startRequested.Task, node.Called).ConfigureAwait(false);
         try
         {
             await Task.Run(node.Open).ConfigureAwait(false);
@@ -87,7 +87,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
             host.StopApplication();
     }
 
-    /// <summary>The others need not find out that their leader is gone.</summary>
+    /// <summary>Transfers leadership before stopping, so that the others need not wait for an election.</summary>
     private static async Task HandOverAsync(RaftNode<TResult> node, CancellationToken cancellation)
     {
         if (!node.IsLeader || !node.Members.Any(member => member.Id != node.NodeId && member.IsVoter))
@@ -101,7 +101,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
         }
         catch (Exception exception) when (exception is RaftUnavailableException or OperationCanceledException)
         {
-            // Nobody can take over: then nobody misses this node either.
+            // No member can take over, so stopping without a transfer loses nothing.
         }
     }
 }

@@ -4,24 +4,23 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Whether a node is ready: it belongs to a cluster, a leader answers it, and it has applied what was answered before.
-/// If not, this tells the registration's <c>failureStatus</c>; a node that has stopped is always unhealthy. So
-/// <c>AddCheck&lt;RaftHealthCheck&lt;long&gt;&gt;("ready")</c> tells whether it is ready, and with
-/// <see cref="HealthStatus.Degraded"/> whether it is alive.
+/// Checks that a node can serve a linearizable read. If it cannot, the result is the registration's
+/// <c>failureStatus</c>; a stopped node is always unhealthy. So the default registration is a readiness check, and one
+/// with <see cref="HealthStatus.Degraded"/> is a liveness check.
 /// </summary>
-/// <typeparam name="TResult">What an entry answers.</typeparam>
-/// <param name="node">Which.</param>
+/// <typeparam name="TResult">The type of the state machine's results.</typeparam>
+/// <param name="node">The node to check.</param>
 public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthCheck
 {
-    // Who asks gives up after a second, as a rule.
-    private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(500);
+    // Probes usually time out after one second.
+    private static readonly TimeSpan ReadTimeout = TimeSpan.FromMilliseconds(500);
 
     /// <inheritdoc/>
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(context);
-        if (!node.Completion.IsCompleted && await AnswersAsync(cancellationToken).ConfigureAwait(false))
+        if (!node.Completion.IsCompleted && await CanReadAsync(cancellationToken).ConfigureAwait(false))
             return HealthCheckResult.Healthy();
 
         if (node.Completion.IsCompleted)
@@ -40,11 +39,11 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
         });
     }
 
-    /// <summary>A read is answered exactly when all of this is so.</summary>
-    private async Task<bool> AnswersAsync(CancellationToken cancellation)
+    /// <summary>A read succeeds only if the node is a member, reaches a leader, and has caught up.</summary>
+    private async Task<bool> CanReadAsync(CancellationToken cancellation)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        limit.CancelAfter(Patience);
+        limit.CancelAfter(ReadTimeout);
         try
         {
             return await node.ReadAsync(static () => true, limit.Token).ConfigureAwait(false);

@@ -7,23 +7,24 @@ using Microsoft.Extensions.Options;
 
 namespace Raft.Storage;
 
-/// <summary>Nodes that start and stop with the host of a program (Microsoft.Extensions.Hosting).</summary>
+/// <summary>Registers nodes that start and stop with the host (Microsoft.Extensions.Hosting).</summary>
 public static class RaftServiceCollectionExtensions
 {
     /// <summary>
-    /// Adds a node: <c>services.AddRaftNode&lt;Counter, long&gt;().BindConfiguration("Raft")</c>. The program gets it
-    /// as <see cref="IRaftNode{TResult}"/>, and its state machine by its own type; both are singletons. Calls wait
-    /// until the host starts. Other hosted services can use the node while they start and stop, in whichever order they
-    /// were registered.
+    /// Adds a node: <c>services.AddRaftNode&lt;Counter, long&gt;().BindConfiguration("Raft")</c>. The container
+    /// provides it as <see cref="IRaftNode{TResult}"/>, and its state machine by its own type; both are singletons.
+    /// Calls wait until the host starts. Other hosted services can use the node while they start and stop, in whichever
+    /// order they were registered.
     /// </summary>
-    /// <typeparam name="TStateMachine">What is replicated. Made by the container, unless the program has already
-    /// registered it.</typeparam>
-    /// <typeparam name="TResult">What an entry answers.</typeparam>
-    /// <param name="services">The container's.</param>
+    /// <typeparam name="TStateMachine">The state machine. The container creates it, unless it is already
+    /// registered.</typeparam>
+    /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
+    /// <param name="services">The service collection.</param>
     /// <param name="name">For a program with several nodes: the key of both services, and the name of the
     /// options.</param>
-    /// <returns>Takes the settings.</returns>
-    /// <exception cref="InvalidOperationException">There is one of that name and result.</exception>
+    /// <returns>A builder for the node's settings.</returns>
+    /// <exception cref="InvalidOperationException">A node with this name and result type is already
+    /// registered.</exception>
     public static OptionsBuilder<RaftHostOptions> AddRaftNode<
         [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] TStateMachine, TResult>(
         this IServiceCollection services, string? name = null)
@@ -48,7 +49,7 @@ public static class RaftServiceCollectionExtensions
         });
         services.AddSingleton<IHostedService>(provider =>
         {
-            _ = provider.GetRequiredKeyedService<IRaftNode<TResult>>(name); // made by now
+            _ = provider.GetRequiredKeyedService<IRaftNode<TResult>>(name); // creates the node
             return provider.GetRequiredKeyedService<HostedNode<TResult>>(name);
         });
         return services.AddOptions<RaftHostOptions>(name);

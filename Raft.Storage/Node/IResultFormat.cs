@@ -1,17 +1,17 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// Also implemented by a state machine whose entries may have tokens (<see cref="RaftNode{TResult}"/>): what they have
-/// answered is kept, and is in snapshots.
+/// Serializes results. An <see cref="IStateMachine{TResult}"/> implements this too if its entries have idempotency
+/// tokens, because their results are kept for retries and stored in snapshots.
 /// </summary>
-/// <typeparam name="TResult">The answer to a proposal.</typeparam>
+/// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public interface IResultFormat<TResult>
 {
-    /// <summary>An answer as bytes.</summary>
-    /// <param name="result">What the state machine has just answered.</param>
+    /// <summary>Serializes a result.</summary>
+    /// <param name="result">The result that the state machine has just returned.</param>
     byte[] Write(TResult result);
 
-    /// <summary>An answer as it was before.</summary>
-    /// <param name="bytes">What <see cref="Write"/> made, here or on another node.</param>
+    /// <summary>Deserializes a result.</summary>
+    /// <param name="bytes">The output of <see cref="Write"/>, on this node or another.</param>
     TResult Read(ReadOnlySpan<byte> bytes);
 }

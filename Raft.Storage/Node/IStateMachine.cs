@@ -5,49 +5,50 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// What a program replicates with <see cref="RaftNode{TResult}"/>. Its methods are called one at a time and never at
-/// the same time as a function given to <see cref="RaftNode{TResult}.ReadAsync"/>, so it needs no lock. An exception
-/// from one of them stops the node, unless <see cref="Apply"/> refuses an entry by it (<see cref="IsRefusal"/>).
+/// The state that a <see cref="RaftNode{TResult}"/> replicates, with entries and snapshots as bytes;
+/// <see cref="RaftStateMachine{TState, TCommand, TResult}"/> is the typed form. Its methods and the functions given to
+/// <see cref="RaftNode{TResult}.ReadAsync"/> never run concurrently, so it needs no lock. An exception stops the node,
+/// unless <see cref="Apply"/> throws it as a refusal (<see cref="IsRefusal"/>).
 /// </summary>
-/// <typeparam name="TResult">The answer to a proposal.</typeparam>
+/// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public interface IStateMachine<TResult>
 {
     /// <summary>
-    /// Changes the state by one committed entry. It has to do the same on every node: it may use the state and the
-    /// entry, whose time and id stand for a clock and a seed, and nothing else.
+    /// Applies a committed entry. It must be deterministic: use only the state and the entry, with the entry's time as
+    /// the clock and its id as a random seed.
     /// </summary>
-    /// <param name="entry">What was proposed, with its place and time.</param>
-    /// <returns>The answer to the proposer.</returns>
+    /// <param name="entry">The payload, with its index, term and time.</param>
+    /// <returns>The result for the proposer.</returns>
     /// <exception cref="Exception">The entry is refused, and the proposer gets this; or the node stops. See
     /// <see cref="IsRefusal"/>.</exception>
     TResult Apply(in LogEntry entry);
 
     /// <summary>
-    /// Whether an exception that <see cref="Apply"/> threw refuses the entry: every node throws it there, because of
-    /// the entry and the state alone. What was changed before stays, so check an entry first. Any other exception stops
-    /// the node: going on, it might differ from the others. Default: the exceptions by which parsers reject their
-    /// input, which are <see cref="ArgumentException"/>, <see cref="FormatException"/>, <see cref="JsonException"/>,
+    /// Whether an exception from <see cref="Apply"/> refuses the entry. A refusal must be deterministic, so that every
+    /// node throws it. Nothing is rolled back, so validate before changing the state. Any other exception stops the
+    /// node, because its state might have diverged. Default: the exceptions by which parsers reject their input, which
+    /// are <see cref="ArgumentException"/>, <see cref="FormatException"/>, <see cref="JsonException"/>,
     /// <see cref="SerializationException"/>, <see cref="EndOfStreamException"/> and <see cref="InvalidDataException"/>.
     /// Narrow it if <see cref="Apply"/> also reads local files, where these may be a fault of one node.
     /// </summary>
-    /// <param name="exception">What was thrown.</param>
+    /// <param name="exception">The exception from <see cref="Apply"/>.</param>
     bool IsRefusal(Exception exception) => IsParserException(exception);
 
     internal static bool IsParserException(Exception exception) => exception is ArgumentException or FormatException
         or JsonException or SerializationException or EndOfStreamException or InvalidDataException;
 
     /// <summary>
-    /// A view of the whole state as it is now: a function that writes what <see cref="Save"/> would. It is called on
-    /// another thread while entries go on, and must not see what they change. Null, the default: <see cref="Save"/> is
-    /// called, and this node answers nothing until it is done.
+    /// Returns a function that writes a point-in-time view of the state, in the format of <see cref="Save"/>. It runs
+    /// on another thread while later entries are applied, and must not see their changes. The default is null:
+    /// <see cref="Save"/> is called instead, and the node answers nothing until it returns.
     /// </summary>
     Action<Stream>? Capture() => null;
 
     /// <summary>Writes the whole state. No entry is applied meanwhile.</summary>
-    /// <param name="snapshot">Where to; only written.</param>
+    /// <param name="snapshot">A write-only stream.</param>
     void Save(Stream snapshot);
 
-    /// <summary>Replaces the whole state by one that <see cref="Save"/> wrote, here or on another node.</summary>
-    /// <param name="snapshot">What was written, from its beginning to its end.</param>
+    /// <summary>Replaces the whole state with one that <see cref="Save"/> wrote, on this node or another.</summary>
+    /// <param name="snapshot">Exactly the bytes that were written.</param>
     void Restore(Stream snapshot);
 }

@@ -5,12 +5,12 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// What a node measures of itself, as instruments of the meter <c>Raft.Storage</c>, told apart by the tag
-/// <c>raft.node</c>. Calls are also traced, as activities of the source <c>Raft.Storage</c>.
+/// A node's instruments in the meter <c>Raft.Storage</c>; the tag <c>raft.node</c> identifies the node. Calls are also
+/// traced, as activities of the source <c>Raft.Storage</c>.
 /// </summary>
 internal sealed class NodeMeter : IDisposable
 {
-    // Collectors know only buckets for milliseconds otherwise, of which all would be in the first.
+    // Collectors' default buckets assume milliseconds, so all durations in seconds would fall into the first one.
     private static readonly InstrumentAdvice<double> Seconds = new()
     {
         HistogramBucketBoundaries = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10],
@@ -23,13 +23,13 @@ internal sealed class NodeMeter : IDisposable
     private readonly Histogram<double> _calls;
     private readonly Histogram<double> _syncs;
 
-    /// <param name="options">Whose.</param>
-    /// <param name="status">The node's state, if it has one.</param>
-    /// <param name="logSize">Bytes of its log.</param>
+    /// <param name="options">The node's options.</param>
+    /// <param name="status">Returns the node's status, or null.</param>
+    /// <param name="logSize">Returns the size of the log in bytes.</param>
     public NodeMeter(RaftNodeOptions options, Func<RaftStatus?> status, Func<long> logSize)
     {
         _options = options;
-        string name = options.IsRehearsal ? "Raft.Storage.Rehearsal" : "Raft.Storage"; // which nobody collects
+        string name = options.IsRehearsal ? "Raft.Storage.Rehearsal" : "Raft.Storage"; // which no collector reads
         _meter = new Meter(name, version: null, tags: [new("raft.node", options.Address)]);
         _calls = _meter.CreateHistogram(
             "raft.call.duration", "s", "How long proposals, reads and backups took, and whether they were answered.",
@@ -37,13 +37,13 @@ internal sealed class NodeMeter : IDisposable
         _syncs = _meter.CreateHistogram(
             "raft.log.sync.duration", "s", "How long the disk took to make entries durable.", tags: null, Seconds);
         _meter.CreateObservableGauge(
-            "raft.leader", () => status()?.Role == RaftRole.Leader ? 1 : 0, description: "1 on the node that leads.");
+            "raft.leader", () => status()?.Role == RaftRole.Leader ? 1 : 0, description: "1 on the leader.");
         _meter.CreateObservableGauge("raft.term", () => status()?.Term ?? 0, description: "The current term.");
         _meter.CreateObservableGauge("raft.committed", () => status()?.Cursors.Committed ?? 0,
             description: "The last entry known to be committed.");
         _meter.CreateObservableGauge("raft.applied", () => status()?.Cursors.Applied ?? 0,
             description: "The last entry that the state machine has finished.");
-        _meter.CreateObservableGauge("raft.log.size", logSize, "By", "Bytes of the log behind the latest snapshot.");
+        _meter.CreateObservableGauge("raft.log.size", logSize, "By", "Bytes of the log after the latest snapshot.");
     }
 
     /// <summary>Whether anything collects the metrics or traces of calls. If not, calls skip measuring.</summary>
@@ -60,7 +60,7 @@ internal sealed class NodeMeter : IDisposable
 
     public void Dispose() => _meter.Dispose();
 
-    /// <summary>A call under way: counts as failed unless it says that it succeeded.</summary>
+    /// <summary>A call in progress. It counts as failed unless <see cref="Succeeded"/> is called.</summary>
     public sealed class Call(Histogram<double> calls, string kind, Activity? activity) : IDisposable
     {
         private readonly long _began = Stopwatch.GetTimestamp();

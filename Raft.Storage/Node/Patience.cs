@@ -1,23 +1,25 @@
 namespace Raft.Storage;
 
-/// <summary>The time limit of a call. If the caller's own token ends it, that is an exception.</summary>
+/// <summary>
+/// The deadline of an administrative call. Expiry is reported as false; cancellation by the caller throws.
+/// </summary>
 internal sealed class Patience : IDisposable
 {
     private readonly CancellationToken _caller;
-    private readonly CancellationTokenSource _timeOut;
+    private readonly CancellationTokenSource _timeout;
     private readonly CancellationTokenSource _limit;
 
-    /// <param name="options">Say how long, and by which time.</param>
-    /// <param name="caller">Ends it earlier.</param>
+    /// <param name="options">The timeout and the clock.</param>
+    /// <param name="caller">The caller's cancellation token.</param>
     public Patience(RaftNodeOptions options, CancellationToken caller)
     {
         caller.ThrowIfCancellationRequested();
         _caller = caller;
-        _timeOut = new CancellationTokenSource(options.Timeout, options.TimeProvider);
-        _limit = CancellationTokenSource.CreateLinkedTokenSource(caller, _timeOut.Token);
+        _timeout = new CancellationTokenSource(options.Timeout, options.TimeProvider);
+        _limit = CancellationTokenSource.CreateLinkedTokenSource(caller, _timeout.Token);
     }
 
-    /// <summary>Runs something; false when the time is up.</summary>
+    /// <summary>Runs an operation; false if the deadline passes first.</summary>
     public async Task<bool> WaitAsync(Func<CancellationToken, Task> work)
     {
         try
@@ -32,12 +34,12 @@ internal sealed class Patience : IDisposable
         }
     }
 
-    /// <summary>A pause before the next attempt; false when the time is up.</summary>
+    /// <summary>Waits before the next attempt; false if the deadline passes first.</summary>
     public Task<bool> RestAsync(TimeSpan pause) => WaitAsync(limit => Task.Delay(pause, limit));
 
     public void Dispose()
     {
         _limit.Dispose();
-        _timeOut.Dispose();
+        _timeout.Dispose();
     }
 }

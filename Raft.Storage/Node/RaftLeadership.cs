@@ -1,10 +1,9 @@
 namespace Raft.Storage;
 
-/// <summary>A time during which one node leads.</summary>
+/// <summary>One period in which a node is the leader.</summary>
 /// <param name="Term">
-/// Greater than that of every leader before. A leader that is cut off from the others hears of its end only after an
-/// election timeout. So take this number along to whatever is done outside of the cluster, and let it refuse a smaller
-/// one than it has seen.
+/// Greater than the term of every earlier leader. A partitioned leader steps down only after an election timeout, so
+/// use this as a fencing token: pass it to other systems, and have them reject a lower term than they have seen.
 /// </param>
-/// <param name="Ended">Cancelled as soon as this node knows that it leads no more, or has stopped.</param>
+/// <param name="Ended">Cancelled when this node steps down or stops.</param>
 public sealed record RaftLeadership(long Term, CancellationToken Ended);

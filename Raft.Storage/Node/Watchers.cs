@@ -37,7 +37,7 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
         return subscription;
     }
 
-    /// <summary>Publishes an entry. On the state machine thread.</summary>
+    /// <summary>Publishes an entry. Called on the apply loop.</summary>
     public void Tell(in LogEntry entry, TResult result)
     {
         WeakReference<Subscription>[] subscriptions = _subscriptions;
@@ -102,7 +102,7 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
 
         public WeakReference<Subscription> Weak { get; }
 
-        /// <summary>The callback holds only the weak reference, because the token may live for ever.</summary>
+        /// <summary>The callback holds only the weak reference, because the token may live forever.</summary>
         public void ObserveCancellation()
         {
             (Watchers<TResult> owner, WeakReference<Subscription> weak) = (_owner, Weak);

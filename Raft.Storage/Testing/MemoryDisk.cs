@@ -1,6 +1,6 @@
 namespace Raft.Storage;
 
-/// <summary>Files in memory, which outlive the node that wrote them. Any thread.</summary>
+/// <summary>In-memory files, which outlive the node that wrote them. Thread-safe.</summary>
 internal sealed class MemoryDisk : IDisk
 {
     private readonly Lock _lock = new();
@@ -15,13 +15,16 @@ internal sealed class MemoryDisk : IDisk
 
     public void CreateDirectory(string path)
     {
-        // A file's name has all of it.
+        // Files are keyed by their full path, so directories need not exist.
     }
 
     public IReadOnlyList<string> List(string directory)
     {
         lock (_lock)
-            return [.. _files.Keys.Where(path => Path.GetDirectoryName(path) == directory).Select(path => Path.GetFileName(path))];
+        {
+            return [.. _files.Keys.Where(path => Path.GetDirectoryName(path) == directory)
+                .Select(path => Path.GetFileName(path))];
+        }
     }
 
     public IDiskFile Open(string path, DiskOpen how)
@@ -55,7 +58,7 @@ internal sealed class MemoryDisk : IDisk
 
     public void SyncDirectory(string path)
     {
-        // Memory forgets nothing while the process lives.
+        // This disk loses no writes, so there is nothing to sync.
     }
 
     public IDisposable? Lock(string path)
@@ -63,11 +66,11 @@ internal sealed class MemoryDisk : IDisk
         lock (_lock)
         {
             _files.TryAdd(path, new Content());
-            return _locked.Add(path) ? new Held(this, path) : null;
+            return _locked.Add(path) ? new FileLock(this, path) : null;
         }
     }
 
-    private sealed class Held(MemoryDisk disk, string path) : IDisposable
+    private sealed class FileLock(MemoryDisk disk, string path) : IDisposable
     {
         public void Dispose()
         {
@@ -124,7 +127,7 @@ internal sealed class MemoryDisk : IDisk
 
         public void Dispose()
         {
-            // It holds nothing.
+            // There is no handle to close.
         }
     }
 }

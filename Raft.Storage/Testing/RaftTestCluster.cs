@@ -8,11 +8,12 @@ namespace Raft.Storage;
 public static class RaftTestCluster
 {
     /// <summary>Starts all nodes, and waits until they have formed their cluster.</summary>
-    /// <param name="nodes">How many.</param>
-    /// <param name="stateMachine">Makes what a node replicates, at each of its starts; gets its number.</param>
+    /// <param name="nodes">The number of nodes.</param>
+    /// <param name="stateMachine">Creates a new state machine whenever a node starts. It gets the node's
+    /// number.</param>
     /// <param name="settings">Changes the settings of each node, such as <see cref="RaftNodeOptions.TimeProvider"/>.
     /// Default: an election takes a third of a second.</param>
-    /// <typeparam name="TResult">What an entry answers.</typeparam>
+    /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
     /// <exception cref="TimeoutException">The nodes have not formed a cluster within a minute.</exception>
     public static async Task<RaftTestCluster<TResult>> StartAsync<TResult>(
         int nodes, Func<int, IStateMachine<TResult>> stateMachine,
@@ -36,13 +37,13 @@ public static class RaftTestCluster
 }
 
 /// <summary>
-/// A cluster within one process, for the tests of a program: real nodes, but without sockets and files, so that they are
-/// there at once and leave nothing behind. Nodes can be stopped, started again with what was on their disks, and cut off.
+/// An in-process cluster for tests: real nodes on an in-memory network and in-memory disks. Nodes can be stopped,
+/// restarted with their data, and partitioned.
 /// </summary>
-/// <typeparam name="TResult">What an entry answers.</typeparam>
+/// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public sealed class RaftTestCluster<TResult> : IAsyncDisposable
 {
-    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(1);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan WaitLimit = TimeSpan.FromMinutes(1);
 
     private readonly MemoryNetwork _network = new();
@@ -62,16 +63,16 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         _settings = settings ?? (static options => options);
     }
 
-    /// <summary>How many nodes it has; they are numbered from 0.</summary>
+    /// <summary>The number of nodes. They are numbered from 0.</summary>
     public int Count => _nodes.Length;
 
-    /// <summary>A node that runs.</summary>
-    /// <exception cref="InvalidOperationException">It was stopped.</exception>
+    /// <summary>Gets a running node.</summary>
+    /// <exception cref="InvalidOperationException">The node is stopped.</exception>
     public RaftNode<TResult> this[int node] =>
         _nodes[node] ?? throw new InvalidOperationException($"Node {node} was stopped.");
 
-    /// <summary>Starts a node that was stopped.</summary>
-    /// <param name="node">Its number.</param>
+    /// <summary>Restarts a stopped node.</summary>
+    /// <param name="node">The node's number.</param>
     public async Task StartAsync(int node)
     {
         if (_nodes[node] is not null)
@@ -102,29 +103,29 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         _nodes[node] = await RaftNode.StartAsync(options, _stateMachine(node)).ConfigureAwait(false);
     }
 
-    /// <summary>Stops a node. What was on its disk is there when it starts again.</summary>
-    /// <param name="node">Its number.</param>
+    /// <summary>Stops a node. It keeps its data for a restart.</summary>
+    /// <param name="node">The node's number.</param>
     public async Task StopAsync(int node)
     {
         if (Interlocked.Exchange(ref _nodes[node], null) is { } running)
             await running.DisposeAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Cuts a node off from all others.</summary>
-    /// <param name="node">Its number.</param>
+    /// <summary>Partitions a node from all others.</summary>
+    /// <param name="node">The node's number.</param>
     public void Isolate(int node) => _network.Isolate(_options[node].Address);
 
-    /// <summary>Ends that.</summary>
-    /// <param name="node">Its number.</param>
+    /// <summary>Reconnects a node after <see cref="Isolate"/>.</summary>
+    /// <param name="node">The node's number.</param>
     public void Rejoin(int node) => _network.Rejoin(_options[node].Address);
 
     /// <summary>
-    /// Waits for a leader that a majority follows and can reach, so never one that was cut off. With a time provider of
-    /// the test's own, an election happens only while the test advances the time.
+    /// Waits for a leader that a majority follows and can reach, so never an isolated one. With a custom time provider,
+    /// an election happens only while the test advances the time.
     /// </summary>
-    /// <param name="cancellationToken">Ends the waiting.</param>
-    /// <returns>Its number.</returns>
-    /// <exception cref="TimeoutException">There was none within a minute.</exception>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>The leader's number.</returns>
+    /// <exception cref="TimeoutException">No leader was elected within a minute.</exception>
     public async Task<int> LeaderAsync(CancellationToken cancellationToken = default)
     {
         long start = Stopwatch.GetTimestamp();
@@ -136,7 +137,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
                     return node;
             }
 
-            await Task.Delay(Rest, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(PollInterval, cancellationToken).ConfigureAwait(false);
         }
 
         throw new TimeoutException("No leader was elected within a minute. Is a majority running and connected?");
@@ -159,7 +160,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         TimeSpan passed = TimeSpan.Zero;
         while (!Enumerable.Range(0, Count).All(HasJoined))
         {
-            await Task.Delay(Rest).ConfigureAwait(false);
+            await Task.Delay(PollInterval).ConfigureAwait(false);
             TimeSpan step = Stopwatch.GetElapsedTime(start) - passed;
             passed += step;
             if (passed > WaitLimit)
@@ -176,7 +177,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
             this[node].Member.UpdateProtocol();
     }
 
-    /// <summary>A node that has failed counts, too: the test is to see that in its Completion.</summary>
+    /// <summary>A failed node counts too, so that the test can inspect its Completion.</summary>
     private bool HasJoined(int node) => this[node].Completion.IsCompleted
         || (this[node] is { Member.IsGathering: false, Status: { Leader: not 0 } status }
             && _options[node].Members.Append(_options[node].Address).All(

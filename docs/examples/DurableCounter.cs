@@ -23,7 +23,7 @@ public sealed class DurableCounter : InProcessTransport, IDisposable
         _directory = DataDirectory.Open(path, new PosixDisk());
         _metadata = MetadataFile.Open(_directory);
         _log = RaftLog.Open(_directory, new RaftLogOptions { ClusterId = "counter", NodeId = Id });
-        _log.Synced = () => _wakeup.Set(); // comes on the log's thread, so it only wakes the host
+        _log.Synced = () => _wakeup.Set(); // called on the sync thread, so it only wakes the host
         _log.Failed = failure => _failure = failure; // nothing is durable from then on
         Metadata kept = _metadata.Current;
         RaftRestart restart = new(kept.StoreId, kept.Term, kept.VotedFor, Snapshot: null); // or the newest durable one, loaded

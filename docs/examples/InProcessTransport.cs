@@ -2,7 +2,9 @@ using Raft.Core;
 
 namespace Embedding;
 
-/// <summary>Carries messages between nodes of one process. What a message refers to is valid only during the call: it is copied.</summary>
+/// <summary>
+/// Carries messages between nodes of one process. Their payloads are valid only during the call, so it copies them.
+/// </summary>
 public abstract class InProcessTransport(int id, Dictionary<int, InProcessTransport> nodes) : IRaftCallbacks
 {
     private readonly Queue<Action<RaftServer>> _inbox = new();
