@@ -17,8 +17,6 @@ internal sealed class Node : INode
     private readonly ServerOptions _options;
     private readonly ILogger _logger;
     private readonly RaftHost _host;
-    private readonly Bootstrapping _bootstrapping;
-    private readonly NodeHealth _health;
     private readonly AccessComparison _access;
     private readonly CertificateWatch _certificates;
     private readonly Listener _listener;
@@ -47,11 +45,6 @@ internal sealed class Node : INode
             tls.DialAsync(address, options.Raft.ConnectionTimeout, options.PeersUseTls, cancellation);
         _host = new RaftHost(options, context, users, dial, loggers);
         _host.Consensus.StateChanged += change => sink?.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
-        Joining joining = new(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, _host.States,
-            options, loggers.CreateRaftLogger<Joining>());
-        _bootstrapping = new Bootstrapping(_host.Consensus, _host.Admission, _host.Self, _host.Mesh, _host.NodeClient,
-            _host.States, joining, _host.Fail, options, loggers.CreateRaftLogger<Bootstrapping>());
-        _health = new NodeHealth(_host.Consensus, _host.Admission, _bootstrapping, Loaded, options.Raft);
         _logger = loggers.CreateLogger<Node>();
         if (users is { UsesFile: true, LetsAnyoneIn: true } && options.Security.RequirePass.Length > 0)
         {
@@ -80,10 +73,8 @@ internal sealed class Node : INode
             BackupTimes = context.BackupTimes,
             Restoring = context.Restoring,
             Invalidations = context.Invalidations,
-            Joining = joining,
             Access = _access,
-            Bootstrapping = _bootstrapping,
-            Health = _health,
+            Membership = _host.Membership,
             Context = context,
             Loggers = loggers,
             Logger = loggers.CreateLogger<ClientServices>(),
@@ -191,11 +182,10 @@ internal sealed class Node : INode
     public Task StartAsync()
     {
         _host.Open();
-        _bootstrapping.Prepare();
+        _host.Membership.Prepare();
         _ = new ClientPlaces(_options, OpenFiles.RaiseLimit(), OpenFiles.Count, _logger);
         _listener.Start();
-        _bootstrapping.Start();
-        _health.Start();
+        _host.Membership.Start();
         _access.Start();
         _certificates.Start();
         _upkeep.Start();
@@ -208,14 +198,13 @@ internal sealed class Node : INode
     {
         _listener.Dispose();
         TimeSpan limit = _isHurried ? TimeSpan.Zero : _options.ShutdownTimeout;
-        await _host.Transfer.BeforeStopAsync(limit).ConfigureAwait(false);
+        await _host.Membership.ResignAsync(limit).ConfigureAwait(false);
     }
 
     public ValueTask DisposeAsync()
     {
         _listener.Dispose();
-        _bootstrapping.Dispose();
-        _health.Dispose();
+        _host.Membership.Dispose();
         Array.ForEach(_modules, module => module.Dispose());
         _backups.Dispose();
         _restoreLog.Dispose();

@@ -18,6 +18,9 @@ public interface IRaftNode<TResult>
     /// <inheritdoc cref="RaftNode{TResult}.IsLeader"/>
     bool IsLeader { get; }
 
+    /// <inheritdoc cref="RaftNode{TResult}.IsReady"/>
+    bool IsReady => Status is { Leader: not 0 };
+
     /// <inheritdoc cref="RaftNode{TResult}.Members"/>
     IReadOnlyList<Member> Members { get; }
 
@@ -44,6 +47,13 @@ public interface IRaftNode<TResult>
 
     /// <inheritdoc cref="RaftNode{TResult}.HandOverAsync(CancellationToken)"/>
     Task HandOverAsync(CancellationToken cancellationToken = default);
+
+    /// <inheritdoc cref="RaftNode{TResult}.HandOverToAsync(int, CancellationToken)"/>
+    Task HandOverToAsync(int nodeId, CancellationToken cancellationToken = default) => throw new NotSupportedException();
+
+    /// <inheritdoc cref="RaftNode{TResult}.ChangeRoleAsync(int, MemberRole, CancellationToken)"/>
+    Task ChangeRoleAsync(int nodeId, MemberRole role, CancellationToken cancellationToken = default) =>
+        throw new NotSupportedException();
 
     /// <inheritdoc cref="RaftNode{TResult}.LeaveAsync(CancellationToken)"/>
     Task LeaveAsync(CancellationToken cancellationToken = default);

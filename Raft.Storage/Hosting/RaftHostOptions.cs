@@ -28,6 +28,15 @@ public sealed class RaftHostOptions
     /// <inheritdoc cref="RaftNodeOptions.ClusterName"/>
     public string ClusterName { get; set; } = "";
 
+    /// <inheritdoc cref="RaftNodeOptions.Role"/>
+    public Raft.Core.MemberRole Role { get; set; }
+
+    /// <inheritdoc cref="RaftNodeOptions.PreferredLeader"/>
+    public string? PreferredLeader { get; set; }
+
+    /// <inheritdoc cref="RaftNodeOptions.RemoveDeadAfter"/>
+    public TimeSpan RemoveDeadAfter { get; set; }
+
     /// <inheritdoc cref="RaftNodeOptions.AllowDowngrade"/>
     public bool AllowDowngrade { get; set; }
 
@@ -88,6 +97,9 @@ public sealed class RaftHostOptions
             Address = Address.Length > 0 ? Address : throw Missing(nameof(Address)),
             Members = Members.Length > 0 ? Members : throw Missing(nameof(Members)),
             ClusterName = ClusterName ?? "",
+            Role = Role,
+            PreferredLeader = string.IsNullOrEmpty(PreferredLeader) ? null : PreferredLeader,
+            RemoveDeadAfter = RemoveDeadAfter,
             AllowDowngrade = AllowDowngrade,
             Listen = Listen is null ? null : Endpoint(Listen),
             SkippedEntries = (long[])[.. SkippedEntries, .. PassedOver],

@@ -74,7 +74,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
 
     /// <summary>Returns a voter whose clock agrees with the majority, or 0 if none is known.</summary>
     public int RightVoter(ClusterConfiguration members) =>
-        _epochs.Keys.Order().FirstOrDefault(id => members.Find(id) is { IsVoter: true } && Error(id) == 0);
+        _epochs.Keys.Order().FirstOrDefault(id => members.Find(id)?.CanLead() == true && Error(id) == 0);
 
     private Comparison Compare(long own)
     {

@@ -36,6 +36,7 @@ internal enum PeerFrame : byte
     NamedJoin = 40,
     ProtocolSpoken = 41,
     ProtocolRequired = 42,
+    ChangeRequest = 43,
 }
 
 /// <summary>

@@ -53,6 +53,9 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Raised on the log's thread after a sync, when Raft has been told.</summary>
     public event Action<RaftLog>? LogSynced;
 
+    /// <summary>Raised within a step when the role, the term or the leader has changed.</summary>
+    public event Action<RaftChange>? StateChanged;
+
     /// <summary>The identity, log and snapshot on disk; null before <see cref="Open"/>.</summary>
     public MemberFiles? Files { get; private set; }
 
@@ -91,6 +94,14 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             return next > ShortestTick ? next : ShortestTick;
         }
     }
+
+    internal TimeProvider Time => _options.TimeProvider;
+
+    /// <summary>Whether this member leads, or has a connection on which it can forward proposals.</summary>
+    internal abstract bool ReachesLeader { get; }
+
+    /// <summary>How often proposals or reads have timed out.</summary>
+    internal abstract long Timeouts { get; }
 
     internal SaveTurns? Turns { get; }
 
@@ -235,6 +246,8 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     }
 
     void IDriverOwner.OnSnapshotReceived(SnapshotId id) => Snapshots.OnReceived(id);
+
+    void IDriverOwner.OnStateChanged(in RaftChange change) => StateChanged?.Invoke(change);
 
     void IDriverOwner.OnFlushed() => Loop.Signal();
 

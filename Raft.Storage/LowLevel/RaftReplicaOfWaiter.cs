@@ -35,6 +35,10 @@ internal sealed class RaftReplica<TWaiter> : RaftReplica
 
     internal PayloadPacker Packer { get; }
 
+    internal override bool ReachesLeader => Driver.Forwarding.ReachesLeader;
+
+    internal override long Timeouts => Driver.Timeouts;
+
     internal override RaftSteps Steps => Driver.Steps;
 
     internal override void OnApplied() => Driver.Progressed();

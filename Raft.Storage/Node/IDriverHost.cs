@@ -82,6 +82,11 @@ internal interface IDriverOwner
     /// <summary>Called within a step when a snapshot from the leader is complete, and has to become the state.</summary>
     void OnSnapshotReceived(SnapshotId id);
 
+    /// <summary>Called within a step when the role, the term or the leader has changed.</summary>
+    void OnStateChanged(in RaftChange change)
+    {
+    }
+
     /// <summary>Called after a step, outside the lock, when its messages have been sent.</summary>
     void OnFlushed();
 }

@@ -13,7 +13,7 @@ internal interface INodeHost : IPeerReceiver
     NodeAnswer Judge(in Greeting greeting);
 
     /// <summary>Somebody asks for a change of the members.</summary>
-    NodeAnswer Decide(in MembershipQuestion question);
+    Task<NodeAnswer> DecideAsync(MembershipQuestion question);
 
     /// <summary>A node that may stay has connected.</summary>
     /// <param name="from">Which.</param>

@@ -24,9 +24,6 @@ internal interface INodeNetwork : IPeerLinks, IDisposable
     /// <summary>A connected node has said where it is.</summary>
     void Locate(int nodeId, string address);
 
-    /// <summary>Where a member is now, if it is not where the members' list has it; null: it is, or may be.</summary>
-    string? MovedTo(Member member, int self);
-
     /// <summary>Ends the connections of nodes that were removed for good.</summary>
     void Drop(ClusterConfiguration committed);
 }

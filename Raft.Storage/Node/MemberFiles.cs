@@ -53,6 +53,12 @@ internal sealed class MemberFiles : IDisposable
     /// <summary>Bytes of the disk that all this is on; <see cref="long.MaxValue"/> if nobody knows.</summary>
     public long DiskSize => _directory.Disk.TotalBytes(_directory.Path);
 
+    /// <summary>Free bytes on that disk; <see cref="long.MaxValue"/> if unknown.</summary>
+    public long FreeBytes => _directory.Disk.FreeBytes(_directory.Path);
+
+    /// <summary>The path of the data directory.</summary>
+    public string Path => _directory.Path;
+
     /// <summary>Null until <see cref="OpenLog"/>.</summary>
     public RaftLog? Log { get; private set; }
 
@@ -110,6 +116,31 @@ internal sealed class MemberFiles : IDisposable
             _metadata?.Dispose();
             Snapshots?.Dispose();
         }
+    }
+
+    /// <summary>Closes the files and moves them into a subdirectory, which leaves that of a node without a cluster.</summary>
+    /// <returns>The path of the subdirectory.</returns>
+    internal string Archive(string folder)
+    {
+        Close();
+        IDisk disk = _directory.Disk;
+        string target = System.IO.Path.Combine(Path, folder);
+        disk.CreateDirectory(target);
+
+        // The lock file stays, because it is held and Windows cannot move it. The metadata goes last, so that after an
+        // interruption a remaining snapshot is not mistaken for a file to import.
+        string snapshotName = System.IO.Path.GetFileName(Snapshots.Path);
+        IEnumerable<string> names = disk.List(Path)
+            .Where(name => name == snapshotName || name.StartsWith("raft.", StringComparison.Ordinal)
+                || name.StartsWith(_logName, StringComparison.Ordinal))
+            .Where(name => name != DataDirectory.LockName)
+            .OrderBy(name => name == MetadataFile.FileName);
+        foreach (string name in names)
+            disk.Rename(System.IO.Path.Combine(Path, name), System.IO.Path.Combine(target, name));
+
+        disk.SyncDirectory(target);
+        disk.SyncDirectory(Path);
+        return target;
     }
 
     public void Dispose()

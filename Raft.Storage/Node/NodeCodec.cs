@@ -11,15 +11,17 @@ namespace Raft.Storage;
 internal readonly record struct Greeting(string ClusterId, int From, int To, PeerLane Lane = PeerLane.Main);
 
 /// <summary>A request to change the members. The node that is asked may belong to no cluster.</summary>
-/// <param name="Joins">True to add a node with an empty directory, false to remove a member.</param>
+/// <param name="Change">What to do. Before protocol 3 there are only Join and Remove.</param>
 /// <param name="Text">
-/// To join: the address of the new node. To remove: the cluster id, which senders before protocol 3 leave empty.
+/// To join: the address of the new node. Otherwise the cluster id, which senders before protocol 3 leave empty.
 /// </param>
 /// <param name="Number">
-/// To join: the protocol version of the new node, which is 0 before protocol 3. To remove: the id of the member.
+/// To join: the protocol version of the new node, which is 0 before protocol 3. Otherwise the id of the member.
 /// </param>
 /// <param name="ClusterName">To join: the <see cref="RaftNodeOptions.ClusterName"/> of the new node.</param>
-internal readonly record struct MembershipQuestion(bool Joins, string Text, int Number, string ClusterName = "");
+/// <param name="Role">The role of a joining node, or the new role of a member.</param>
+internal readonly record struct MembershipQuestion(
+    MembershipChange Change, string Text, int Number, string ClusterName = "", MemberRole Role = MemberRole.Voter);
 
 /// <summary>How a question about members, or a greeting, was answered. On the wire: the numbers never change.</summary>
 internal enum NodeReply : byte
@@ -40,6 +42,9 @@ internal enum NodeReply : byte
 
     /// <summary>The cluster goes on without the node that asked.</summary>
     Removed = 5,
+
+    /// <summary>The text is the node's <see cref="BootstrapState"/>. Since protocol 3.</summary>
+    State = 6,
 }
 
 /// <param name="Reply">What.</param>
@@ -65,6 +70,9 @@ internal static class NodeCodec
     /// <summary>Release 0.3.0: escaped payloads, cluster names, and the required protocol version.</summary>
     public const int EscapesVersion = 3;
 
+    /// <summary>Release 0.3.0: <see cref="PeerFrame.ChangeRequest"/>, and with it learners and witnesses.</summary>
+    public const int RolesVersion = 3;
+
     // "RFNODE01": another program, or another version of the format, sends something else.
     private const long Mark = 0x3130_4544_4F4E_4652;
 
@@ -80,10 +88,21 @@ internal static class NodeCodec
     public static void Write(IFrameQueue queue, in MembershipQuestion question)
     {
         byte[] text = Encoding.UTF8.GetBytes(question.Text);
-        if (question.ClusterName.Length > 0)
+        byte[] name = Encoding.UTF8.GetBytes(question.ClusterName);
+        bool joins = question.Change == MembershipChange.Join;
+
+        // Newer requests have frames of their own, so that an older release refuses what it would misunderstand.
+        if (question.Role != MemberRole.Voter || (!joins && question.Change != MembershipChange.Remove))
         {
-            // A frame of its own, so that a release that cannot check the name refuses the request.
-            byte[] name = Encoding.UTF8.GetBytes(question.ClusterName);
+            queue.Append(PeerCodec.HeaderSize + 8 + 2 + 4 + 4 + name.Length + text.Length, (question, name, text),
+                static (span, in q) => PeerCodec.Begin(span, PeerFrame.ChangeRequest)
+                    .Put(Mark).Put((byte)q.question.Change).Put((byte)q.question.Role).Put(q.question.Number)
+                    .Put(q.name.Length).Put(q.name).Put(q.text).End());
+            return;
+        }
+
+        if (name.Length > 0)
+        {
             queue.Append(PeerCodec.HeaderSize + 8 + 4 + 4 + name.Length + text.Length, (question.Number, name, text),
                 static (span, in q) => PeerCodec.Begin(span, PeerFrame.NamedJoin)
                     .Put(Mark).Put(q.Number).Put(q.name.Length).Put(q.name).Put(q.text).End());
@@ -91,7 +110,7 @@ internal static class NodeCodec
         }
 
         int length = PeerCodec.HeaderSize + 8 + 1 + 4 + text.Length;
-        queue.Append(length, (Joins: (byte)(question.Joins ? 1 : 0), question.Number, text), static (span, in q) =>
+        queue.Append(length, (Joins: (byte)(joins ? 1 : 0), question.Number, text), static (span, in q) =>
             PeerCodec.Begin(span, PeerFrame.Question).Put(Mark).Put(q.Joins).Put(q.Number).Put(q.text).End());
     }
 
@@ -141,19 +160,24 @@ internal static class NodeCodec
         return new Greeting(Text(ref reader), from, to, lane);
     }
 
-    public static MembershipQuestion ReadQuestion(ref ByteReader reader)
+    public static MembershipQuestion ReadQuestion(ref ByteReader reader, PeerFrame kind)
     {
         CheckMark(reader.Long());
-        (bool joins, int number) = (reader.Byte() != 0, reader.Int());
-        return new MembershipQuestion(joins, Text(ref reader), number);
-    }
+        (MembershipChange change, MemberRole role) = kind switch
+        {
+            PeerFrame.ChangeRequest => ((MembershipChange)reader.Byte(), (MemberRole)reader.Byte()),
+            PeerFrame.Question when reader.Byte() == 0 => (MembershipChange.Remove, MemberRole.Voter),
+            _ => (MembershipChange.Join, MemberRole.Voter),
+        };
+        if (!Enum.IsDefined(role) || change is not (MembershipChange.Join or MembershipChange.Remove
+            or MembershipChange.SetRole or MembershipChange.TransferLeadership))
+        {
+            throw new FormatException("The request is unknown to this release.");
+        }
 
-    public static MembershipQuestion ReadNamedJoin(ref ByteReader reader)
-    {
-        CheckMark(reader.Long());
-        int version = reader.Int();
-        string name = Encoding.UTF8.GetString(reader.Take(reader.Count(1)));
-        return new MembershipQuestion(Joins: true, Text(ref reader), version, name);
+        int number = reader.Int();
+        string name = kind == PeerFrame.Question ? "" : Encoding.UTF8.GetString(reader.Take(reader.Count(1)));
+        return new MembershipQuestion(change, Text(ref reader), number, name, role);
     }
 
     public static NodeAnswer ReadAnswer(ref ByteReader reader)

@@ -18,7 +18,6 @@ internal sealed class NodeMember
     private readonly ILogger _logger;
     private readonly RaftDriver<Request> _driver;
     private readonly ApplyLoop<StateMachineWork> _loop;
-    private readonly NodeGate _gate;
     private readonly INodeNetwork _network;
     private readonly ClusterProtocol _protocol;
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -53,13 +52,15 @@ internal sealed class NodeMember
             HousekeepingInterval = TimeSpan.FromMilliseconds(100),
         };
         Replica = new RaftReplica<Request>(settings, this, this, loop, snapshots, _network);
-        Replica.Housekeeping += KeepHouse;
+        Replica.Housekeeping += server => _protocol!.Update(server, IsGathering);
         _driver = Replica.Driver;
         _protocol = new ClusterProtocol(options.Version, _network, logger);
-        _gate = new NodeGate(_driver.Steps, () => Identity, _protocol, options.ClusterName);
     }
 
     public RaftReplica<Request> Replica { get; }
+
+    /// <summary>Answers other nodes' requests about membership. Set before the node listens.</summary>
+    public Func<MembershipQuestion, Task<NodeAnswer>>? QuestionHandler { get; set; }
 
     public ProtocolRange Protocol => _protocol.Range;
 
@@ -245,9 +246,9 @@ internal sealed class NodeMember
     ProposalRefusal IProposalRules<Request>.Judge(RaftServer server, RaftLog log, in Request waiter) =>
         IsGathering ? ProposalRefusal.PutOff : waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
 
-    public NodeAnswer Judge(in Greeting greeting) => _gate.Judge(greeting);
+    public NodeAnswer Judge(in Greeting greeting) => NodeGate.Judge(greeting, this);
 
-    public NodeAnswer Decide(in MembershipQuestion question) => _gate.Decide(question);
+    public Task<NodeAnswer> DecideAsync(MembershipQuestion question) => QuestionHandler!(question);
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
         Replica.Receive(from, frame, scratch);
@@ -346,26 +347,4 @@ internal sealed class NodeMember
 
     private void UpdateOffice() =>
         Office.Update(State.Role == RaftRole.Leader && !IsGathering ? State.Term : 0);
-
-    private void KeepHouse(RaftServer server)
-    {
-        _protocol.Update(server, IsGathering);
-        if (server.Role == RaftRole.Leader)
-            NoteMove(server);
-    }
-
-    /// <summary>On the leader: writes down that a member has another address than before.</summary>
-    private void NoteMove(RaftServer server)
-    {
-        foreach (Member member in server.Configuration.Members)
-        {
-            if (_network.MovedTo(member, server.NodeId) is { } address
-                && server.MoveMember(member.Id, address, out _) == ProposeResult.Accepted)
-            {
-                _logger.LogInformation("Node {NodeId} is at {Address} now", member.Id, address);
-                server.Replicate();
-                return;
-            }
-        }
-    }
 }

@@ -20,6 +20,8 @@ internal sealed class NodeNetwork : INodeNetwork
     /// <summary>Asks other nodes.</summary>
     public NodeDialer Dialer { get; }
 
+    public PeerMesh Mesh => _mesh;
+
     public int ProtocolOf(int nodeId) => _mesh.LinkTo(nodeId) is { IsReached: true } link ? link.Version : 0;
 
     /// <summary>Begins to listen.</summary>
@@ -39,21 +41,6 @@ internal sealed class NodeNetwork : INodeNetwork
     public bool IsGuest(int nodeId) => _mesh.HasInbound(nodeId);
 
     public void Locate(int nodeId, string address) => _mesh.SetAnnouncedAddress(nodeId, address);
-
-    /// <summary>
-    /// A member is believed where it says that it is once it was reached there; this one, when others have connected.
-    /// </summary>
-    public string? MovedTo(Member member, int self)
-    {
-        string? said = member.Id == self ? Dialer.OwnAddress : _mesh.AnnouncedBy(member.Id);
-        if (said is null || HostPort.AreSame(said, member.Address))
-            return null;
-
-        bool isThere = member.Id == self
-            ? _mesh.Links.All(link => _mesh.HasInbound(link.NodeId))
-            : _mesh.LinkTo(member.Id) is { IsReached: true } link && HostPort.AreSame(link.Address, said);
-        return isThere ? said : null;
-    }
 
     public void Drop(ClusterConfiguration committed) => _reception.Drop(committed);
 

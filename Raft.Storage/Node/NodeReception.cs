@@ -52,7 +52,7 @@ internal sealed class NodeReception(INodeTransport transport, TimeSpan timeout, 
         {
             using NodeConnection connection = new(await open(limit.Token).ConfigureAwait(false));
             byte[] greeting = await connection.ReadFrameAsync(limit.Token).ConfigureAwait(false);
-            if (Answer(connection, greeting) is { } peer)
+            if (await AnswerAsync(connection, greeting, limit.Token).ConfigureAwait(false) is { } peer)
             {
                 if (peer.Lane == PeerLane.Main && host.Protocol is { Required: > 0 } protocol)
                 {
@@ -99,7 +99,7 @@ internal sealed class NodeReception(INodeTransport transport, TimeSpan timeout, 
     }
 
     /// <summary>Replies to the first frame. Returns the greeting if the peer is admitted.</summary>
-    private Greeting? Answer(NodeConnection connection, byte[] frame)
+    private async Task<Greeting?> AnswerAsync(NodeConnection connection, byte[] frame, CancellationToken limit)
     {
         ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame);
@@ -112,10 +112,10 @@ internal sealed class NodeReception(INodeTransport transport, TimeSpan timeout, 
             NodeCodec.Write(connection.Queue, PeerFrame.Welcome, answer);
             admitted = answer.Reply == NodeReply.Done ? greeting : null;
         }
-        else if (kind is PeerFrame.Question or PeerFrame.NamedJoin)
+        else if (kind is PeerFrame.Question or PeerFrame.NamedJoin or PeerFrame.ChangeRequest)
         {
-            NodeCodec.Write(connection.Queue, PeerFrame.Answer, host.Decide(
-                kind == PeerFrame.Question ? NodeCodec.ReadQuestion(ref reader) : NodeCodec.ReadNamedJoin(ref reader)));
+            Task<NodeAnswer> answer = host.DecideAsync(NodeCodec.ReadQuestion(ref reader, kind));
+            NodeCodec.Write(connection.Queue, PeerFrame.Answer, await answer.WaitAsync(limit).ConfigureAwait(false));
         }
         else
         {

@@ -4,7 +4,8 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>An input to Raft that may make an entry.</summary>
-internal delegate ProposeResult EntryProposal(RaftServer server, out EntryId id);
+[System.Diagnostics.CodeAnalysis.Experimental(LowLevelApi.Id)]
+public delegate ProposeResult EntryProposal(RaftServer server, out EntryId id);
 
 /// <summary>What a <see cref="RaftDriver{TWaiter}"/> works with.</summary>
 /// <param name="Owner">The replica.</param>
@@ -337,6 +338,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _tracing.Write(RaftTrace.Node, $"{change.Role} in term {change.Term}, leader {change.Leader}: {change.Reason}");
         _state = new StateBox(change);
         _host.Changed(change);
+        _owner.OnStateChanged(change);
     }
 
     void IRaftCallbacks.ConfigurationChanged(ClusterConfiguration configuration)

@@ -89,7 +89,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly CancellationToken _stopping;
     private readonly Lock _opening = new();
     private readonly Task _ending;
-    private readonly Founding _founding;
+    private readonly NodeMembership _membership;
     private readonly TaskCompletionSource _called = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Watchers<TResult> _watchers = new();
     private readonly StateMachineLoop<TResult> _loop;
@@ -107,7 +107,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             _loop.Snapshots, _logger);
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _requests = new RequestQueue(_member, options, TryReadLocally, DescribeFailure);
-        _founding = new Founding(options, _network.Dialer, _logger);
+        _membership = new NodeMembership(
+            options, _member, _network, EnterCluster,
+            () => _requests.ReadAsync(new ReadRequest<bool>(static () => true), CancellationToken.None), _logger);
         _stopping = _stop.Token;
         _member.Replica.StartClock();
         _meter = new NodeMeter(options, () => Status, () => _member.Replica.Files?.Log?.FileSize ?? 0);
@@ -127,6 +129,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     /// <summary>Whether this node leads, as far as it knows.</summary>
     public bool IsLeader => _member.State.Role == RaftRole.Leader;
+
+    /// <summary>
+    /// Whether this node has its role, reaches the leader, and has caught up since the last election. Never blocks.
+    /// </summary>
+    public bool IsReady => _membership.Cluster.Readiness.Obstacle is null;
 
     /// <summary>The members as this node knows them; empty until it belongs to a cluster.</summary>
     public IReadOnlyList<Member> Members =>
@@ -228,6 +235,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public async Task HandOverAsync(CancellationToken cancellationToken = default)
     {
         EnsureRuns();
+        _requests.Submit(); // earlier proposals are appended before the transfer blocks the log
         using Patience patience = new(_options, cancellationToken);
         do
         {
@@ -239,12 +247,36 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 return;
             }
 
-            _member.Step(static server => _ = server.Status().IsTransferring || server.TransferLeadership(0));
+            _ = _membership.Cluster.TransferLeadershipAsync(0); // refused while an earlier attempt is in progress
         }
         while (await MayRetryAsync(patience).ConfigureAwait(false));
 
         throw Unavailable("no other member took over");
     }
+
+    /// <summary>Makes a member the leader. It can be called on any node, and returns once that member leads.</summary>
+    /// <param name="nodeId">The id of a voter (<see cref="Members"/>).</param>
+    /// <param name="cancellationToken">Ends the wait, but not a transfer that has begun.</param>
+    /// <exception cref="RaftUnavailableException">The member cannot lead, or did not take over in time.</exception>
+    /// <exception cref="RaftOutcomeUnknownException">The transfer was requested, but not confirmed in time.</exception>
+    public Task HandOverToAsync(int nodeId, CancellationToken cancellationToken = default) => ChangeAsync(
+        new(MembershipChange.TransferLeadership, nodeId), $"The transfer of leadership to node {nodeId}", cancellationToken);
+
+    /// <summary>
+    /// Makes a learner a voter, or a voter a learner. A new voter gets its vote later, once it has caught up. A member
+    /// cannot become or stop being a witness.
+    /// </summary>
+    /// <param name="nodeId">The id of the member (<see cref="Members"/>).</param>
+    /// <param name="role">Its new role.</param>
+    /// <param name="cancellationToken">Ends the wait, but not a change that has begun.</param>
+    /// <exception cref="RaftUnavailableException">The change is impossible, would leave no responsive majority, or was
+    /// not accepted in time.</exception>
+    /// <exception cref="RaftOutcomeUnknownException">The change was begun, but not confirmed in time.</exception>
+    public Task ChangeRoleAsync(int nodeId, MemberRole role, CancellationToken cancellationToken = default) =>
+        Enum.IsDefined(role)
+            ? ChangeAsync(
+                new(MembershipChange.SetRole, nodeId) { Role = role }, $"The role change of node {nodeId}", cancellationToken)
+            : throw new ArgumentOutOfRangeException(nameof(role));
 
     /// <summary>
     /// Leaves the cluster for good and stops: the others go on without this node, whose directory is of no more use.
@@ -277,35 +309,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// it go in time.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time. It is safe to
     /// call this again.</exception>
-    public async Task RemoveAsync(int nodeId, CancellationToken cancellationToken = default)
-    {
-        EnsureRuns();
-        string[] members = [.. Members.OrderBy(member => member.Id == nodeId).Select(member => member.Address)];
-        MembershipRequest request = new(
-            _network.Dialer, new MembershipQuestion(Joins: false, _member.Identity.ClusterId, nodeId));
-        using CancellationTokenSource ended =
-            CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping);
-        try
-        {
-            using Patience patience = new(_options, ended.Token);
-            if (members.Length > 0
-                && await patience.WaitAsync(limit => request.RemoveAsync(members, limit)).ConfigureAwait(false))
-            {
-                return;
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            cancellationToken.ThrowIfCancellationRequested(); // otherwise the node has stopped
-        }
-
-        if (nodeId == NodeId && _member.WasRemoved)
-            return;
-
-        throw request.MayTakeEffect
-            ? OutcomeUnknown($"The removal of node {nodeId}")
-            : Unavailable("no leader took the change");
-    }
+    public Task RemoveAsync(int nodeId, CancellationToken cancellationToken = default) =>
+        ChangeAsync(new(MembershipChange.Remove, nodeId), $"The removal of node {nodeId}", cancellationToken);
 
     /// <summary>
     /// Goes on as the only member, when the others are lost for good and with them the majority. All that this node's disk
@@ -424,10 +429,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             _member.Replica.Open(files);
             _loop.Open(files);
             if (files.IsMember)
-                EnterCluster(files);
+                EnterCluster();
 
+            _membership.Cluster.Prepare();
             _network.Listen();
-            _joining = Task.Run(() => JoinAsync(files));
+            _joining = Task.Run(_membership.RunAsync);
         }
     }
 
@@ -438,6 +444,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         if (_isDisposed == 0)
             _watchers.Close("the node has stopped");
 
+        _membership.Dispose();
         await _stop.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
@@ -551,56 +558,48 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             : TokenEntry.Wrap(given, payload);
     }
 
-    private async Task JoinAsync(MemberFiles files)
+    /// <summary>Sends a request to the leader until it is settled, or the timeout has passed.</summary>
+    private async Task ChangeAsync(MembershipRequest request, string subject, CancellationToken cancellationToken)
     {
+        EnsureRuns();
+
+        // The member concerned is asked last, because it may be down.
+        string[] members = [.. Members.OrderBy(member => member.Id == request.NodeId).Select(member => member.Address)];
+        MembershipClient client = _membership.Cluster.NewClient(request);
+        MembershipReply? reply = null;
+        string reason = "no leader took the change";
+        client.Failed = (_, failure) => reason = $"no leader took the change ({failure.Text})";
+        using CancellationTokenSource ended =
+            CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping);
         try
         {
-            if (!files.IsMember)
+            using Patience patience = new(_options, ended.Token);
+            if (members.Length > 0)
             {
-                (string ClusterId, int NodeId)? place =
-                    await _founding.FindPlaceAsync(_stopping).ConfigureAwait(false);
-                (string clusterId, int nodeId) = place ?? (Metadata.NewClusterId(), 1);
-                files.Enter(clusterId, nodeId, isFounding: place is null);
-                EnterCluster(files);
+                await patience.WaitAsync(async limit =>
+                    reply = await client.SendUntilSettledAsync(members, limit).ConfigureAwait(false)).ConfigureAwait(false);
             }
-
-            if (files.Identity.IsFounding)
-                await FoundAsync(files).ConfigureAwait(false);
         }
         catch (OperationCanceledException)
         {
-            // The node stops.
+            cancellationToken.ThrowIfCancellationRequested(); // otherwise the node has stopped
         }
-        catch (Exception exception)
+
+        if (reply?.Status == MembershipStatus.Done
+            || (request.Change == MembershipChange.Remove && request.NodeId == NodeId && _member.WasRemoved))
         {
-            _member.Fail(exception);
+            return;
         }
-    }
 
-    /// <summary>
-    /// Makes this node the first member and waits for the others; a start after a crash in between goes on with it.
-    /// Until then nothing is proposed: a majority of one would be one disk.
-    /// </summary>
-    private async Task FoundAsync(MemberFiles files)
-    {
-        _member.Step(server =>
-        {
-            if (files.Log!.Last.Index == 0)
-                server.Bootstrap(_options.Address);
-        });
-        while (Status is { } status && !_founding.IsGathered(status))
-            await Task.Delay(Rest, _stopping).ConfigureAwait(false);
-
-        _member.Step(_ =>
-        {
-            files.Founded();
-            _member.IsGathering = false;
-        });
+        throw reply is not null ? new RaftUnavailableException($"{subject} is refused: {reply.Text}.")
+            : client.MayTakeEffect ? OutcomeUnknown(subject)
+            : Unavailable(reason);
     }
 
     /// <summary>From the disk to a running server.</summary>
-    private void EnterCluster(MemberFiles files)
+    private void EnterCluster()
     {
+        MemberFiles files = _member.Replica.Files!;
         _member.Replica.OpenLog().Statistics.Measured = _meter.Synced;
         _member.IsGathering = files.Identity.IsFounding;
         _member.Start();
@@ -650,7 +649,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     /// <summary>The most likely reason why a call got no answer.</summary>
     private string Diagnosis() =>
-        _founding.Obstacle is { } obstacle ? $"This node is not ready: {obstacle}."
+        _membership.Cluster.Obstacle is { } obstacle ? $"This node is not ready: {obstacle}."
         : _loop.Watchdog.Description is { } activity ? $"The state machine of this node is still {activity}."
         : $"Is a majority of the members up, and reachable from {_options.Address}?";
 }

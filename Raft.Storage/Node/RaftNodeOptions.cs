@@ -45,6 +45,24 @@ public sealed record RaftNodeOptions
     public string ClusterName { get; init; } = "";
 
     /// <summary>
+    /// The role that the node gets when it joins. A learner has the data but no vote; a witness has a vote but no data.
+    /// Neither can bootstrap a cluster, so <see cref="Members"/> must list only other nodes. Default: voter.
+    /// </summary>
+    public MemberRole Role { get; init; }
+
+    /// <summary>
+    /// The address of the member that should lead whenever it is healthy; the same on all nodes. It gets leadership back
+    /// after three election timeouts, and waits twice as long each time it loses it again. Default: none.
+    /// </summary>
+    public string? PreferredLeader { get; init; }
+
+    /// <summary>
+    /// How long a member may be unreachable before the leader removes it. It is removed only once a node of the same
+    /// role has joined in its place, so the cluster never shrinks. Default: zero, which means never.
+    /// </summary>
+    public TimeSpan RemoveDeadAfter { get; init; }
+
+    /// <summary>
     /// Keeps the cluster on the protocol of the previous release, so that its nodes can be rolled back. Otherwise that
     /// is possible only until the last member is upgraded. It does not undo an upgrade. Default: false.
     /// </summary>
@@ -179,6 +197,7 @@ public sealed record RaftNodeOptions
         foreach (string member in Members)
             SplitAddress(member, nameof(Members));
 
+        ValidateMembership();
         ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(Timeout, TimeSpan.Zero, nameof(Timeout));
         ArgumentOutOfRangeException.ThrowIfGreaterThan(Timeout, MaxTimeout, nameof(Timeout));
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(SnapshotInterval, nameof(SnapshotInterval));
@@ -198,6 +217,22 @@ public sealed record RaftNodeOptions
             throw new ArgumentException(
                 $"TLS needs {nameof(Certificate)}, with its private key, and {nameof(Authorities)}.",
                 nameof(Certificate));
+        }
+    }
+
+    private void ValidateMembership()
+    {
+        if (PreferredLeader is not null)
+            SplitAddress(PreferredLeader, nameof(PreferredLeader));
+
+        ArgumentOutOfRangeException.ThrowIfLessThan(RemoveDeadAfter, TimeSpan.Zero, nameof(RemoveDeadAfter));
+        if (!Enum.IsDefined(Role))
+            throw new ArgumentOutOfRangeException(nameof(Role), Role, "Unknown role.");
+
+        if (Role != MemberRole.Voter && (Members.Count == 0 || Members.Any(other => HostPort.AreSame(other, Address))))
+        {
+            throw new ArgumentException(
+                $"A {Role} only joins: {nameof(Members)} must list other nodes, and not its own address.", nameof(Members));
         }
     }
 

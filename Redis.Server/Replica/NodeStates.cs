@@ -10,7 +10,7 @@ namespace Redis.Server;
 /// </summary>
 internal sealed class NodeStates(
     Consensus consensus, Admission admission, NodeIdentity self, SnapshotLoading loading,
-    ClusterFounding founding, TwinCheck twins, MemberAddresses addresses, LogEvents logEvents,
+    ClusterFounding founding, ClusterMembership membership, LogEvents logEvents,
     CoreOptions core, Action<Exception> fail, ServerOptions options, ILogger logger) : IDisposable
 {
     private readonly Completion _loaded = new();
@@ -103,7 +103,7 @@ internal sealed class NodeStates(
             RaftSnapshot? snapshot =
                 hasData ? loading.Load(files.Snapshots, self.ClusterId, movesIn: mayMoveIn) : null;
             StartServer(snapshot);
-            await twins.EnsureAloneAsync().ConfigureAwait(false);
+            await membership.VerifyIdentityAsync().ConfigureAwait(false);
             bool movesIn = hasData && snapshot is null;
             if (files.Identity.IsFounding || movesIn)
                 await founding.RunAsync(files, movesIn).ConfigureAwait(false); // an interrupted INIT goes on
@@ -147,7 +147,6 @@ internal sealed class NodeStates(
     {
         consensus.Start(core.Current, snapshot);
         options.Table.IsMember = true;
-        addresses.Announce(consensus.Read((server, _) => server.Configuration, ClusterConfiguration.Empty));
     }
 
     private async Task LoadToMoveInAsync()

@@ -21,9 +21,6 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     private readonly CoreOptions _coreOptions;
     private readonly Completion _ended = new();
     private readonly ClusterClock _time;
-    private readonly HealthLog _health;
-    private readonly DeadMembers _dead;
-    private readonly BootstrapAddresses _bootstrapAddresses;
     private readonly OrphanedWaits _orphans;
     private readonly GroupUpgrade _upgrade;
     private int _retired;
@@ -78,21 +75,16 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         SharedOptions = new SharedOptions(options, context, Consensus);
         _upgrade = new GroupUpgrade(context, Consensus, Mesh);
         NodeClient = new NodeClient(options, dial);
-        Transfer = new LeadershipTransfer(Consensus, Mesh, Self, options.Raft);
-        MemberAddresses = new MemberAddresses(Consensus, Mesh, Self, NodeClient, options, _logger);
-        _bootstrapAddresses = new BootstrapAddresses(options.Raft);
-        _dead = new DeadMembers(Consensus, Mesh, Self, options, _logger);
+        Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options),
+            new RespMembershipProtocol(NodeClient, Self.ForPeers), MembershipHost.OptionsFrom(options.Raft), _logger);
         _orphans = new OrphanedWaits(Application, Consensus, Self, context, options.Raft, time);
         Application.LateReplies.Orphans = _orphans;
-        Retirement = new Retirement(Consensus, Self, options, NodeClient, _logger);
         LogEvents = new LogEvents(Consensus, Application, Meter, Fail, options, _logger);
         ClusterFounding founding = new(
             Consensus, Application, _upgrade, SharedOptions, () => Router?.OnFoundedAsync() ?? Task.CompletedTask,
             Snapshots, options);
-        States = new NodeStates(Consensus, Admission, Self, loading, founding,
-            new TwinCheck(Consensus, Mesh, Self, NodeClient, options), MemberAddresses, LogEvents, _coreOptions,
-            Fail, options, _logger);
-        _health = new HealthLog(options, Consensus, Clocks, _logger);
+        States = new NodeStates(
+            Consensus, Admission, Self, loading, founding, Membership, LogEvents, _coreOptions, Fail, options, _logger);
         Application.ApplyDelay = options.Raft.Failures.LogDelayApply;
         options.Table.Changed += _ => ApplyOptions();
         Replica.LogSynced += LogEvents.OnSynced;
@@ -137,10 +129,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
     public PeerMesh Mesh { get; }
 
     public NodeClient NodeClient { get; }
-    public MemberAddresses MemberAddresses { get; }
-    public Retirement Retirement { get; }
 
-    public LeadershipTransfer Transfer { get; }
+    public ClusterMembership Membership { get; }
 
     /// <summary>Set by the module that connects this group to others, before the node starts.</summary>
     public IShardRouter? Router { get; set; }
@@ -262,13 +252,13 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     public void Dispose()
     {
-        int nodeId = Self.NodeId;
+        Membership.Dispose();
         States.Dispose();
         Consensus.Dispose();
         Mesh.Dispose();
         Replica.Close();
         if (_retired != 0)
-            Retirement.PutAside(nodeId);
+            Membership.ArchiveRemovedNode();
 
         Replica.Dispose();
     }
@@ -313,7 +303,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     bool IPeerHost.HasLanes(int version) => true;
 
-    IReadOnlyList<string> IPeerHost.NamedAddresses => _bootstrapAddresses.Latest();
+    IReadOnlyList<string> IPeerHost.NamedAddresses => Membership.SeedAddresses;
 
     byte[] IConsensusHost.MemoryRefusal => MemoryRefusal.Of(_context.Databases);
 
@@ -357,8 +347,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     void IApplicationHost.ConfigurationApplied(ClusterConfiguration configuration)
     {
-        Retirement.Applied(Consensus.ConfigurationAt(Application.AppliedIndex), configuration,
-            Consensus.State.Role == RaftRole.Leader);
+        Membership.OnConfigurationApplied(Consensus.ConfigurationAt(Application.AppliedIndex), configuration);
         if (configuration.HasRemoved(Self.NodeId))
             Retire();
     }
@@ -374,11 +363,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         else
             _time.Follow();
 
-        _health.Look(Consensus.Read((server, _) => server.Status(), null), Syncs);
         Consensus.TickIfDue();
         Application.GiveBackMemory();
-        MemberAddresses.Look();
-        _dead.Look();
         _orphans.Look();
         Ticked?.Invoke();
         if (Application.LastApplied.Term == Consensus.State.Term)
@@ -390,6 +376,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     private void ApplyOptions()
     {
+        Membership.Options = MembershipHost.OptionsFrom(_options.Raft);
         SharedOptions.Offer();
         Application.ApplyDelay = _options.Raft.Failures.LogDelayApply;
         Consensus.Step(server =>

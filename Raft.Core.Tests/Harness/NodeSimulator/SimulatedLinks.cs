@@ -49,8 +49,6 @@ internal sealed class SimulatedLinks(NodeWorld world, SimulatedProcess self) : I
 
     public void Locate(int nodeId, string address) => throw new NotSupportedException();
 
-    public string? MovedTo(Member member, int self) => null;
-
     public void Drop(ClusterConfiguration committed)
     {
         // Nobody is removed.

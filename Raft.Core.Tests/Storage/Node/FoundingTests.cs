@@ -42,8 +42,11 @@ public sealed class FoundingTests
 
         cluster.Options = options with { ClusterName = joining, Timeout = Short };
         await cluster.StartAsync(2);
-        await FailsWithAsync(
-            cluster[2], $"its ClusterName is '{existing}', and that of the joining node is '{joining}'");
+        await FailsWithAsync(cluster[2], $"ClusterName is {ClusterNames.Quote(existing)} at {cluster.Addresses[0]}, "
+            + $"and {ClusterNames.Quote(joining)} on this node");
+        NodeAnswer answer = await cluster[0].Member.DecideAsync(
+            new(MembershipChange.Join, cluster.Addresses[2], NodeCodec.Version, joining));
+        Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused), "the leader checks it too");
         Assert.That(cluster[0].Members, Has.Count.EqualTo(2));
         Assert.That(cluster[2].NodeId, Is.Zero);
     }
@@ -54,7 +57,7 @@ public sealed class FoundingTests
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(2, _ => new TestCounters());
         RaftNode<long> leader = cluster[await cluster.LeaderAsync()];
-        NodeAnswer answer = leader.Member.Decide(new MembershipQuestion(Joins: false, "another", 2));
+        NodeAnswer answer = await leader.Member.DecideAsync(new(MembershipChange.Remove, "another", 2));
         Assert.That(answer.Text, Does.Contain("another cluster"));
         Assert.That(leader.Members, Has.Count.EqualTo(2));
     }
@@ -130,10 +133,10 @@ public sealed class FoundingTests
 
         NodeAnswer INodeHost.Judge(in Greeting greeting) => new(NodeReply.Refused, "a test");
 
-        NodeAnswer INodeHost.Decide(in MembershipQuestion question)
+        Task<NodeAnswer> INodeHost.DecideAsync(MembershipQuestion question)
         {
             Questions++;
-            return Answer;
+            return Task.FromResult(Answer);
         }
 
         void INodeHost.Connected(int from, SendQueue back) => Assert.Fail("No node may stay.");

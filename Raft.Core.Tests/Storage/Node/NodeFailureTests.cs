@@ -99,26 +99,20 @@ public sealed class NodeFailureTests
         string[] addresses = TestCluster.FreeAddresses(2);
         using TemporaryDirectory directory = new();
         using HeldMachine machine = new();
-        RaftNodeOptions options = new()
-        {
-            Directory = directory["first"],
-            Address = addresses[0],
-            SnapshotInterval = 10_000 // the long entry is so much longer that the node does not wait for its turn
-        };
+        RaftNodeOptions options = new() { Directory = directory["first"], Address = addresses[0] };
         await using RaftNode<long> node = await RaftNode.StartAsync(options, machine);
         Task<long> small = node.ProposeAsync(new byte[100]);
         await TestCluster.UntilAsync(() => machine.IsAsked);
-        Task<long> large = node.ProposeAsync(new byte[200_000]);
+        Task<string?> taken = node.Member.Replica.Snapshots.TakeAsync(keepsTail: true); // queued before the new member
         await using RaftNode<long> added = await RaftNode.StartAsync(
             options with { Directory = directory["second"], Address = addresses[1], Members = [addresses[0]] },
             new TestCounters());
         await TestCluster.UntilAsync(() => node.Members.Count == 2);
         machine.GoOn();
         await small;
-        await large;
+        Assert.That(await taken, Is.Null);
 
         string file = Path.Combine(options.Directory, "raft.snapshot");
-        await TestCluster.UntilAsync(() => File.Exists(file));
         using FileStream content = File.OpenRead(file);
         RaftSnapshot snapshot = NodeSnapshot.Read(content, file, node.Member.Identity.ClusterId, out _, out _);
         Assert.That(snapshot.Configuration.Members.Select(member => member.Address), Is.EqualTo(new[] { addresses[0] }));

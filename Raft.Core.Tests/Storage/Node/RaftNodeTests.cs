@@ -131,7 +131,7 @@ public sealed class RaftNodeTests
             Throws.ArgumentException.With.Message.Contains("1001 bytes"));
         Assert.That(() => node.ReadAsync<int>(() => throw new FormatException()), Throws.InstanceOf<FormatException>());
         Assert.That(() => node.LeaveAsync(),
-            Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("the only one that votes"));
+            Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("the last member that votes"));
         Assert.That(() => node.RemoveAsync(9),
             Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("never was a node 9"));
         Assert.That(

@@ -37,7 +37,7 @@ internal sealed class BootstrapTests
     public async Task TheLastOneOfTheList_IsWaitedFor_HoweverOftenOthersStartAnew()
     {
         Start(_nodes[1]);
-        await SaysAsync(_nodes[1], "begins a cluster when all of them wait");
+        await SaysAsync(_nodes[1], "bootstraps the cluster once all nodes");
         Assert.That(await _nodes[1].AskAsync("GET", "a"), Is.EqualTo("-NOCLUSTER No Raft Cluster (joining now)"));
         Assert.That(await _nodes[1].AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("-NOCLUSTER"),
             "nobody may begin another one by hand meanwhile");
@@ -51,10 +51,10 @@ internal sealed class BootstrapTests
         }
 
         Start(_nodes[2]);
-        await SaysAsync(_nodes[2], "begins a cluster when all of them wait");
+        await SaysAsync(_nodes[2], "bootstraps the cluster once all nodes");
         Start(_nodes[0]);
         string cluster = await FormedAsync();
-        bool Began(TestNode node) => node.Output.Contains($"began cluster {cluster}", StringComparison.Ordinal);
+        bool Began(TestNode node) => node.Output.Contains($"bootstrapped cluster {cluster}", StringComparison.Ordinal);
         await Eventually.TrueAsync("a node to say that it began", () => Task.FromResult(_nodes.Any(Began)));
         Assert.That(_nodes.Count(Began), Is.EqualTo(1));
 
@@ -111,7 +111,7 @@ internal sealed class BootstrapTests
 
         _nodes[0].Process.Kill();
         await StartAsync(_nodes[0], $"localhost:{_nodes[1].Port},{_nodes[0].Address}");
-        await SaysAsync(_nodes[0], "begins a cluster when all of them wait");
+        await SaysAsync(_nodes[0], "bootstraps the cluster once all nodes");
     }
 
     [Test]
@@ -162,7 +162,7 @@ internal sealed class BootstrapTests
         await StartAsync(_nodes[1], List);
         _nodes[0].Start();
         await _nodes[0].ReadyAsync();
-        await SaysAsync(_nodes[1], "begins a cluster when all of them wait");
+        await SaysAsync(_nodes[1], "bootstraps the cluster once all nodes");
         Assert.That(await _nodes[0].AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK "));
         await Eventually.TrueAsync("two voters",
             async () => (await _nodes[1].InfoAsync()).Number("raft_num_voting_nodes") == 2);

@@ -81,13 +81,7 @@ internal sealed class ClientServices
     /// <summary>Compares what the nodes demand of clients, such as passwords.</summary>
     public required AccessComparison Access { get; init; }
 
-    public required Joining Joining { get; init; }
-
-    public required Bootstrapping Bootstrapping { get; init; }
-
-    public ForeignClusters ForeignClusters => Bootstrapping.ForeignClusters;
-
-    public required NodeHealth Health { get; init; }
+    public required ClusterMembership Membership { get; init; }
 
     /// <summary>What the folders above keep for this node.</summary>
     public PartsOf<ClientServices> Parts => field ??= new PartsOf<ClientServices>(this);

@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>RAFT.BOOTSTRAP: the question that nodes with raft.bootstrap ask each other.</summary>
+/// <summary>RAFT.BOOTSTRAP: reports this node's state to nodes that are looking for a cluster.</summary>
 internal static class BootstrapCommand
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
@@ -10,8 +10,11 @@ internal static class BootstrapCommand
     [
         new LocalCommand("raft.bootstrap", 1, Flags, AclCategories.None, (client, _, reply) =>
         {
-            IReadOnlyList<string> words = client.Services.Bootstrapping.State.Words;
-            reply.ArrayHeader(words.Count);
+            // Release 0.2.0 accepts exactly four items, so the name is sent only if there is one.
+            (string instance, string phase, string id, string? seeds, string name) =
+                client.Services.Membership.BootstrapState;
+            string[] words = name.Length == 0 ? [instance, phase, id, seeds!] : [instance, phase, id, seeds!, name];
+            reply.ArrayHeader(words.Length);
             foreach (string word in words)
                 reply.BulkString(System.Text.Encoding.ASCII.GetBytes(word));
         }),

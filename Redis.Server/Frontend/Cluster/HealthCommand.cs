@@ -1,8 +1,11 @@
+using System.Text;
+using Raft.Core;
+
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// RAFT.HEALTH: for probes and load balancers. It waits for nothing, neither a slow command nor a free place, and needs
-/// no password; so it tells nothing else.
+/// RAFT.HEALTH: readiness, for probes and load balancers. It is answered even during a slow command or beyond
+/// maxclients. It needs no password, so it reveals nothing else.
 /// </summary>
 internal static class HealthCommand
 {
@@ -12,11 +15,23 @@ internal static class HealthCommand
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new LocalCommand("raft.health", 1, Flags, AclCategories.Connection,
-            (client, _, reply) => reply.Raw(client.Services.Health.Reply))
+            (client, _, reply) => reply.Raw(Reply(client.Services)))
         {
-            AtOnce = services => services.Health.Reply,
+            AtOnce = Reply,
             IsTransparent = true,
             IsAllowedToSubscribers = true,
         },
     ];
+
+    /// <summary>The role (leader, follower, none), then "ready", or "unready" or "starting" with the obstacle.</summary>
+    public static string Describe(NodeReadiness readiness)
+    {
+        string role = readiness.Role switch { null => "none", RaftRole.Leader => "leader", _ => "follower" };
+        return readiness.Obstacle is null ? $"{role} ready"
+            : $"{role} {(readiness.WasRecentlyReady ? "unready" : "starting")} {readiness.Obstacle}";
+    }
+
+    /// <summary>The encoded reply. Any thread; never blocks.</summary>
+    public static byte[] Reply(ClientServices services) =>
+        Encoding.ASCII.GetBytes($"+{Describe(services.Membership.Readiness)}\r\n");
 }

@@ -5,43 +5,25 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// RAFT.NODE: adds, moves and removes members. Nodes use it too, to join and to tell their new address.
+/// RAFT.NODE: parses requests to add, move and remove members, which <see cref="ClusterMembership"/> carries out. Nodes
+/// send it too, to join and to announce a new address.
 /// </summary>
 internal static class MemberCommands
 {
     private const CommandFlags Flags =
         CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Loading | CommandFlags.Stale;
 
-    private const string IdUsed = "node id has already been used in this cluster";
-
     public static IReadOnlyList<Command> Rows { get; } =
         [new LocalCommand("raft.node", -2, Flags, AclCategories.None, Node)];
 
-    /// <summary>Proposes a change of the members and answers once it is applied.</summary>
-    public static bool Change(ClientConnection client, RespWriter reply, EntryProposal propose, Action<RespWriter> done)
+    /// <summary>Passes a request to the cluster's membership, and replies to the client when it is settled.</summary>
+    /// <returns>False, because the reply comes later.</returns>
+    public static bool Submit(ClientConnection client, MembershipRequest request)
     {
-        ProposeResult result = Propose(client, propose, done);
-        if (result == ProposeResult.Accepted)
-            return false;
-
-        Refuse(reply, result);
-        return true;
+        client.Services.Membership.Handle(request, outcome =>
+            client.Services.Host.Application.Complete(client.Requests, reply => Write(reply, request, outcome)));
+        return false;
     }
-
-    /// <summary>The same, unless a check finds a reason against it.</summary>
-    public static async Task ChangeUnlessAsync(
-        ClientConnection client, Task<string?> search, EntryProposal propose, Action<RespWriter> done)
-    {
-        IApplyLoop application = client.Services.Host.Application;
-        if (await search.ConfigureAwait(false) is { } objection)
-            application.Complete(client.Requests, reply => reply.Error($"ERR {objection}"));
-        else if (Propose(client, propose, done) is var result and not ProposeResult.Accepted)
-            application.Complete(client.Requests, reply => Refuse(reply, result));
-    }
-
-    /// <summary>Why the cluster cannot do without the vote of a member; null if it can.</summary>
-    public static Task<string?> MajorityWithout(ClientConnection client, int id) =>
-        new LivingMajority(client.Services.Host.Consensus, client.Services.Host.Mesh).ObjectionAsync(id);
 
     private static bool Node(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -51,7 +33,7 @@ internal static class MemberCommands
         RaftHost host = client.Services.Host;
         if (args.Is(1, "instance"u8) && args.Count == 2)
         {
-            reply.BulkString(host.Self.Instance);
+            reply.BulkString(client.Services.Membership.Instance);
             return true;
         }
 
@@ -74,19 +56,18 @@ internal static class MemberCommands
         {
             case ("replace", >= 4) when args.Count % 2 == 0:
                 return Replace(client, args, reply);
-            case ("add", 4):
-            case ("add", 5) when args.Is(4, "learner"u8):
+            case ("add", 4 or 5):
+            case ("add", 6) when !args.Is(4, "learner"u8):
                 return Add(client, args, reply);
-            case ("add", 5 or 6) when !args.Is(4, "learner"u8):
-                return Join(client, args, reply);
             case ("role", 4):
                 return Role(client, args, reply);
             case ("move", 4):
-                return Move(client, args, reply);
+                return !TryParseMember(args, minId: 1, reply, out int moved, out string address)
+                    || Submit(client, new(MembershipChange.Move, moved, address));
             case ("remove", 3):
-                return Remove(client, args, isForced: false, reply);
             case ("remove", 4) when args.Is(3, "force"u8):
-                return Remove(client, args, isForced: true, reply);
+                return !TryParseId(args[2], minId: 1, reply, out int removed)
+                    || Submit(client, new(MembershipChange.Remove, removed) { Force = args.Count == 4 });
             case ("remove", 4):
                 reply.Error(Errors.Syntax);
                 return true;
@@ -99,133 +80,34 @@ internal static class MemberCommands
         }
     }
 
-    /// <summary>ADD id host:port [LEARNER]: an operator registers a node, which gets this id when it joins.</summary>
+    /// <summary>
+    /// ADD id host:port [LEARNER] registers a node in advance. ADD id host:port instance [cluster-name] is a node's own
+    /// request to join.
+    /// </summary>
     private static bool Add(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!TryMember(args, least: 0, reply, out int wanted, out string address))
+        if (!TryParseMember(args, minId: 0, reply, out int id, out string address))
             return true;
 
-        RaftHost host = client.Services.Host;
-        MemberRole role = args.Count > 4 ? MemberRole.Learner : MemberRole.Voter;
-        if (role == MemberRole.Learner && RefusesLearners(host, reply))
-            return true;
+        if (args.Count == 4)
+            return Submit(client, new(MembershipChange.Register, id, address));
 
-        if (host.Consensus.Read((server, _) => server.Configuration.UsedIds.Contains(wanted), false))
+        if (args.Is(4, "learner"u8))
         {
-            reply.Error($"ERR {IdUsed}");
-            return true;
+            return !RequireVersion(client, GroupVersion.Learners, reply)
+                || Submit(client, new(MembershipChange.Register, id, address) { Role = MemberRole.Learner });
         }
 
-        int id = 0;
-        return Change(
-            client,
-            reply,
-            (RaftServer server, out EntryId entry) =>
-                server.AddMember(id = NewId(server, wanted), address, role, out entry),
-            done => WriteAdded(done, id, host));
-    }
-
-    /// <summary>
-    /// ADD id host:port instance [cluster-name]: a node asks to join, and must be reachable at its address. If a member
-    /// was registered for it, under whatever name, it becomes that member.
-    /// </summary>
-    private static bool Join(ClientConnection client, CommandArgs args, RespWriter reply)
-    {
-        if (!TryMember(args, least: 0, reply, out int wanted, out string address))
-            return true;
-
-        RaftHost host = client.Services.Host;
-        string instance = Encoding.Latin1.GetString(args[4]);
-        string name = args.Count > 5 ? Encoding.Latin1.GetString(args[5]) : "";
-        if (ClusterName.Objection(client.Services.Options.Raft.ClusterName, name) is { } mismatch)
+        return Submit(client, new(MembershipChange.Join, id, address)
         {
-            reply.Error($"ERR {mismatch}");
-            return true;
-        }
-
-        ClusterConfiguration members = host.Consensus.Read(
-            (server, _) => server.Configuration, ClusterConfiguration.Empty);
-        Raft.Core.Member[] registered = [];
-        int id = 0;
-        _ = ChangeUnlessAsync(client, ObjectionAsync(), Admit, done => WriteAdded(done, id, host));
-        return false;
-
-        async Task<string?> ObjectionAsync()
-        {
-            Task<string?> stranger = host.MemberAddresses.FindStrangerAsync(address, instance);
-            Raft.Core.Member[] vacant = [.. members.Members.Where(member => IsVacant(host, member))];
-            bool[] matches = await Task.WhenAll(vacant.Select(
-                member => host.MemberAddresses.LeadsToAsync(member.Address, address, instance))).ConfigureAwait(false);
-            registered = [.. vacant.Where((_, i) => matches[i])];
-            bool wantsOtherId = wanted > 0 && registered.All(member => member.Id != wanted);
-            return wantsOtherId && members.UsedIds.Contains(wanted) ? IdUsed
-                : wantsOtherId && Array.Find(registered, member => member.Role == MemberRole.Learner) is { } learner
-                    ? $"address {address} is registered for learner {learner.Id}: set raft.id to that, or to 0"
-                : await stranger.ConfigureAwait(false);
-        }
-
-        ProposeResult Admit(RaftServer server, out EntryId entry)
-        {
-            // An earlier request of this node may have added it during the check.
-            Raft.Core.Member? own = server.Configuration.Members
-                .Where(member => IsVacant(host, member) && (wanted == 0 || member.Id == wanted)
-                    && (HostPort.AreSame(member.Address, address) || registered.Any(one => one.Id == member.Id)))
-                .MinBy(member => member.Role != MemberRole.Learner);
-            id = own?.Id ?? NewId(server, wanted);
-            return own is null
-                ? server.AddMember(id, address, MemberRole.Voter, out entry)
-                : server.MoveMember(id, address, out entry); // committed even if the address stays the same
-        }
-    }
-
-    /// <summary>
-    /// Whether a joining node at a member's address may take its id: an operator has registered it, or the node has
-    /// asked before and lost the reply. Without a vote the member has promised nothing that it could have forgotten.
-    /// </summary>
-    private static bool IsVacant(RaftHost host, Raft.Core.Member member) =>
-        !member.IsVoter && !host.Mesh.IsConnected(member.Id);
-
-    private static int NewId(RaftServer server, int wanted) =>
-        wanted > 0 ? wanted : server.Configuration.UsedIds[^1] + 1;
-
-    private static void WriteAdded(RespWriter reply, int id, RaftHost host)
-    {
-        reply.ArrayHeader(2);
-        reply.Integer(id);
-        reply.BulkString(host.Self.ClusterId);
-    }
-
-    /// <summary>MOVE id host:port: the member has another address.</summary>
-    private static bool Move(ClientConnection client, CommandArgs args, RespWriter reply)
-    {
-        if (!TryMember(args, least: 1, reply, out int id, out string address))
-            return true;
-
-        RaftHost host = client.Services.Host;
-        if (host.Consensus.Read((server, _) => server.Configuration.Find(id), null) is not { } member)
-        {
-            reply.Error("ERR node id does not exist"u8);
-            return true;
-        }
-
-        if (HostPort.AreSame(member.Address, address))
-        {
-            reply.Ok();
-            return true;
-        }
-
-        _ = ChangeUnlessAsync(
-            client,
-            host.MemberAddresses.FindMemberAsync(id, address),
-            (RaftServer server, out EntryId entry) => server.MoveMember(id, address, out entry),
-            done => done.Ok());
-        return false;
+            Instance = Encoding.Latin1.GetString(args[4]),
+            ClusterName = args.Count > 5 ? Encoding.Latin1.GetString(args[5]) : "",
+        });
     }
 
     /// <summary>ROLE id VOTER | LEARNER.</summary>
     private static bool Role(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        RaftHost host = client.Services.Host;
         bool isLearner = args.Is(3, "learner"u8);
         if (!isLearner && !args.Is(3, "voter"u8))
         {
@@ -233,150 +115,87 @@ internal static class MemberCommands
             return true;
         }
 
-        if (RefusesLearners(host, reply) || !TryFindMember(host, args, place: 2, reply, out int id))
-            return true;
-
-        MemberRole role = isLearner ? MemberRole.Learner : MemberRole.Voter;
-        EntryProposal propose = (RaftServer server, out EntryId entry) => server.ChangeRole(id, role, out entry);
-        if (!isLearner)
-            return Change(client, reply, propose, done => done.Ok());
-
-        if (LivingMajority.LastVoice(host.Consensus, id) is { } reason)
-        {
-            reply.Error($"ERR {reason}");
-            return true;
-        }
-
-        _ = ChangeUnlessAsync(client, MajorityWithout(client, id), propose, done => done.Ok());
-        return false;
+        return !RequireVersion(client, GroupVersion.Learners, reply)
+            || !TryParseId(args[2], minId: 1, reply, out int id)
+            || Submit(client, new(MembershipChange.SetRole, id) { Role = isLearner ? MemberRole.Learner : MemberRole.Voter });
     }
 
-    private static bool RefusesLearners(RaftHost host, RespWriter reply) =>
-        RefusesBefore(GroupVersion.Learners, host, reply);
-
-    private static bool RefusesBefore(int version, RaftHost host, RespWriter reply)
-    {
-        if (host.GroupVersion >= version)
-            return false;
-
-        reply.Error("ERR this can be used when all nodes run this release"u8);
-        return true;
-    }
-
-    /// <summary>REPLACE id learner [id learner …]: learners take the places of voters, all in one step.</summary>
+    /// <summary>REPLACE voter learner [voter learner …]: the learners succeed the voters, all in one step.</summary>
     private static bool Replace(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        RaftHost host = client.Services.Host;
-        if (RefusesBefore(GroupVersion.JointMembers, host, reply))
+        if (!RequireVersion(client, GroupVersion.JointMembers, reply))
             return true;
 
-        List<int> outgoing = [];
-        List<int> incoming = [];
-        for (int i = 2; i < args.Count; i++)
+        List<(int Voter, int Successor)> pairs = [];
+        for (int i = 2; i < args.Count; i += 2)
         {
-            if (!TryFindMember(host, args, i, reply, out int id))
+            if (!TryParseId(args[i], minId: 1, reply, out int voter)
+                || !TryParseId(args[i + 1], minId: 1, reply, out int successor))
+            {
                 return true;
+            }
 
-            (i % 2 == 0 ? outgoing : incoming).Add(id);
+            pairs.Add((voter, successor));
         }
 
-        return Change(
-            client,
-            reply,
-            (RaftServer server, out EntryId entry) => server.ReplaceVoters(incoming, outgoing, out entry),
-            done => done.Ok());
+        return Submit(client, new(MembershipChange.Replace, 0) { Replacements = pairs });
     }
 
-    private static bool TryFindMember(RaftHost host, CommandArgs args, int place, RespWriter reply, out int id)
+    private static bool RequireVersion(ClientConnection client, int version, RespWriter reply)
     {
-        id = 0;
-        if (!Numbers.TryParseInteger(args[place], out long wanted) || wanted is <= 0 or > int.MaxValue)
-        {
-            reply.Error("ERR invalid node id"u8);
-            return false;
-        }
-
-        id = (int)wanted;
-        if (host.Consensus.Read((server, _) => server.Configuration.Find((int)wanted) is not null, false))
+        if (client.Services.Host.GroupVersion >= version)
             return true;
 
-        reply.Error("ERR node id does not exist"u8);
+        reply.Error("ERR this can be used when all nodes run this release"u8);
         return false;
     }
 
-    /// <summary>REMOVE id [FORCE].</summary>
-    private static bool Remove(ClientConnection client, CommandArgs args, bool isForced, RespWriter reply)
+    private static bool TryParseId(ReadOnlySpan<byte> text, int minId, RespWriter reply, out int id)
     {
-        RaftHost host = client.Services.Host;
-        if (!TryFindMember(host, args, place: 2, reply, out int id))
-            return true;
-
-        if (LivingMajority.LastVoice(host.Consensus, id) is { } reason)
-        {
-            reply.Error($"ERR {reason}");
-            return true;
-        }
-
-        EntryProposal propose = (RaftServer server, out EntryId entry) => server.RemoveMember(id, out entry);
-        if (isForced)
-            return Change(client, reply, propose, done => done.Ok());
-
-        _ = ChangeUnlessAsync(client, ObjectionAsync(), propose, done => done.Ok());
-        return false;
-
-        async Task<string?> ObjectionAsync() =>
-            await MajorityWithout(client, id).ConfigureAwait(false) is { } objection
-                ? $"{objection}, or force it: RAFT.NODE REMOVE {id} FORCE"
-                : null;
-    }
-
-    private static bool TryMember(CommandArgs args, int least, RespWriter reply, out int id, out string address)
-    {
-        bool isId = Numbers.TryParseInteger(args[2], out long wanted) && wanted >= least && wanted <= int.MaxValue;
-        (id, address) = ((int)wanted, Encoding.Latin1.GetString(args[3]));
-        if (!isId)
-        {
+        bool isValid = Numbers.TryParseInteger(text, out long number) && number >= minId && number <= int.MaxValue;
+        id = (int)number;
+        if (!isValid)
             reply.Error("ERR invalid node id"u8);
-            return false;
-        }
 
-        if (!HostPort.TryParse(address, out _, out _))
-        {
-            reply.Error("ERR invalid node address"u8);
-            return false;
-        }
-
-        return true;
+        return isValid;
     }
 
-    private static ProposeResult Propose(ClientConnection client, EntryProposal propose, Action<RespWriter> done)
+    private static bool TryParseMember(CommandArgs args, int minId, RespWriter reply, out int id, out string address)
     {
-        IApplyLoop application = client.Services.Host.Application;
-        return client.Services.Host.Consensus.Propose(propose, fate => application.Complete(client.Requests, reply =>
+        address = Encoding.Latin1.GetString(args[3]);
+        if (!TryParseId(args[2], minId, reply, out id))
+            return false;
+
+        if (HostPort.TryParse(address, out _, out _))
+            return true;
+
+        reply.Error("ERR invalid node address"u8);
+        return false;
+    }
+
+    private static void Write(RespWriter reply, MembershipRequest request, MembershipReply outcome)
+    {
+        switch (outcome)
         {
-            if (fate == ProposalFate.Committed)
-                done(reply);
-            else
+            case { Status: MembershipStatus.Done } when request.Change is MembershipChange.Join or MembershipChange.Register:
+                reply.ArrayHeader(2);
+                reply.Integer(outcome.NodeId);
+                reply.BulkString(outcome.Text);
+                break;
+            case { Status: MembershipStatus.Done }:
+                reply.Ok();
+                break;
+            case { Status: MembershipStatus.Redirect }:
+                reply.Error($"MOVED 0 {HostPort.Plain(outcome.Text)}");
+                break;
+            case { Status: MembershipStatus.InDoubt }:
                 reply.Error(Errors.NotCommitted);
-        }));
-    }
-
-    private static void Refuse(RespWriter reply, ProposeResult result)
-    {
-        switch (result)
-        {
-            case ProposeResult.ChangeInProgress:
-                reply.Error("ERR a voting change is already in progress: "
-                    + "the cluster makes one voting change only at a time");
                 break;
-            case ProposeResult.NotCaughtUp:
-                reply.Error("ERR a node that is to vote has not caught up, or does not answer"u8);
-                break;
-            case ProposeResult.InvalidChange:
-                reply.Error("ERR the change of members is not possible"u8);
+            case { Cause: { } cause }:
+                reply.Raw(Admission.Refusal(cause));
                 break;
             default:
-                reply.Raw(Admission.Refusal(result));
+                reply.Error($"ERR {outcome.Text}");
                 break;
         }
     }

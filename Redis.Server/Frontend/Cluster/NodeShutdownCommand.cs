@@ -31,7 +31,7 @@ internal static class NodeShutdownCommand
     private static async Task RetireAsync(ClientConnection client)
     {
         RaftHost host = client.Services.Host;
-        string? objection = await host.Retirement.ObjectionAsync().ConfigureAwait(false);
+        string? objection = await client.Services.Membership.VerifyRemovedAsync().ConfigureAwait(false);
         host.Application.Complete(client.Requests, reply =>
         {
             if (objection is null)

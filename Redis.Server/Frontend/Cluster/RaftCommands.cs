@@ -4,14 +4,15 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>RAFT.CLUSTER, and commands for the leader, as in RedisRaft.</summary>
+/// <summary>RAFT.CLUSTER, RAFT.TRANSFER_LEADER and RAFT.TIMEOUT_NOW, as in RedisRaft.</summary>
 internal static class RaftCommands
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
         CommandFlags.Loading | CommandFlags.Stale;
     private const int ClusterIdLength = 32;
+    private const string JoinFailure = "failed to connect to cluster for join operation, please check logs";
 
-    private static readonly TimeSpan LookInterval = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -54,7 +55,7 @@ internal static class RaftCommands
             addresses.Add(address);
         }
 
-        if (!IsFree(client.Services, reply))
+        if (!CanEnterCluster(client.Services, reply))
             return true;
 
         _ = JoinAsync(client, addresses);
@@ -76,7 +77,7 @@ internal static class RaftCommands
         {
             reply.Error("ERR cluster id must have no spaces or control characters"u8);
         }
-        else if (IsFree(client.Services, reply))
+        else if (CanEnterCluster(client.Services, reply))
         {
             _ = InitAsync(client, id);
             return false;
@@ -90,7 +91,7 @@ internal static class RaftCommands
         RaftHost host = client.Services.Host;
         try
         {
-            string id = await host.States.InitAsync(wanted).ConfigureAwait(false);
+            string id = await client.Services.Membership.BootstrapAsync(wanted).ConfigureAwait(false);
             host.Application.Complete(client.Requests,
                 reply => reply.SimpleString(Encoding.Latin1.GetBytes("OK " + id)));
         }
@@ -101,9 +102,9 @@ internal static class RaftCommands
     }
 
     /// <summary>
-    /// Whether this node can become a member: it belongs to no cluster, and has an address for the others.
+    /// Whether this node belongs to no cluster and knows its own address. If not, writes the error.
     /// </summary>
-    private static bool IsFree(ClientServices services, RespWriter reply)
+    private static bool CanEnterCluster(ClientServices services, RespWriter reply)
     {
         RaftHost host = services.Host;
         if (host.Admission.State == NodeState.Uninitialized)
@@ -128,13 +129,13 @@ internal static class RaftCommands
     }
 
     /// <summary>
-    /// Tries to join for as long as the client waits. If the client gives up, the node is free for INIT.
+    /// Tries to join for as long as the client stays connected. If it disconnects, the node accepts INIT again.
     /// </summary>
     private static async Task JoinAsync(ClientConnection client, List<string> addresses)
     {
         using CancellationTokenSource gone = new();
-        Task<string?> joining = client.Services.Joining.RunAsync(addresses, gone.Token);
-        while (await Task.WhenAny(joining, Platform.Delay(LookInterval)).ConfigureAwait(false) != joining)
+        Task<string?> joining = client.Services.Membership.JoinAsync(addresses, gone.Token);
+        while (await Task.WhenAny(joining, Platform.Delay(PollInterval)).ConfigureAwait(false) != joining)
         {
             if (client.Requests.HasEnded)
             {
@@ -149,9 +150,15 @@ internal static class RaftCommands
             if (failure is null)
                 reply.Ok();
             else
-                reply.Error($"ERR {failure}");
+                reply.Error($"ERR {JoinFailure}: {failure}{AdviceFor(failure)}");
         });
     }
+
+    /// <summary>A node that lost its disk has forgotten its votes, so it must not get its id back.</summary>
+    private static string AdviceFor(string failure) => failure.Contains("already been used", StringComparison.Ordinal)
+        ? ". A node that was removed or lost its data joins under a new id: CONFIG SET raft.id 0 and JOIN again for the "
+            + "next free one; then RAFT.NODE REMOVE the old id"
+        : "";
 
     private static bool TransferLeader(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -175,23 +182,6 @@ internal static class RaftCommands
             return true;
         }
 
-        (bool leads, bool exists, bool isUnderWay) = host.Consensus.Read(
-            (server, _) =>
-                (server.Role == RaftRole.Leader, target == 0
-                    || server.Configuration.Find((int)target) is { IsVoter: true }, server.Status().IsTransferring),
-            (false, false, false));
-        if (!leads || !exists)
-        {
-            reply.Error(leads ? "ERR invalid node id"u8 : "ERR not leader"u8);
-            return true;
-        }
-
-        if (target == host.Self.NodeId || isUnderWay)
-        {
-            reply.Error(isUnderWay ? "ERR transfer already in progress"u8 : "ERR invalid node id"u8);
-            return true;
-        }
-
         _ = TransferAsync(client, (int)target);
         return false;
     }
@@ -199,7 +189,7 @@ internal static class RaftCommands
     private static async Task TransferAsync(ClientConnection client, int target)
     {
         RaftHost host = client.Services.Host;
-        string? failure = await host.Transfer.RunAsync(target).ConfigureAwait(false);
+        string? failure = await client.Services.Membership.TransferLeadershipAsync(target).ConfigureAwait(false);
         host.Application.Complete(client.Requests, reply =>
         {
             if (failure is null)

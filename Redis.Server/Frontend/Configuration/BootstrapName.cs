@@ -10,19 +10,14 @@ namespace Redis.Server.Frontend;
 internal sealed record BootstrapName(string Host, int Port, int Count)
 {
     /// <summary>The DNS name and port as host:port.</summary>
-    public string Address => HostNames.Join(Host, Port);
+    public string Address => string.Create(
+        CultureInfo.InvariantCulture, $"{(Host.Contains(':', StringComparison.Ordinal) ? $"[{Host}]" : Host)}:{Port}");
 
     /// <summary>Parses host:port/count. Returns null for any other form, such as a plain host:port.</summary>
     public static BootstrapName? Parse(string text) =>
         text.Split('/') is [var address, var count] && HostPort.TryParse(address, out string host, out int port)
         && int.TryParse(count, NumberStyles.None, CultureInfo.InvariantCulture, out int nodes) && nodes > 0
             ? new BootstrapName(host, port, nodes) : null;
-
-    /// <summary>
-    /// Resolves the name to its current addresses. The list is empty if the name does not resolve yet.
-    /// </summary>
-    public Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellation) =>
-        HostNames.ResolveAsync(Address, cancellation);
 
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Address}/{Count}");
 }

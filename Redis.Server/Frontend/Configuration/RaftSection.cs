@@ -84,6 +84,13 @@ internal sealed class RaftSection(OptionTable table)
     /// <summary>How long a member must be unreachable before it is replaced; zero disables automatic removal.</summary>
     public TimeSpan RemoveDeadAfter => TimeSpan.FromMilliseconds(_removeDeadAfter.Value);
 
+    private readonly TextOption _preferredLeader = table.Add(new TextOption(
+        "raft.preferred-leader", "", OptionFlags.Ours,
+        "The address of the member that should lead whenever it is healthy; the same on all nodes. Empty: none.",
+        HostPort.Check, "host:port"));
+
+    public string PreferredLeader => _preferredLeader.Value;
+
     private readonly IntegerOption _responseTimeout = table.Add(Milliseconds(
         "raft.response-timeout", 1000, "How long another node may take to answer before the connection is replaced."));
 

@@ -283,7 +283,7 @@ internal sealed class Listener : IDisposable
         if (first.IsEmpty)
             await TurnAwayAsync(transport, TooManyClients).ConfigureAwait(false);
         else if (OverflowConnections.IsProbe(first.Span))
-            await DismissAsync(transport, _services.Health.Reply).ConfigureAwait(false);
+            await DismissAsync(transport, HealthCommand.Reply(_services)).ConfigureAwait(false);
         else
             LetIn(transport, isTcp, isOverLimit: true);
     }

@@ -14,9 +14,6 @@ internal sealed class NodeIdentity(ServerOptions options, Func<MemberFiles?> fil
     /// <summary>Own id; before INIT or JOIN the configured one, or 0.</summary>
     public int NodeId => files()?.Identity.NodeId is > 0 and int id ? id : options.Raft.Id;
 
-    /// <summary>Random for each process: tells two nodes apart, and a node before and after a restart.</summary>
-    public string Instance { get; } = Convert.ToHexStringLower(Platform.RandomBytes(16));
-
     /// <summary>What all members understand.</summary>
     public int GroupVersion => version();
 

@@ -8,7 +8,7 @@ namespace Redis.Server.Frontend;
 
 /// <summary>INFO raft, with RedisRaft's fields.</summary>
 internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, InfoRows rows,
-    Func<Databases> databases, Func<string> accessWarning, ForeignClusters foreignClusters, Restoring restoring)
+    Func<Databases> databases, Func<string> accessWarning, ClusterMembership membership, Restoring restoring)
 {
     public void Write(StringBuilder text)
     {
@@ -27,7 +27,7 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, Info
         if (accessWarning() is { Length: > 0 } warning)
             Field(text, "access_warning", warning);
 
-        if (foreignClusters.Warning is { Length: > 0 } foreign)
+        if (string.Join("; ", membership.ForeignClusterWarnings) is { Length: > 0 } foreign)
             Field(text, "cluster_warning", foreign);
 
         if (restoring.Progress is { } restore)

@@ -25,7 +25,7 @@ internal sealed class ServerInfo
     {
         _services = services;
         RaftInfoSection raft = new(services.Host, services.Options, services.InfoRows, () => services.Databases,
-            () => services.Access.Warning, services.ForeignClusters, services.Restoring);
+            () => services.Access.Warning, services.Membership, services.Restoring);
         CommandStatistics statistics = services.Meter.Statistics;
         _sections =
         [

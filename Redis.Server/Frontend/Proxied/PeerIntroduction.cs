@@ -41,7 +41,7 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
             : Missing(client);
         PeerPurpose purpose = args.Count > 6 ? PeerPurpose.Proxy : PeerPurpose.Raft;
         if (purpose == PeerPurpose.Raft && host.Consensus.IsStarted && clusterId != host.Self.ClusterId)
-            services.ForeignClusters.Note(clusterId, Encoding.Latin1.GetString(args[5]));
+            services.Membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
 
         introduction = refusal.Length == 0
             ? new PeerIntroduction((int)from, Encoding.Latin1.GetString(args[5]), purpose,
@@ -77,7 +77,7 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
 
         services.Users.Deleted += Revoke;
         services.Users.Changed += RevokeChanged;
-        services.Host.Retirement.MemberRemoved += Dismiss;
+        services.Membership.MemberRemoved += Dismiss;
         try
         {
             if (services.Host.WasRemoved(from))
@@ -89,7 +89,7 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
         {
             services.Users.Deleted -= Revoke;
             services.Users.Changed -= RevokeChanged;
-            services.Host.Retirement.MemberRemoved -= Dismiss;
+            services.Membership.MemberRemoved -= Dismiss;
         }
     }
 

@@ -49,16 +49,8 @@ internal static class RaftVoteCommands
             case "-voting" when !member.IsVoter:
                 reply.Ok();
                 return true;
-            case "-voting" when LivingMajority.LastVoice(services.Host.Consensus, member.Id) is { } objection:
-                reply.Error($"ERR {objection}");
-                return true;
             case "-voting":
-                _ = MemberCommands.ChangeUnlessAsync(
-                    client,
-                    MemberCommands.MajorityWithout(client, member.Id),
-                    (RaftServer server, out EntryId entry) => server.DemoteMember(member.Id, out entry),
-                    done => done.Ok());
-                return false;
+                return MemberCommands.Submit(client, new(MembershipChange.Demote, member.Id));
             default:
                 reply.Error("ERR invalid nodecfg option"u8);
                 return true;

@@ -131,7 +131,7 @@ internal static class NodeMetrics
             () => services.Options.Data.MaxMemory is > 0 and long limit ? limit : null);
         metrics.Gauge("raft.foreign.clusters",
             "Other clusters whose nodes connect to this one or share its name in raft.bootstrap",
-            () => services.ForeignClusters.Count);
+            () => services.Membership.ForeignClusterWarnings.Count);
         metrics.Gauge("raft.access.differs", "1 while another node has different users or passwords for clients",
             () => services.Access.Warning.Length > 0 ? 1 : 0);
         metrics.Meter.CreateObservableGauge("tls.certificate.left.seconds",

@@ -125,7 +125,7 @@ internal sealed record NodeReport
             Time = RaftClock.Now + services.Options.Raft.Failures.ClockOffset,
             Uptime = (RaftClock.Now - services.StartedAt) / 1000,
             Leads = status?.Role == RaftRole.Leader,
-            Health = services.Health.Words,
+            Health = HealthCommand.Describe(services.Membership.Readiness),
             Term = status?.Term ?? 0,
             Leader = status?.Leader ?? 0,
             Last = status?.Cursors.Last ?? 0,
@@ -145,7 +145,7 @@ internal sealed record NodeReport
             BackupAge = metrics.Read("raft.backup.age.seconds") ?? -1,
             BackupEvery = metrics.Read("raft.backup.interval.seconds") ?? 0,
             LastBackupAge = metrics.Read("raft.backup.last.age.seconds"),
-            ForeignClusters = services.ForeignClusters.Count,
+            ForeignClusters = services.Membership.ForeignClusterWarnings.Count,
             AccessDiffers = services.Access.Warning.Length > 0,
             IsRestoring = metrics.Read("raft.restore.unfinished") > 0,
             Certificates = [.. services.Tls.Terms.Select(term =>

@@ -1,0 +1,84 @@
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Verifies which node is at an address, before the address enters the configuration. A member is recognized by its
+/// handshake; a joining node, which has no id yet, by its <see cref="ClusterMembership.Instance"/>.
+/// </summary>
+internal sealed class AddressVerifier(MembershipContext context)
+{
+    /// <returns>Null if the process with this instance is at the address; otherwise what is wrong.</returns>
+    public async Task<string?> VerifyInstanceAsync(string address, string instance)
+    {
+        using CancellationTokenSource limit = Platform.NewTimeout(context.Options.ConnectTimeout);
+        try
+        {
+            MembershipReply reply = await context.Protocol.GetInstanceAsync(address, limit.Token).ConfigureAwait(false);
+            return reply.Status switch
+            {
+                MembershipStatus.Done when reply.Text == instance || IsWithheld(reply) => null,
+                MembershipStatus.Done => Advice("leads to another node"),
+                MembershipStatus.Denied => $"address {address} refuses the leader: {reply.Text}",
+                _ => Advice($"is where this node is refused ({reply.Text})"),
+            };
+        }
+        catch (IOException exception)
+        {
+            return Advice($"cannot be reached from here ({exception.Message})");
+        }
+
+        string Advice(string problem) =>
+            $"address {address} {problem}: set {context.Terms.Address} to where the other nodes reach this one";
+    }
+
+    /// <summary>Whether a registered address belongs to a joining node, which may use another name for it.</summary>
+    /// <param name="registered">The address in the configuration.</param>
+    /// <param name="address">The address that the joining node gave.</param>
+    /// <param name="instance">The instance of the joining node.</param>
+    public async Task<bool> IsSameNodeAsync(string registered, string address, string instance)
+    {
+        if (HostPort.AreSame(registered, address))
+            return true;
+
+        using CancellationTokenSource limit = Platform.NewTimeout(context.Options.ConnectTimeout);
+        try
+        {
+            MembershipReply reply =
+                await context.Protocol.GetInstanceAsync(registered, limit.Token).ConfigureAwait(false);
+            return IsWithheld(reply)
+                ? (await HostNames.ResolveAsync(registered, limit.Token).ConfigureAwait(false))
+                    .Intersect(await HostNames.ResolveAsync(address, limit.Token).ConfigureAwait(false)).Any()
+                : reply.Text == instance;
+        }
+        catch (Exception exception) when (exception is IOException or OperationCanceledException)
+        {
+            return false;
+        }
+    }
+
+    /// <returns>Null if the member is at the address; otherwise what is wrong.</returns>
+    public async Task<string?> VerifyMemberAsync(int nodeId, string address)
+    {
+        if (nodeId == context.NodeId)
+        {
+            // A node cannot always reach itself at its advertised address, for example behind NAT.
+            return context.Mesh.OwnAddress is { } own && HostPort.AreSame(address, own)
+                ? null
+                : await VerifyInstanceAsync(address, context.Instance).ConfigureAwait(false);
+        }
+
+        using CancellationTokenSource limit = Platform.NewTimeout(context.Options.ConnectTimeout);
+        try
+        {
+            return await context.Protocol.HandshakeAsync(nodeId, address, limit.Token).ConfigureAwait(false)
+                ? null
+                : $"address {address} leads to a node that says this one was removed";
+        }
+        catch (IOException exception)
+        {
+            return $"address {address} does not lead to node {nodeId}: {exception.Message}";
+        }
+    }
+
+    /// <summary>A joining node's permissions may hide its instance from the leader. It is accepted anyway.</summary>
+    private static bool IsWithheld(MembershipReply reply) => reply is { Status: MembershipStatus.Done, Text: "" };
+}

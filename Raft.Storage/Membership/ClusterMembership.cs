@@ -1,0 +1,214 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Manages a node's membership: forms or joins a cluster, handles configuration changes on the leader, transfers
+/// leadership, and monitors addresses, clocks, dead members and readiness. Any thread may call its members.
+/// </summary>
+[Experimental(LowLevelApi.Id)]
+public sealed class ClusterMembership : IDisposable
+{
+    private const int TickMilliseconds = 500;
+
+    private readonly MembershipContext _context;
+    private readonly CancellationTokenSource _stop = new();
+    private readonly CancellationToken _stopping;
+    private readonly ClusterJoiner _joiner;
+    private readonly ClusterFormation _formation;
+    private readonly SeedAddresses _seeds;
+    private readonly ForeignClusters _foreignClusters;
+    private readonly MembershipRequestHandler _handler;
+    private readonly LeadershipTransfer _transfer;
+    private readonly MemberRemoval _removal;
+    private readonly AddressMonitor _addresses;
+    private readonly DeadMemberRemover _deadMembers;
+    private readonly PreferredLeader _preferredLeader;
+    private readonly ClockSkewMonitor _clock;
+    private readonly HealthLog _health;
+    private readonly ReadinessMonitor _readiness;
+    private long _nextTick = long.MinValue;
+    private long _ticks;
+
+    /// <summary>Creates the membership of a replica that is not open yet. Its checks run on the replica's clock.</summary>
+    /// <param name="replica">The node.</param>
+    /// <param name="mesh">The replica's connections to the other members.</param>
+    /// <param name="host">Starts and stops the replica.</param>
+    /// <param name="protocol">Sends requests to other nodes.</param>
+    /// <param name="options">The initial settings.</param>
+    /// <param name="logger">Gets progress reports and warnings for the operator.</param>
+    internal ClusterMembership(
+        RaftReplica replica, PeerMesh mesh, IMembershipHost host, IMembershipProtocol protocol,
+        MembershipOptions options, ILogger logger)
+    {
+        ArgumentNullException.ThrowIfNull(replica);
+        ArgumentNullException.ThrowIfNull(options);
+        _context = new MembershipContext(replica, mesh, host, protocol, options, logger);
+        _stopping = _stop.Token;
+        AddressVerifier verifier = new(_context);
+        _joiner = new ClusterJoiner(_context, _stopping);
+        _foreignClusters = new ForeignClusters(replica.Time.Milliseconds, logger);
+        _formation = new ClusterFormation(_context, _joiner, _foreignClusters);
+        _seeds = new SeedAddresses(
+            options.Seeds, address => HostNames.ResolveAsync(address, CancellationToken.None), replica.Time.Milliseconds);
+        _transfer = new LeadershipTransfer(_context);
+        _handler = new MembershipRequestHandler(_context, verifier, _transfer);
+        _removal = new MemberRemoval(_context);
+        _addresses = new AddressMonitor(_context, verifier);
+        _deadMembers = new DeadMemberRemover(_context);
+        _preferredLeader = new PreferredLeader(_context);
+        _clock = new ClockSkewMonitor(_context);
+        _health = new HealthLog(_context);
+        _readiness = new ReadinessMonitor(_context, _formation);
+        replica.Ticked += OnTick;
+    }
+
+    /// <summary>Raised with a member's id when its removal is applied. Close its connections then.</summary>
+    public event Action<int>? MemberRemoved;
+
+    /// <summary>The settings in effect.</summary>
+    public MembershipOptions Options
+    {
+        get => _context.Options;
+        set => _context.Options = value ?? throw new ArgumentNullException(nameof(value));
+    }
+
+    /// <summary>A random id of this run of the node. It tells two nodes apart before they have node ids.</summary>
+    public string Instance => _context.Instance;
+
+    /// <summary>What this node replies to other nodes that are looking for a cluster.</summary>
+    public BootstrapState BootstrapState => _formation.State;
+
+    /// <summary>Whether the node can serve requests. Never blocks.</summary>
+    public NodeReadiness Readiness => _readiness.Check();
+
+    /// <summary>The addresses behind the seeds, where members that have moved may be found.</summary>
+    public IReadOnlyList<string> SeedAddresses => _seeds.Latest();
+
+    /// <summary>One warning for each other cluster that was recently seen at this cluster's addresses.</summary>
+    public IReadOnlyList<string> ForeignClusterWarnings => _foreignClusters.Warnings;
+
+    /// <summary>Why the node has not formed or joined its cluster yet; null if it has, or nothing is known.</summary>
+    internal string? Obstacle => _joiner.LastFailure ?? _formation.Obstacle;
+
+    /// <summary>Completes when cluster formation has ended, at the latest soon after <see cref="Dispose"/>.</summary>
+    internal Task Formation { get; private set; } = Task.CompletedTask;
+
+    /// <summary>
+    /// Decides whether the node forms a cluster by itself. Call it once the directory is open, and before accepting
+    /// connections, so that no explicit request to bootstrap or join can race with that.
+    /// </summary>
+    public void Prepare() => _formation.Prepare();
+
+    /// <summary>Starts cluster formation and readiness checks. Call it once the node accepts connections.</summary>
+    public void Start()
+    {
+        Formation = _formation.RunAsync(_stopping);
+        _ = _readiness.RunAsync(_stopping);
+    }
+
+    /// <summary>
+    /// Verifies, after a restart at a new address, that no other process runs on a copy of this node's directory.
+    /// </summary>
+    /// <exception cref="StorageException">A node with the same identity runs at the old address.</exception>
+    public Task VerifyIdentityAsync()
+    {
+        _addresses.WarnIfMoved();
+        return DuplicateIdentityCheck.RunAsync(_context, _stopping);
+    }
+
+    /// <inheritdoc cref="IMembershipHost.BootstrapAsync"/>
+    public Task<string> BootstrapAsync(string? clusterId) => _context.Host.BootstrapAsync(clusterId);
+
+    /// <summary>Joins the cluster that the nodes at these addresses belong to.</summary>
+    /// <param name="addresses">Any members; they redirect to the leader.</param>
+    /// <param name="cancellationToken">Ends the attempts. A request already sent may still succeed.</param>
+    /// <returns>Null once this node is a member; otherwise the last reason for failure.</returns>
+    public Task<string?> JoinAsync(IReadOnlyList<string> addresses, CancellationToken cancellationToken = default) =>
+        _joiner.JoinAsync(addresses, cancellationToken);
+
+    /// <summary>Handles a request of an operator or another node.</summary>
+    /// <param name="request">The change.</param>
+    /// <param name="reply">
+    /// Called once, possibly before this method returns. For a committed change it runs within the callback of
+    /// <see cref="IMembershipHost.Propose"/>, so a leader that removes itself can reply before it stops.
+    /// </param>
+    public void Handle(MembershipRequest request, Action<MembershipReply> reply)
+    {
+        ArgumentNullException.ThrowIfNull(request);
+        ArgumentNullException.ThrowIfNull(reply);
+        _handler.Handle(request, reply);
+    }
+
+    /// <summary>Transfers this node's leadership, and waits for the election.</summary>
+    /// <param name="nodeId">The successor, or 0 for the most up-to-date voter.</param>
+    /// <returns>Null once the successor leads; otherwise the reason for failure.</returns>
+    public Task<string?> TransferLeadershipAsync(int nodeId) => _transfer.TransferAsync(nodeId);
+
+    /// <summary>Before a shutdown, transfers leadership if this node leads and another voter is reachable.</summary>
+    /// <param name="timeout">The longest time to wait.</param>
+    public Task ResignAsync(TimeSpan timeout) => _transfer.ResignAsync(timeout);
+
+    /// <summary>Reports that a configuration entry was applied.</summary>
+    /// <param name="previous">The configuration before the entry.</param>
+    /// <param name="current">The configuration in the entry.</param>
+    public void OnConfigurationApplied(ClusterConfiguration previous, ClusterConfiguration current)
+    {
+        ArgumentNullException.ThrowIfNull(previous);
+        ArgumentNullException.ThrowIfNull(current);
+        foreach (Member member in previous.Members.Where(member => current.Find(member.Id) is null))
+        {
+            MemberRemoved?.Invoke(member.Id);
+            if (_context.IsLeader)
+                _ = _removal.NotifyAsync(member);
+        }
+    }
+
+    /// <summary>Verifies a claim that this node was removed, by its own log or by asking the other members.</summary>
+    /// <returns>Null if it was removed; otherwise why it must keep running.</returns>
+    public Task<string?> VerifyRemovedAsync() => _removal.VerifyAsync();
+
+    /// <summary>
+    /// Moves the closed files of a removed node into a subdirectory. The next start is then that of a node without a
+    /// cluster, which does not rejoin by itself.
+    /// </summary>
+    public void ArchiveRemovedNode() => _removal.ArchiveFiles();
+
+    /// <summary>Reports that a member of another cluster has tried to connect as a peer.</summary>
+    public void ReportForeignCluster(string clusterId, string address) => _foreignClusters.Add(clusterId, address);
+
+    /// <summary>Stops the background tasks.</summary>
+    public void Dispose()
+    {
+        if (!_stopping.IsCancellationRequested)
+        {
+            _stop.Cancel();
+            _stop.Dispose();
+        }
+    }
+
+    /// <inheritdoc cref="ClusterFormation.WaitForSeedsAsync"/>
+    internal Task WaitForSeedsAsync() => _formation.WaitForSeedsAsync(_stopping);
+
+    /// <summary>Creates a sender that repeats a request until the leader has settled it.</summary>
+    internal MembershipClient NewClient(MembershipRequest request) => new(_context, request);
+
+    private void OnTick()
+    {
+        long now = _context.Replica.Time.Milliseconds();
+        if (now < _nextTick || _context.Status is not { } status)
+            return;
+
+        _nextTick = now + TickMilliseconds;
+        _addresses.Check(now);
+        _deadMembers.Check(status.Configuration, now);
+        _preferredLeader.Check(status, now);
+        if (_ticks++ % 2 == 0)
+        {
+            _clock.Check();
+            _health.Check(status);
+        }
+    }
+}

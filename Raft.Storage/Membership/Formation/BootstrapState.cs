@@ -1,0 +1,42 @@
+using System.Diagnostics.CodeAnalysis;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>What a node reports to others that are looking for a cluster.</summary>
+/// <param name="Instance">Its <see cref="ClusterMembership.Instance"/>.</param>
+/// <param name="Phase">One of the constants of this type.</param>
+/// <param name="ClusterId">Its cluster; empty if it has none, or does not report it.</param>
+/// <param name="Seeds">Its seeds as text, which must be equal on all initial members; null skips that check.</param>
+/// <param name="ClusterName">Its <see cref="MembershipOptions.ClusterName"/>.</param>
+[Experimental(LowLevelApi.Id)]
+public sealed record BootstrapState(
+    string Instance, string Phase, string ClusterId, string? Seeds, string ClusterName = "")
+{
+    /// <summary>The node has no cluster, and waits for its seeds.</summary>
+    public const string Waiting = "waiting";
+
+    /// <summary>The node has asked to join a cluster, and may become a member at any moment.</summary>
+    public const string Joining = "joining";
+
+    /// <summary>The node belongs to a cluster.</summary>
+    public const string Member = "member";
+
+    /// <summary>The node has no cluster, and does not form one by itself.</summary>
+    public const string Manual = "manual";
+}
+
+/// <summary>The result of asking one seed for its state.</summary>
+/// <param name="Address">The seed.</param>
+/// <param name="State">Null if it did not reply.</param>
+/// <param name="Failure">Why it did not reply.</param>
+internal sealed record SeedReply(string Address, BootstrapState? State, string Failure)
+{
+    /// <summary>Why this seed cannot be an initial member now; null if it can.</summary>
+    public string? Obstacle(MembershipTerms terms) => State?.Phase switch
+    {
+        null => $"{Address} does not answer ({Failure})",
+        BootstrapState.Waiting => null,
+        BootstrapState.Manual => $"{Address} does not take part: it has no {terms.Seeds}, or was removed from a cluster",
+        _ => $"{Address} is {State.Phase}",
+    };
+}

@@ -1,0 +1,294 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Forms one cluster out of nodes that were started with the same seeds. A node with an empty directory asks all seeds
+/// for their state, in rounds. If one is a member, it joins that cluster. Otherwise the <see cref="IBootstrapPolicy"/>
+/// lets exactly one node bootstrap, and the others join it in a later round.
+/// </summary>
+/// <remarks>
+/// The failure to prevent is a second cluster: a node that has lost its disk looks like a new one, and must rejoin
+/// rather than bootstrap. It gets a new id, because it has forgotten its votes, and then removes its former id.
+/// </remarks>
+internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner joiner, ForeignClusters foreignClusters)
+{
+    private static readonly TimeSpan RoundInterval = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan ForeignClusterInterval = TimeSpan.FromSeconds(10);
+
+    private readonly IBootstrapPolicy? _policy = context.Options switch
+    {
+        { Seeds: [var name], ExpectedNodes: > 0 and int count } =>
+            new SeedNamePolicy(name, count, context.Instance, context.Terms),
+        { Seeds.Count: > 0 } => new SeedListPolicy(context),
+        _ => null,
+    };
+
+    private readonly long _createdAt = Platform.TickCount;
+    private (string? Obstacle, LogLevel Level) _logged;
+    private volatile string? _obstacle;
+    private volatile bool _isEnabled;
+    private volatile bool _isJoining;
+    private volatile bool _isComplete;
+
+    /// <inheritdoc cref="ClusterMembership.BootstrapState"/>
+    public BootstrapState State
+    {
+        get
+        {
+            // Read first: it is cleared after the cluster id is set, and "waiting" must not show in between.
+            bool isJoining = _isJoining;
+            string clusterId = context.ClusterId;
+            string phase = clusterId.Length > 0 ? BootstrapState.Member
+                : isJoining ? BootstrapState.Joining
+                : _isEnabled ? BootstrapState.Waiting
+                : BootstrapState.Manual;
+            return new(context.Instance, phase, clusterId, _policy?.Seeds ?? "", context.Options.ClusterName);
+        }
+    }
+
+    /// <summary>What formation is waiting for; null if nothing is known. Any thread.</summary>
+    public string? Obstacle => _obstacle;
+
+    /// <summary>Whether this node started on the directory of a removed member. Any thread.</summary>
+    public bool WasRemoved { get; private set; }
+
+    /// <summary>Whether this node has its role and its former id is removed, or it has no seeds. Any thread.</summary>
+    public bool IsComplete => !_isEnabled || _isComplete;
+
+    /// <inheritdoc cref="ClusterMembership.Prepare"/>
+    public void Prepare()
+    {
+        bool isEmpty = context.ClusterId.Length == 0;
+        WasRemoved = isEmpty && MemberRemoval.HasArchive(context.Replica.Files!.Path);
+        _isEnabled = _policy is not null && !WasRemoved;
+        if (_isEnabled && isEmpty)
+        {
+            context.Host.Phase = MembershipPhase.Joining;
+        }
+        else if (_policy is not null && WasRemoved)
+        {
+            context.Logger.LogWarning(
+                "This node was removed from its cluster, so {Seeds} has no effect. To let it join again, empty its "
+                + "data directory, or call {Join}", context.Terms.Seeds, context.Terms.Join);
+        }
+    }
+
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        if (_policy is null || !_isEnabled)
+            return;
+
+        try
+        {
+            bool wasEmpty = context.ClusterId.Length == 0;
+            while (context.ClusterId.Length == 0 && await TryFormAsync(_policy, stopping).ConfigureAwait(false) is { } why)
+            {
+                Report(why);
+                await Platform.Delay(RoundInterval, stopping).ConfigureAwait(false);
+            }
+
+            _obstacle = null;
+            await AnnounceAddressAsync(_policy, stopping).ConfigureAwait(false);
+            if (wasEmpty || context.Options.HasFixedAddress)
+                await RemoveFormerIdsAsync(stopping).ConfigureAwait(false);
+
+            _isComplete = true;
+
+            // A list is not watched: its machines may have other owners by now, and asking them sends the password.
+            if (_policy is SeedNamePolicy)
+                await WatchForForeignClustersAsync(_policy, stopping).ConfigureAwait(false);
+        }
+        catch (Exception) when (stopping.IsCancellationRequested)
+        {
+            // The node is stopping.
+        }
+        catch (Exception exception)
+        {
+            context.Host.Fail(exception);
+        }
+    }
+
+    /// <summary>On the node that has bootstrapped, waits until all seeds are voters, or Raft has stopped.</summary>
+    public async Task WaitForSeedsAsync(CancellationToken stopping)
+    {
+        while (context.Status is { Configuration.Members: var members } status)
+        {
+            string[] missing = [.. context.Options.Seeds.Where(
+                seed => !members.Any(member => member.IsVoter && HostPort.AreSame(member.Address, seed)))];
+            if (missing.Length == 0 && status.IsConfigurationCommitted && members.Count > 0)
+                break;
+
+            if (missing.Length > 0)
+            {
+                Report($"the new cluster waits for {string.Join(", ", missing)} to join, and has "
+                    + $"{string.Join(", ", members.Select(member => member.Address))}. {context.Terms.Seeds} must "
+                    + $"spell each address exactly as the {context.Terms.Address} of that node");
+            }
+
+            await Platform.Delay(PollInterval, stopping).ConfigureAwait(false);
+        }
+
+        _obstacle = null;
+    }
+
+    /// <summary>One round: asks all seeds, then joins or bootstraps if possible.</summary>
+    /// <returns>Null if this node is a member now; otherwise what it waits for.</returns>
+    private async Task<string?> TryFormAsync(IBootstrapPolicy policy, CancellationToken stopping)
+    {
+        SeedReply[] replies = await AskSeedsAsync(policy, stopping).ConfigureAwait(false);
+        stopping.ThrowIfCancellationRequested();
+        string name = context.Options.ClusterName;
+        SeedReply[] members = [.. replies.Where(
+            reply => reply.State is { Phase: BootstrapState.Member } state && state.ClusterName == name)];
+        SeedReply[] identified = [.. members.Where(member => member.State!.ClusterId.Length > 0)];
+        if (identified.DistinctBy(member => member.State!.ClusterId).Count() > 1)
+        {
+            return $"the nodes of {context.Terms.Seeds} belong to different clusters: "
+                + string.Join(", ", identified.Select(member => $"{member.Address} to {member.State!.ClusterId}"));
+        }
+
+        if (members.Length > 0)
+        {
+            _isJoining = true;
+            string? failure = await joiner.JoinAsync([.. members.Select(member => member.Address)], stopping)
+                .ConfigureAwait(false);
+            _isJoining = false;
+            return failure is null ? null : $"cannot join through {failure}";
+        }
+
+        if (Array.Find(replies, reply => reply.State is { } state && state.ClusterName != name) is { } other)
+        {
+            return $"{context.Terms.ClusterName} is {ClusterNames.Quote(other.State!.ClusterName)} at {other.Address}, "
+                + $"and {ClusterNames.Quote(name)} on this node";
+        }
+
+        if (policy.Obstacle(replies) is { } obstacle)
+            return obstacle;
+
+        string clusterId = await context.Host.BootstrapAsync(null).ConfigureAwait(false);
+        context.Logger.LogInformation(
+            "All {Count} nodes of {Seeds} have answered: bootstrapped cluster {ClusterId}",
+            replies.Select(reply => reply.State?.Instance).OfType<string>().Distinct().Count(), context.Terms.Seeds,
+            clusterId);
+        return null;
+    }
+
+    private async Task<SeedReply[]> AskSeedsAsync(IBootstrapPolicy policy, CancellationToken stopping)
+    {
+        IReadOnlyList<string> addresses = await policy.ResolveAsync(stopping).ConfigureAwait(false);
+        return await Task.WhenAll(addresses.Select(AskAsync)).ConfigureAwait(false);
+
+        async Task<SeedReply> AskAsync(string address)
+        {
+            using CancellationTokenSource limit = MembershipContext.NewTimeout(context.Options.ConnectTimeout, stopping);
+            try
+            {
+                return new SeedReply(
+                    address, await context.Protocol.GetBootstrapStateAsync(address, limit.Token).ConfigureAwait(false), "");
+            }
+            catch (IOException exception)
+            {
+                return new SeedReply(address, null, exception.Message);
+            }
+        }
+    }
+
+    /// <summary>
+    /// A node that joined but never heard from its leader knows no member. If it has moved since, the members cannot
+    /// find it either, so it sends its address to the seeds until it receives a configuration.
+    /// </summary>
+    private async Task AnnounceAddressAsync(IBootstrapPolicy policy, CancellationToken stopping)
+    {
+        while (context.Host.Phase == MembershipPhase.Loading)
+            await Platform.Delay(RoundInterval, stopping).ConfigureAwait(false);
+
+        while (context.Protocol.CanRequestMove && context.Configuration.UsedIds.Count == 0)
+        {
+            try
+            {
+                MembershipClient client = new(context, new(MembershipChange.Move, context.NodeId, context.Host.Address));
+                await client.SendAsync(await policy.ResolveAsync(stopping).ConfigureAwait(false), stopping, stopping)
+                    .ConfigureAwait(false);
+            }
+            catch (IOException)
+            {
+                // This node's own address is unknown at the moment.
+            }
+
+            await Platform.Delay(RoundInterval, stopping).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>
+    /// Removes older members at this node's address, which would count as voters that are down. It waits until this
+    /// node votes: then the leader has reached it at that address, so no other node is there.
+    /// </summary>
+    private async Task RemoveFormerIdsAsync(CancellationToken stopping)
+    {
+        while (true)
+        {
+            (bool isDone, int former, string? leader) = context.Read(FindFormerId, default);
+            if (isDone)
+                return;
+
+            if (leader is not null)
+            {
+                MembershipClient client = new(context, new(MembershipChange.Remove, former));
+                (_, MembershipReply reply) = await client.SendAsync([leader], stopping, stopping).ConfigureAwait(false);
+                context.Logger.LogInformation(
+                    "This node was node {Former} before it lost its data. Removing that node from the cluster: {Reply}",
+                    former, reply.Status == MembershipStatus.Done ? "OK" : reply.Text);
+            }
+
+            await Platform.Delay(RoundInterval, stopping).ConfigureAwait(false);
+        }
+    }
+
+    private (bool IsDone, int Former, string? Leader) FindFormerId(RaftServer server)
+    {
+        ClusterConfiguration configuration = server.Configuration;
+        if (configuration.Find(server.NodeId) is not { } self || !self.HasItsRole())
+            return default;
+
+        // A learner replaces no voter.
+        Member? former = self.IsVoter && context.Mesh.OwnAddress is { } own && HostPort.AreSame(self.Address, own)
+            ? configuration.Members.FirstOrDefault(
+                member => member.Id < self.Id && HostPort.AreSame(member.Address, self.Address))
+            : null;
+        if (former is null)
+            return (true, 0, null);
+
+        // A member that is connected has moved, and the configuration will soon have its new address.
+        return context.Mesh.IsConnected(former.Id)
+            ? default : (false, former.Id, configuration.Find(server.Leader)?.Address);
+    }
+
+    /// <summary>Two complete clusters behind one name never dial each other, so this looks for the other one.</summary>
+    private async Task WatchForForeignClustersAsync(IBootstrapPolicy policy, CancellationToken stopping)
+    {
+        while (true)
+        {
+            await Platform.Delay(ForeignClusterInterval, stopping).ConfigureAwait(false);
+            foreach (SeedReply reply in await AskSeedsAsync(policy, stopping).ConfigureAwait(false))
+            {
+                if (reply.State is { ClusterId.Length: > 0 } state && state.ClusterId != context.ClusterId)
+                    foreignClusters.Add(state.ClusterId, reply.Address);
+            }
+        }
+    }
+
+    /// <summary>Logs an obstacle when it changes, and again if it lasts long enough to deserve a warning.</summary>
+    private void Report(string obstacle)
+    {
+        _obstacle = obstacle;
+        bool isOverdue = Platform.TickCount - _createdAt >= context.Options.WarnAfter?.TotalMilliseconds;
+        LogLevel level = isOverdue ? LogLevel.Warning : LogLevel.Information;
+        if (_logged != (obstacle, level))
+            context.Logger.Log(level, "No cluster yet: {Reason}", obstacle);
+
+        _logged = (obstacle, level);
+    }
+}

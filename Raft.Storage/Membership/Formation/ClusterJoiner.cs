@@ -1,0 +1,111 @@
+using Microsoft.Extensions.Logging;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Joins an existing cluster: asks its members until the leader assigns this node an id, all of them refuse, or
+/// <see cref="MembershipOptions.JoinTimeout"/> has passed. One attempt runs at a time.
+/// </summary>
+internal sealed class ClusterJoiner(MembershipContext context, CancellationToken stopping)
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(5);
+
+    private readonly HashSet<string> _logged = [];
+    private volatile string? _lastFailure;
+
+    /// <summary>Why the attempt in progress has not succeeded so far; otherwise null. Any thread.</summary>
+    public string? LastFailure => _lastFailure;
+
+    /// <inheritdoc cref="ClusterMembership.JoinAsync"/>
+    public async Task<string?> JoinAsync(IReadOnlyList<string> addresses, CancellationToken cancellationToken)
+    {
+        MembershipOptions options = context.Options;
+        MembershipPhase before = context.Host.Phase;
+        context.Host.Phase = MembershipPhase.Joining;
+
+        // After a cancellation, a request in flight gets a moment to finish: the leader may have added this node.
+        using CancellationTokenSource limit = MembershipContext.NewTimeout(options.JoinTimeout, stopping);
+        using CancellationTokenRegistration grace =
+            cancellationToken.Register(() => Platform.CancelAfter(limit, options.ResponseTimeout));
+        (string from, MembershipReply reply) =
+            await RequestIdAsync(addresses, cancellationToken, limit.Token).ConfigureAwait(false);
+        _lastFailure = null;
+        if (reply.Status != MembershipStatus.Done)
+        {
+            context.Host.Phase = before;
+            return $"{from}: {reply.Text}";
+        }
+
+        _logged.Clear();
+        context.Host.EnterCluster(reply.Text, reply.NodeId);
+        context.Logger.LogInformation(
+            "Joined cluster {ClusterId} as node {NodeId} through {Address}", reply.Text, reply.NodeId, from);
+        await WaitForLeaderAsync(limit.Token).ConfigureAwait(false);
+        return null;
+    }
+
+    private async Task<(string From, MembershipReply Reply)> RequestIdAsync(
+        IReadOnlyList<string> addresses, CancellationToken abandoned, CancellationToken limit)
+    {
+        MembershipRequest request;
+        try
+        {
+            request = new MembershipRequest(MembershipChange.Join, context.Options.NodeId, context.Host.Address)
+            {
+                Role = context.Options.Role,
+                Instance = context.Instance,
+                ClusterName = context.Options.ClusterName,
+            };
+        }
+        catch (IOException exception)
+        {
+            return ("this node", new MembershipReply(MembershipStatus.Refused, exception.Message));
+        }
+
+        MembershipClient client = new(context, request) { Failed = LogOnce };
+        (string From, MembershipReply Reply) result =
+            await client.SendAsync(addresses, abandoned, limit).ConfigureAwait(false);
+        while (result.Reply.Status == MembershipStatus.Retry && !IsOver())
+        {
+            _lastFailure = $"cannot join through {result.From}: {result.Reply.Text}";
+            await Platform.Delay(MembershipClient.RetryInterval, CancellationToken.None).ConfigureAwait(false);
+            if (IsOver())
+                break;
+
+            // If the timeout cut this round short, the previous reply is the more informative one.
+            (string From, MembershipReply Reply) latest =
+                await client.SendAsync(addresses, abandoned, limit).ConfigureAwait(false);
+            if (latest.Reply.Status != MembershipStatus.Retry || !limit.IsCancellationRequested)
+                result = latest;
+        }
+
+        return result;
+
+        bool IsOver() => limit.IsCancellationRequested || abandoned.IsCancellationRequested;
+    }
+
+    /// <summary>
+    /// Waits for the leader's first message. Until then this node knows no member, so if it moved, it could not tell
+    /// anyone its new address.
+    /// </summary>
+    private async Task WaitForLeaderAsync(CancellationToken limit)
+    {
+        while (context.Replica.State.Leader == 0 && !stopping.IsCancellationRequested)
+        {
+            if (limit.IsCancellationRequested)
+            {
+                context.Logger.LogWarning(
+                    "The leader has not contacted this node yet. Do not change its address until it has");
+                return;
+            }
+
+            await Platform.Delay(PollInterval, CancellationToken.None).ConfigureAwait(false);
+        }
+    }
+
+    private void LogOnce(string address, MembershipReply reply)
+    {
+        if (_logged.Add($"{address} {reply.Text}"))
+            context.Logger.LogInformation("Could not join through {Address}: {Reason}", address, reply.Text);
+    }
+}

@@ -1,0 +1,68 @@
+using Microsoft.Extensions.Logging;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Other clusters that were recently seen at this cluster's addresses. That happens when a majority loses its disks and
+/// bootstraps an empty cluster beside the nodes that still have the data. Any thread.
+/// </summary>
+/// <param name="ticks">A monotonic clock, in milliseconds.</param>
+/// <param name="logger">Gets a warning for each new cluster.</param>
+internal sealed class ForeignClusters(Func<long> ticks, ILogger logger)
+{
+    private const int RetentionMilliseconds = 30_000;
+    private const int MaxCount = 16;
+    private const int MaxTextLength = 300;
+
+    private readonly Lock _lock = new();
+    private readonly SortedDictionary<string, (string Address, long SeenAt)> _found = new(StringComparer.Ordinal);
+
+    /// <summary>One line for each cluster.</summary>
+    public IReadOnlyList<string> Warnings
+    {
+        get
+        {
+            lock (_lock)
+            {
+                Expire();
+                return [.. _found.Select(cluster => Describe(cluster.Key, cluster.Value.Address))];
+            }
+        }
+    }
+
+    /// <summary>Records that a member of another cluster has connected, or has replied at a seed's address.</summary>
+    public void Add(string clusterId, string address)
+    {
+        // The other node chooses both texts, and they end up in the log and in line-based status output.
+        if (clusterId.Length == 0 || clusterId.Any(c => char.IsWhiteSpace(c) || char.IsControl(c))
+            || !HostPort.TryParse(address, out _, out _) || clusterId.Length + address.Length > MaxTextLength)
+        {
+            return;
+        }
+
+        lock (_lock)
+        {
+            Expire();
+            bool isNew = !_found.ContainsKey(clusterId);
+            if (isNew && _found.Count == MaxCount)
+                return;
+
+            _found[clusterId] = (address, ticks());
+            if (!isNew)
+                return;
+        }
+
+        logger.LogWarning("{Warning}", Describe(clusterId, address));
+    }
+
+    private static string Describe(string clusterId, string address) =>
+        $"The node at {address} belongs to another cluster, {clusterId}, and shares addresses with this one. "
+        + "Check which of the two has your data";
+
+    private void Expire()
+    {
+        long oldest = ticks() - RetentionMilliseconds;
+        foreach (string id in _found.Keys.Where(id => _found[id].SeenAt < oldest).ToArray())
+            _found.Remove(id);
+    }
+}

@@ -1,0 +1,51 @@
+using System.Diagnostics.CodeAnalysis;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>How far a node is on its way into a cluster.</summary>
+[Experimental(LowLevelApi.Id)]
+public enum MembershipPhase
+{
+    /// <summary>The node belongs to no cluster and is not looking for one.</summary>
+    None,
+
+    /// <summary>The node is looking for a cluster, joining one, or bootstrapping one.</summary>
+    Joining,
+
+    /// <summary>The node is loading its state from disk or from a leader's snapshot.</summary>
+    Loading,
+
+    /// <summary>The node is a running member.</summary>
+    Member,
+}
+
+/// <summary>The program around a <see cref="ClusterMembership"/>. Its members may be called by any thread.</summary>
+[Experimental(LowLevelApi.Id)]
+public interface IMembershipHost
+{
+    /// <summary>The node's phase. <see cref="ClusterMembership"/> sets it only before the node is a member.</summary>
+    MembershipPhase Phase { get; set; }
+
+    /// <summary>The address at which other nodes reach this one.</summary>
+    /// <exception cref="IOException">The address cannot be determined.</exception>
+    string Address { get; }
+
+    /// <summary>Makes this node the first member of a new cluster.</summary>
+    /// <param name="clusterId">The id of the cluster; null for a random one.</param>
+    /// <returns>The id of the cluster.</returns>
+    Task<string> BootstrapAsync(string? clusterId);
+
+    /// <summary>Stores the identity that a leader has assigned to this node, and starts Raft.</summary>
+    void EnterCluster(string clusterId, int nodeId);
+
+    /// <summary>Appends an entry on the leader. If it is accepted, <paramref name="done"/> gets its outcome.</summary>
+    ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done);
+
+    /// <summary>Calls back when everything committed so far is applied here, or with false if that fails.</summary>
+    /// <returns>False, without a callback, if no leader is known.</returns>
+    bool CatchUp(Action<bool> done);
+
+    /// <summary>Stops the node, because a background task has failed.</summary>
+    void Fail(Exception exception);
+}

@@ -1,0 +1,86 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>Starts a leadership transfer (thesis, section 3.10), and waits for the result of the election.</summary>
+internal sealed class LeadershipTransfer(MembershipContext context)
+{
+    private const string TimedOut = "transfer timed out";
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
+
+    /// <inheritdoc cref="ClusterMembership.TransferLeadershipAsync"/>
+    public Task<string?> TransferAsync(int target)
+    {
+        string? objection = context.Read(
+            server => server.Role != RaftRole.Leader ? "not leader"
+                : target != 0 && server.Configuration.Find(target) is not { IsVoter: true } ? "invalid node id"
+                : server.Status().IsTransferring ? "transfer already in progress"
+                : target == server.NodeId ? "invalid node id"
+                : null,
+            "not leader");
+        return objection is null ? RunAsync(target) : Task.FromResult<string?>(objection);
+    }
+
+    /// <inheritdoc cref="ClusterMembership.ResignAsync"/>
+    public async Task ResignAsync(TimeSpan timeout)
+    {
+        // When a whole cluster is stopped, successors disconnect one by one, and nothing is left to wait for.
+        long deadline = Platform.TickCount + (long)timeout.TotalMilliseconds;
+        while (BestSuccessor() is > 0 and int successor)
+        {
+            Task transfer = RunAsync(successor);
+            while (!transfer.IsCompleted && Platform.TickCount < deadline && context.Mesh.IsConnected(successor))
+                await Task.WhenAny(transfer, Platform.Delay(PollInterval)).ConfigureAwait(false);
+
+            if (transfer.IsCompleted || Platform.TickCount >= deadline)
+                return;
+        }
+    }
+
+    private async Task<string?> RunAsync(int target)
+    {
+        Completion<int> elected = new();
+        context.Replica.StateChanged += OnStateChanged;
+        try
+        {
+            (bool leads, bool hasStarted, TimeSpan timeout) = (false, false, TimeSpan.Zero);
+            context.Step(server => (leads, hasStarted, timeout) =
+                (server.Role == RaftRole.Leader, server.TransferLeadership(target), server.Options.ElectionTimeout * 2));
+            if (!hasStarted)
+                return leads ? "the node is no voter or does not answer" : "not leader";
+
+            long deadline = Platform.TickCount + (long)timeout.TotalMilliseconds;
+            Task<int> election = elected.Task;
+            while (await Task.WhenAny(election, Platform.Delay(PollInterval)).ConfigureAwait(false) != election)
+            {
+                if (Platform.TickCount >= deadline || WasAborted())
+                    return TimedOut;
+            }
+
+            int leader = await election.ConfigureAwait(false);
+            return target == 0 || leader == target ? null : "different node elected leader";
+        }
+        finally
+        {
+            context.Replica.StateChanged -= OnStateChanged;
+        }
+
+        void OnStateChanged(RaftChange change)
+        {
+            if (change.Role != RaftRole.Leader && change.Leader != 0 && change.Leader != context.NodeId)
+                elected.TrySetResult(change.Leader);
+        }
+    }
+
+    /// <summary>The responsive voter with the longest log; 0 if there is none, or this node does not lead.</summary>
+    private int BestSuccessor() => context.Read(
+        server => server.Status().Peers
+            .Where(peer => !peer.IsWiped && peer.Silence < server.Options.ElectionTimeout)
+            .Where(peer => server.Configuration.Find(peer.Id)?.CanLead() == true && context.Mesh.IsConnected(peer.Id))
+            .MaxBy(peer => peer.Match)?.Id ?? 0,
+        0);
+
+    private bool WasAborted() =>
+        context.Read(static server => server.Role == RaftRole.Leader && !server.Status().IsTransferring, false);
+}

@@ -1,0 +1,17 @@
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>Queries about members and configurations.</summary>
+internal static class MemberExtensions
+{
+    /// <summary>Whether a node was once a member, and no longer is.</summary>
+    public static bool HasRemoved(this ClusterConfiguration members, int nodeId) =>
+        members.Find(nodeId) is null && members.UsedIds.Contains(nodeId);
+
+    /// <summary>Whether a member votes and stores the data.</summary>
+    public static bool CanLead(this Member member) => member.IsVoter && member.Role != MemberRole.Witness;
+
+    /// <summary>Whether a member has its intended role, rather than waiting for its promotion.</summary>
+    public static bool HasItsRole(this Member member) => member.IsVoter || member.Role == MemberRole.Learner;
+}

@@ -1,0 +1,85 @@
+using System.Globalization;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// What follows the removal of a member. The leader stops replicating to it, so it may never see that entry. The leader
+/// therefore notifies it; the node verifies the claim, stops, and archives its files.
+/// </summary>
+internal sealed class MemberRemoval(MembershipContext context)
+{
+    private const string ArchivePrefix = "removed-node-";
+
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>Whether a directory holds the archive of a removed node.</summary>
+    public static bool HasArchive(string directory) =>
+        Directory.Exists(directory) && Directory.EnumerateDirectories(directory, $"{ArchivePrefix}*").Any();
+
+    /// <summary>Notifies a removed node. This is best effort: its next handshake with a member tells it too.</summary>
+    public async Task NotifyAsync(Member member)
+    {
+        using CancellationTokenSource limit = Platform.NewTimeout(context.Options.ResponseTimeout);
+        try
+        {
+            await context.Protocol.NotifyRemovedAsync(member.Id, member.Address, limit.Token).ConfigureAwait(false);
+        }
+        catch (IOException exception)
+        {
+            context.Logger.LogDebug(
+                "Node {NodeId} could not be notified of its removal: {Reason}", member.Id, exception.Message);
+        }
+    }
+
+    /// <inheritdoc cref="ClusterMembership.VerifyRemovedAsync"/>
+    public async Task<string?> VerifyAsync()
+    {
+        int self = context.NodeId;
+        IReadOnlyList<Member> members = context.Configuration.Members;
+        Member[] others = [.. members.Where(member => member.Id != self)];
+        if (others.Length == members.Count)
+            return null;
+
+        if (others.Length == 0)
+            return $"node {self} is the only member of its cluster: there would be none without it";
+
+        // The notification can arrive before the other members have applied the removal.
+        using CancellationTokenSource limit = Platform.NewTimeout(context.Options.ResponseTimeout);
+        while (!limit.IsCancellationRequested)
+        {
+            foreach (Member other in others)
+            {
+                if (await ConfirmsRemovalAsync(other, limit.Token).ConfigureAwait(false))
+                    return null;
+            }
+
+            await Platform.Delay(RetryInterval).ConfigureAwait(false);
+        }
+
+        return $"node {self} is a member of its cluster: {context.Terms.Remove} {self} takes it out";
+    }
+
+    /// <inheritdoc cref="ClusterMembership.ArchiveRemovedNode"/>
+    public void ArchiveFiles()
+    {
+        int nodeId = context.NodeId;
+        string archive =
+            context.Replica.Files!.Archive(string.Create(CultureInfo.InvariantCulture, $"{ArchivePrefix}{nodeId}"));
+        context.Logger.LogWarning(
+            "Node {NodeId} was removed from its cluster; its files are now in {Directory}", nodeId, archive);
+    }
+
+    private async Task<bool> ConfirmsRemovalAsync(Member other, CancellationToken cancellation)
+    {
+        try
+        {
+            return !await context.Protocol.HandshakeAsync(other.Id, other.Address, cancellation).ConfigureAwait(false);
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+}

@@ -1,0 +1,80 @@
+using System.Diagnostics.CodeAnalysis;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>The settings of a <see cref="ClusterMembership"/>.</summary>
+[Experimental(LowLevelApi.Id)]
+public sealed record MembershipOptions
+{
+    /// <summary>
+    /// The addresses of the nodes that form a cluster by themselves. The first one bootstraps it. Empty: the program
+    /// bootstraps or joins explicitly. A change at run time has no effect.
+    /// </summary>
+    public IReadOnlyList<string> Seeds { get; init; } = [];
+
+    /// <summary>
+    /// If positive, the only seed is a DNS name of all nodes, and this many must be behind it before one bootstraps.
+    /// </summary>
+    public int ExpectedNodes { get; init; }
+
+    /// <summary>A node joins only a cluster with the same name.</summary>
+    public string ClusterName { get; init; } = "";
+
+    /// <summary>The id to ask for when joining; 0 for the next unused one.</summary>
+    public int NodeId { get; init; }
+
+    /// <summary>The role to ask for when joining.</summary>
+    public MemberRole Role { get; init; }
+
+    /// <summary>
+    /// Whether the operator has assigned this node its address. Only then does a restarted node take an older member at
+    /// the same address for its former self: an automatic address may have belonged to a member that is merely down.
+    /// </summary>
+    public bool HasFixedAddress { get; init; }
+
+    /// <summary>How long a member that has a successor may be unreachable before it is removed. Zero: never.</summary>
+    public TimeSpan RemoveDeadAfter { get; init; }
+
+    /// <summary>The address of the member that should lead whenever it is healthy; empty for none.</summary>
+    public string PreferredLeader { get; init; } = "";
+
+    /// <summary>The size that the log may reach, for the warning about a nearly full disk.</summary>
+    public long MaxLogBytes { get; init; }
+
+    /// <summary>The time limit of a request that the receiver answers at once, including the connection.</summary>
+    public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(3);
+
+    /// <summary>The time limit of a request that the receiver answers after a commit.</summary>
+    public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>The time limit of a request that is not essential, or whose caller has given up.</summary>
+    public TimeSpan ResponseTimeout { get; init; } = TimeSpan.FromSeconds(1);
+
+    /// <summary>How long <see cref="ClusterMembership.JoinAsync"/> keeps trying.</summary>
+    public TimeSpan JoinTimeout { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>The program's names for settings and operations, which messages refer to.</summary>
+    public MembershipTerms Terms { get; init; } = new();
+
+    /// <summary>After this time, the reason why no cluster forms is logged as a warning. Null: never.</summary>
+    internal TimeSpan? WarnAfter { get; init; }
+}
+
+/// <summary>What a program's users call the settings and operations that log lines and errors mention.</summary>
+/// <param name="Seeds">The name of <see cref="MembershipOptions.Seeds"/>.</param>
+/// <param name="Address">The name of the setting for <see cref="IMembershipHost.Address"/>.</param>
+/// <param name="ClusterName">The name of <see cref="MembershipOptions.ClusterName"/>.</param>
+/// <param name="NodeId">The name of <see cref="MembershipOptions.NodeId"/>.</param>
+/// <param name="RemoveDeadAfter">The name of <see cref="MembershipOptions.RemoveDeadAfter"/>.</param>
+/// <param name="Remove">The operation that removes a member.</param>
+/// <param name="Join">The operation that joins a cluster explicitly.</param>
+[Experimental(LowLevelApi.Id)]
+public sealed record MembershipTerms(
+    string Seeds = "Seeds",
+    string Address = "Address",
+    string ClusterName = "ClusterName",
+    string NodeId = "NodeId",
+    string RemoveDeadAfter = "RemoveDeadAfter",
+    string Remove = "RemoveAsync",
+    string Join = "JoinAsync");

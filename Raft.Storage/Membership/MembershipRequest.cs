@@ -1,0 +1,102 @@
+using System.Diagnostics.CodeAnalysis;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>The kinds of <see cref="MembershipRequest"/>. The numbers are on the wire and never change.</summary>
+[Experimental(LowLevelApi.Id)]
+public enum MembershipChange
+{
+    /// <summary>A node with an empty directory asks to become a member.</summary>
+    Join = 0,
+
+    /// <summary>An operator registers a member in advance. The node that joins at its address gets its id.</summary>
+    Register = 1,
+
+    /// <summary>Removes a member.</summary>
+    Remove = 2,
+
+    /// <summary>Changes a member's address.</summary>
+    Move = 3,
+
+    /// <summary>Makes a member a voter or a learner.</summary>
+    SetRole = 4,
+
+    /// <summary>Takes a member's vote without changing its role, for tests.</summary>
+    Demote = 5,
+
+    /// <summary>Replaces voters with learners in one step, through joint consensus.</summary>
+    Replace = 6,
+
+    /// <summary>Makes a member the leader.</summary>
+    TransferLeadership = 7,
+}
+
+/// <summary>A request that the leader change the configuration.</summary>
+/// <param name="Change">What to do.</param>
+/// <param name="NodeId">The member concerned. For a new member, 0 means the next unused id.</param>
+/// <param name="Address">The address of a member that is added or moved.</param>
+[Experimental(LowLevelApi.Id)]
+public sealed record MembershipRequest(MembershipChange Change, int NodeId, string Address = "")
+{
+    /// <summary>The role of a new member, or the new role of an existing one.</summary>
+    public MemberRole Role { get; init; }
+
+    /// <summary>
+    /// The <see cref="ClusterMembership.Instance"/> of a joining node, by which the leader verifies its address. Null
+    /// skips that check.
+    /// </summary>
+    public string? Instance { get; init; }
+
+    /// <summary>The <see cref="MembershipOptions.ClusterName"/> of a joining node.</summary>
+    public string ClusterName { get; init; } = "";
+
+    /// <summary>Whether to remove a voter even if no majority of the remaining ones responds.</summary>
+    public bool Force { get; init; }
+
+    /// <summary>For <see cref="MembershipChange.Replace"/>: each voter, and the learner that succeeds it.</summary>
+    public IReadOnlyList<(int Voter, int Successor)> Replacements { get; init; } = [];
+
+    /// <summary>
+    /// Whether the leader first removes a silent member at the joining node's address. A RaftNode of release 0.2.0
+    /// relies on that; other nodes remove their former id themselves, once they vote.
+    /// </summary>
+    internal bool EvictsFormerMember { get; init; }
+}
+
+/// <summary>The outcome of a <see cref="MembershipRequest"/>.</summary>
+[Experimental(LowLevelApi.Id)]
+public enum MembershipStatus
+{
+    /// <summary>The change is committed.</summary>
+    Done,
+
+    /// <summary>Another node leads. The text of the reply is its address.</summary>
+    Redirect,
+
+    /// <summary>Nothing was done, but a later attempt may succeed.</summary>
+    Retry,
+
+    /// <summary>The change may or may not take effect. Repeating the request is safe.</summary>
+    InDoubt,
+
+    /// <summary>This address will not serve the sender (wrong password, unknown host), but another one may.</summary>
+    Denied,
+
+    /// <summary>The request names a node that is not a member.</summary>
+    NoSuchMember,
+
+    /// <summary>The request is invalid, whichever member receives it.</summary>
+    Refused,
+}
+
+/// <summary>The reply to a <see cref="MembershipRequest"/>.</summary>
+/// <param name="Status">The outcome.</param>
+/// <param name="Text">The reason for a failure, the leader's address, or on success the cluster id.</param>
+/// <param name="NodeId">On success, the id of the member concerned.</param>
+[Experimental(LowLevelApi.Id)]
+public sealed record MembershipReply(MembershipStatus Status, string Text = "", int NodeId = 0)
+{
+    /// <summary>Raft's reason, if it takes no entries at the moment; otherwise null.</summary>
+    public ProposeResult? Cause { get; init; }
+}

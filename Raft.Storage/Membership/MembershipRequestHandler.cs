@@ -1,0 +1,246 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// The leader's side of a <see cref="MembershipRequest"/>: checks it, appends a configuration entry, and replies when
+/// that is applied. It keeps no state between requests, so a sender can repeat one with the next leader.
+/// </summary>
+/// <remarks>
+/// Raft keeps every change safe. The checks here protect availability: they refuse an address at which the node cannot
+/// be reached, and a removal after which no majority would respond. A new member has no vote; Raft.Core promotes it
+/// once it has caught up. The texts of refusals are on the wire, and joining nodes look at how they begin.
+/// </remarks>
+internal sealed class MembershipRequestHandler(
+    MembershipContext context, AddressVerifier verifier, LeadershipTransfer transfer)
+{
+    private const string IdUsed = "node id has already been used in this cluster";
+
+    private static readonly Task<string?> NoObjection = Task.FromResult<string?>(null);
+    private static readonly MembershipReply NoLeader =
+        new(MembershipStatus.Retry, "no leader is known") { Cause = ProposeResult.NotLeader };
+
+    /// <inheritdoc cref="ClusterMembership.Handle"/>
+    public void Handle(MembershipRequest request, Action<MembershipReply> reply)
+    {
+        if (context.Read(server => Validate(server, request), NoLeader) is { } outcome)
+        {
+            reply(outcome);
+            return;
+        }
+
+        int id = request.NodeId;
+        switch (request.Change)
+        {
+            case MembershipChange.Join:
+                Join(request, reply);
+                break;
+            case MembershipChange.Register:
+                Change(NoObjection, (server, out entry) =>
+                    server.AddMember(id = IdFor(server, request), request.Address, request.Role, out entry));
+                break;
+            case MembershipChange.Remove:
+                Change(request.Force ? NoObjection : CheckRemovalAsync(id),
+                    (server, out entry) => server.RemoveMember(id, out entry));
+                break;
+            case MembershipChange.Move:
+                Change(verifier.VerifyMemberAsync(id, request.Address),
+                    (server, out entry) => server.MoveMember(id, request.Address, out entry));
+                break;
+            case MembershipChange.SetRole:
+                Change(request.Role == MemberRole.Learner ? QuorumCheck.RunAsync(context, id) : NoObjection,
+                    (server, out entry) => server.ChangeRole(id, request.Role, out entry));
+                break;
+            case MembershipChange.Demote:
+                Change(QuorumCheck.RunAsync(context, id), (server, out entry) => server.DemoteMember(id, out entry));
+                break;
+            case MembershipChange.Replace:
+                Change(NoObjection, (server, out entry) => server.ReplaceVoters(
+                    [.. request.Replacements.Select(pair => pair.Successor)],
+                    [.. request.Replacements.Select(pair => pair.Voter)], out entry));
+                break;
+            case MembershipChange.TransferLeadership:
+                _ = TransferAsync(id, reply);
+                break;
+            default:
+                reply(Refused("the request is unknown to this release"));
+                break;
+        }
+
+        void Change(Task<string?> check, EntryProposal propose) =>
+            _ = ChangeAsync(check, propose, () => Done(id), reply);
+    }
+
+    private static MembershipReply Refused(string reason) => new(MembershipStatus.Refused, reason);
+
+    private static int IdFor(RaftServer server, MembershipRequest request) =>
+        request.NodeId > 0 ? request.NodeId : server.Configuration.UsedIds[^1] + 1;
+
+    private static MembershipReply Rejection(ProposeResult result) => result switch
+    {
+        ProposeResult.ChangeInProgress => new(MembershipStatus.Retry,
+            "a voting change is already in progress: the cluster makes one voting change only at a time"),
+        ProposeResult.NotCaughtUp =>
+            new(MembershipStatus.Retry, "a node that is to vote has not caught up, or does not answer"),
+        ProposeResult.InvalidChange => Refused("the change of members is not possible"),
+        _ => new(MembershipStatus.Retry, $"the leader takes no change now ({result})") { Cause = result },
+    };
+
+    private MembershipReply Done(int nodeId) => new(MembershipStatus.Done, context.ClusterId, nodeId);
+
+    /// <summary>The reply to a request that needs no entry; otherwise null. Under the consensus lock.</summary>
+    private MembershipReply? Validate(RaftServer server, MembershipRequest request)
+    {
+        ClusterConfiguration members = server.Configuration;
+        if (server.Role != RaftRole.Leader)
+            return members.Find(server.Leader) is { } leader ? new(MembershipStatus.Redirect, leader.Address) : NoLeader;
+
+        int id = request.NodeId;
+        IEnumerable<int> named = request.Change switch
+        {
+            MembershipChange.Join or MembershipChange.Register => [],
+            MembershipChange.Replace => request.Replacements.SelectMany(pair => (int[])[pair.Voter, pair.Successor]),
+            _ => [id],
+        };
+        if (named.Any(member => members.Find(member) is null))
+            return new MembershipReply(MembershipStatus.NoSuchMember, "node id does not exist");
+
+        bool losesVote = request is { Change: MembershipChange.Remove or MembershipChange.Demote }
+            or { Change: MembershipChange.SetRole, Role: MemberRole.Learner };
+        if (losesVote && !members.Members.Any(member => member.Id != id && member.CanLead()))
+            return Refused($"node {id} is the last member that votes: there would be no cluster without it");
+
+        return request.Change switch
+        {
+            MembershipChange.Join when request.ClusterName != context.Options.ClusterName => Refused(
+                ClusterNames.Mismatch(context.Terms, context.Options.ClusterName, request.ClusterName)),
+            MembershipChange.Register when members.UsedIds.Contains(id) => Refused(IdUsed),
+            MembershipChange.Move when HostPort.AreSame(members.Find(id)!.Address, request.Address) => Done(id),
+            MembershipChange.TransferLeadership when id == server.NodeId => Done(id),
+            MembershipChange.TransferLeadership when members.Find(id)!.Role != MemberRole.Voter =>
+                Refused($"node {id} is a learner or a witness, and cannot lead"),
+            _ => null,
+        };
+    }
+
+    /// <summary>Admits a node. If a member was registered for it, under any name, it becomes that member.</summary>
+    private void Join(MembershipRequest request, Action<MembershipReply> reply)
+    {
+        if (request.EvictsFormerMember && TryTakeOverAddress(request, reply))
+            return;
+
+        (int wanted, string address) = (request.NodeId, request.Address);
+        Member[] registered = [];
+        int id = 0;
+        _ = ChangeAsync(CheckAsync(), Admit, () => Done(id), reply);
+
+        async Task<string?> CheckAsync()
+        {
+            if (request.Instance is not { } instance)
+                return null;
+
+            ClusterConfiguration members = context.Configuration;
+            Task<string?> verification = verifier.VerifyInstanceAsync(address, instance);
+            Member[] vacant = [.. members.Members.Where(IsVacant)];
+            bool[] matches = await Task.WhenAll(vacant.Select(
+                member => verifier.IsSameNodeAsync(member.Address, address, instance))).ConfigureAwait(false);
+            registered = [.. vacant.Where((_, i) => matches[i])];
+            if (wanted > 0 && registered.All(member => member.Id != wanted))
+            {
+                if (members.UsedIds.Contains(wanted))
+                    return IdUsed;
+
+                if (Array.Find(registered, member => member.Role == MemberRole.Learner) is { } learner)
+                {
+                    return $"address {address} is registered for learner {learner.Id}: "
+                        + $"set {context.Terms.NodeId} to that, or to 0";
+                }
+            }
+
+            return await verification.ConfigureAwait(false);
+        }
+
+        ProposeResult Admit(RaftServer server, out EntryId entry)
+        {
+            // Search again: an earlier request of the same node may have added it during the check.
+            Member? own = server.Configuration.Members
+                .Where(member => IsVacant(member) && (wanted == 0 || member.Id == wanted)
+                    && (HostPort.AreSame(member.Address, address) || registered.Any(one => one.Id == member.Id)))
+                .MinBy(member => member.Role != MemberRole.Learner);
+            id = own?.Id ?? IdFor(server, request);
+
+            // An entry is appended even if the address is unchanged, so that the id is committed before the reply.
+            return own is null
+                ? server.AddMember(id, address, request.Role, out entry)
+                : server.MoveMember(id, address, out entry);
+        }
+    }
+
+    /// <summary>
+    /// Whether a joining node may take a member's id, because an operator registered it or the node lost the reply to
+    /// an earlier request. A member without a vote has made no promise that an empty disk could have forgotten.
+    /// </summary>
+    private bool IsVacant(Member member) => !member.IsVoter && !context.Mesh.IsConnected(member.Id);
+
+    /// <summary>
+    /// Handles a join at a member's address. A vacant id is handed out again. Any other member has lost its disk and is
+    /// removed, after which the node retries.
+    /// </summary>
+    /// <returns>False if there is no such member, or the configuration is still changing.</returns>
+    private bool TryTakeOverAddress(MembershipRequest request, Action<MembershipReply> reply)
+    {
+        (Member? former, bool isAlive, bool isCommitted) = context.Read(server =>
+        {
+            Member? member = server.Configuration.Members
+                .FirstOrDefault(one => HostPort.AreSame(one.Address, request.Address));
+            RaftStatus status = server.Status();
+            PeerStatus? peer = status.Peers.FirstOrDefault(one => one.Id == member?.Id);
+            return (
+                member, peer is null || peer.Silence < server.Options.ElectionTimeout, status.IsConfigurationCommitted);
+        }, default);
+        if (former is null || !isCommitted)
+            return false;
+
+        if (IsVacant(former) && former.Role == request.Role)
+        {
+            reply(Done(former.Id));
+            return true;
+        }
+
+        // A member that still responds means that two nodes were given one address.
+        MembershipReply retry = new(MembershipStatus.Retry, $"node {former.Id} is at {request.Address} already, and "
+            + (isAlive ? "has just responded" : "is being removed"));
+        EntryProposal remove = (server, out entry) => server.RemoveMember(former.Id, out entry);
+        if (isAlive)
+            reply(retry);
+        else
+            _ = ChangeAsync(NoObjection, remove, () => retry, reply);
+
+        return true;
+    }
+
+    private async Task<string?> CheckRemovalAsync(int id) =>
+        await QuorumCheck.RunAsync(context, id).ConfigureAwait(false) is { } objection
+            ? $"{objection}, or force it: {context.Terms.Remove} {id} FORCE"
+            : null;
+
+    private async Task TransferAsync(int id, Action<MembershipReply> reply) =>
+        reply(await transfer.TransferAsync(id).ConfigureAwait(false) is { } failure
+            ? new MembershipReply(MembershipStatus.Retry, failure) : Done(id));
+
+    /// <summary>Appends an entry, unless the check returns an objection.</summary>
+    private async Task ChangeAsync(
+        Task<string?> check, EntryProposal propose, Func<MembershipReply> committed, Action<MembershipReply> reply)
+    {
+        if (await check.ConfigureAwait(false) is { } objection)
+        {
+            reply(Refused(objection));
+            return;
+        }
+
+        ProposeResult result = context.Host.Propose(propose, fate => reply(fate == ProposalFate.Committed
+            ? committed() : new MembershipReply(MembershipStatus.InDoubt, "the change is not committed yet")));
+        if (result != ProposeResult.Accepted)
+            reply(Rejection(result));
+    }
+}

@@ -1,0 +1,117 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Keeps the addresses in the configuration up to date. A member announces its address whenever it connects. If that
+/// differs from the configuration, another node verifies that the member is reachable there, and the leader commits it.
+/// </summary>
+/// <remarks>
+/// The leader verifies its followers. Its own address is verified by a follower, which then requests the change; if the
+/// protocol has no such request, the leader waits until all other members have connected to it.
+/// </remarks>
+internal sealed class AddressMonitor(MembershipContext context, AddressVerifier verifier)
+{
+    private const long RetryMilliseconds = 10_000;
+
+    private long _nextCheck = long.MinValue;
+    private string? _lastFailure;
+
+    /// <summary>At the start, warns if this node is not at the address that the other members know.</summary>
+    public void WarnIfMoved()
+    {
+        ClusterConfiguration configuration = context.Configuration;
+        if (configuration.Members.Count > 1 && configuration.Find(context.NodeId) is { } self
+            && MovedTo(self, context.Mesh.OwnAddress) is { } moved)
+        {
+            context.Logger.LogWarning(
+                "This node has moved from {Former} to {Present} and tells the other members. If they have moved too, "
+                + "they find each other through {Seeds}, or through host names in {Address}",
+                self.Address, moved.Address, context.Terms.Seeds, context.Terms.Address);
+        }
+    }
+
+    public void Check(long now)
+    {
+        if (now >= Interlocked.Read(ref _nextCheck) && context.Read(FindMoved, null) is { } moved)
+        {
+            Interlocked.Exchange(ref _nextCheck, long.MaxValue);
+            _ = UpdateAsync(moved);
+        }
+    }
+
+    /// <summary>The member with its new address; null if that is unknown or unchanged.</summary>
+    private static Member? MovedTo(Member member, string? address) =>
+        address is null || HostPort.AreSame(member.Address, address) ? null : member with { Address = address };
+
+    /// <summary>A member whose new address this node is responsible for. Under the consensus lock.</summary>
+    private Member? FindMoved(RaftServer server) => server.Configuration.Members
+        .Select(member => MovedTo(member, AnnouncedAddress(server, member.Id)))
+        .FirstOrDefault(moved => moved is not null);
+
+    private string? AnnouncedAddress(RaftServer server, int id)
+    {
+        PeerMesh mesh = context.Mesh;
+        bool followersVerify = context.Protocol.CanRequestMove;
+        if (server.Role != RaftRole.Leader)
+            return followersVerify && id == server.Leader ? mesh.AnnouncedBy(id) : null;
+
+        if (id != server.NodeId)
+            return mesh.AnnouncedBy(id);
+
+        bool isVerified = server.Configuration.Members
+            .All(member => member.Id == id || (!followersVerify && mesh.HasInbound(member.Id)));
+        return isVerified ? mesh.OwnAddress : null;
+    }
+
+    private async Task UpdateAsync(Member moved)
+    {
+        string? failure;
+        try
+        {
+            failure = await verifier.VerifyMemberAsync(moved.Id, moved.Address).ConfigureAwait(false)
+                ?? await RequestChangeAsync(moved).ConfigureAwait(false);
+        }
+        catch (Exception exception)
+        {
+            // Whatever failed, the checks must resume.
+            failure = exception.Message;
+        }
+
+        if (failure is not null && failure != _lastFailure)
+        {
+            context.Logger.LogWarning(
+                "The address of node {NodeId} could not be changed to {Address}: {Reason}",
+                moved.Id, moved.Address, failure);
+        }
+
+        _lastFailure = failure;
+        Interlocked.Exchange(ref _nextCheck, context.Replica.Time.Milliseconds() + (failure is null ? 0 : RetryMilliseconds));
+    }
+
+    /// <returns>Null if the change is done, is in progress, or is worth retrying soon; otherwise the failure.</returns>
+    private async Task<string?> RequestChangeAsync(Member moved)
+    {
+        if (context.IsLeader)
+        {
+            ProposeResult result = context.Host.Propose(
+                (server, out entry) => server.MoveMember(moved.Id, moved.Address, out entry),
+                fate =>
+                {
+                    if (fate == ProposalFate.Committed)
+                        context.Logger.LogInformation("Node {NodeId} is at {Address} now", moved.Id, moved.Address);
+                });
+            return result == ProposeResult.InvalidChange ? "it is no longer a member" : null;
+        }
+
+        if (!context.Protocol.CanRequestMove)
+            return null;
+
+        using CancellationTokenSource limit = Platform.NewTimeout(context.Options.RequestTimeout);
+        MembershipReply reply = await context.Protocol.SendAsync(
+            moved.Address, new(MembershipChange.Move, moved.Id, moved.Address), limit.Token).ConfigureAwait(false);
+        return reply.Status is MembershipStatus.Denied or MembershipStatus.Refused or MembershipStatus.NoSuchMember
+            ? reply.Text : null;
+    }
+}

@@ -1,0 +1,45 @@
+using Microsoft.Extensions.Logging;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// A leader whose wall clock differs from the majority's logs a warning, and transfers leadership to a node whose clock
+/// is right. Until then <see cref="PeerClocks"/> stamps its entries with the majority's time.
+/// </summary>
+internal sealed class ClockSkewMonitor(MembershipContext context)
+{
+    private const int ChecksBetweenAttempts = 10;
+
+    // The first check is ignored: after a pause of the process, queued replies make the clock look wrong too.
+    private const int ChecksBeforeAttempt = 2;
+
+    private int _failedChecks;
+
+    /// <summary>Call about once a second.</summary>
+    public void Check()
+    {
+        _failedChecks = context.IsLeader && context.Replica.Clocks.Correction != 0 ? _failedChecks + 1 : 0;
+        if (_failedChecks % ChecksBetweenAttempts == ChecksBeforeAttempt)
+            TransferLeadership();
+    }
+
+    private void TransferLeadership()
+    {
+        PeerClocks clocks = context.Replica.Clocks;
+        double seconds = -clocks.Correction / 1000.0;
+        int successor = 0;
+        bool hasStarted = false;
+        context.Step(server =>
+        {
+            successor = clocks.RightVoter(server.Configuration);
+            hasStarted = successor != 0 && server.TransferLeadership(successor);
+        });
+        context.Logger.LogWarning(
+            "The clock of this node is {Seconds:0.0} s {Direction} the clocks of most nodes: set it, and check that "
+            + "time synchronization runs. {Consequence}",
+            Math.Abs(seconds),
+            seconds > 0 ? "ahead of" : "behind",
+            hasStarted ? $"Transferring leadership to node {successor}"
+                : "No other node can lead now, so this one uses the majority's time");
+    }
+}

@@ -1,0 +1,58 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// On the leader, removes a member that has a successor and has been unreachable for
+/// <see cref="MembershipOptions.RemoveDeadAfter"/>. Followers track absences too, so that a change of leader does not
+/// restart the wait.
+/// </summary>
+internal sealed class DeadMemberRemover(MembershipContext context)
+{
+    private readonly AbsentMembers _absent = new();
+    private volatile bool _isRemoving;
+
+    public void Check(ClusterConfiguration members, long now)
+    {
+        if (_isRemoving)
+            return;
+
+        _absent.Update(members, IsReachable, now);
+        TimeSpan limit = context.Options.RemoveDeadAfter;
+        if (limit == TimeSpan.Zero || !context.IsLeader)
+            return;
+
+        int dead = _absent.FindReplaced(absentSince: now - (long)limit.TotalMilliseconds);
+        if (dead > 0)
+        {
+            _isRemoving = true;
+            _ = RemoveAsync(dead);
+        }
+    }
+
+    private bool IsReachable(int id) => id == context.NodeId || context.Mesh.IsConnected(id);
+
+    private async Task RemoveAsync(int id)
+    {
+        try
+        {
+            if (await QuorumCheck.RunAsync(context, id).ConfigureAwait(false) is null && !IsReachable(id))
+                context.Host.Propose((server, out entry) => server.RemoveMember(id, out entry), OnResolved);
+        }
+        finally
+        {
+            _isRemoving = false;
+        }
+
+        void OnResolved(ProposalFate fate)
+        {
+            if (fate == ProposalFate.Committed)
+            {
+                context.Logger.LogWarning(
+                    "Node {NodeId} was removed from the cluster: it has been gone for longer than {Setting}, and "
+                    + "another node has replaced it", id, context.Terms.RemoveDeadAfter);
+            }
+        }
+    }
+}

@@ -1,0 +1,37 @@
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Detects a copied data directory. Two processes with one identity could vote twice in a term, and the directory's lock
+/// does not cover a copy. So a node that starts at a new address checks whether it is also running at its old one.
+/// </summary>
+internal static class DuplicateIdentityCheck
+{
+    /// <exception cref="StorageException">A node with the same identity runs at the old address.</exception>
+    public static async Task RunAsync(MembershipContext context, CancellationToken stopping)
+    {
+        string? old = context.Configuration.Find(context.NodeId)?.Address;
+        if (string.IsNullOrEmpty(old) || context.Mesh.OwnAddress is not { } own || HostPort.AreSame(old, own))
+            return;
+
+        using CancellationTokenSource limit = MembershipContext.NewTimeout(context.Options.ConnectTimeout, stopping);
+        try
+        {
+            if (!await context.Protocol.HandshakeAsync(context.NodeId, old, limit.Token).ConfigureAwait(false))
+                return;
+
+            // The old address may be another name of this very process.
+            MembershipReply reply = await context.Protocol.GetInstanceAsync(old, limit.Token).ConfigureAwait(false);
+            if (reply is not { Status: MembershipStatus.Done, Text.Length: > 0 } || reply.Text == context.Instance)
+                return;
+        }
+        catch (IOException)
+        {
+            // The node has simply moved.
+            return;
+        }
+
+        throw new StorageException(
+            $"Node {context.NodeId} of this cluster runs at {old} already: '{context.Replica.Files!.Path}' is a copy of "
+            + "its data directory. Start this node with an empty directory and let it join, or stop the other one for good.");
+    }
+}

@@ -1,0 +1,111 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Logs problems that an operator can act on: a slow or nearly full disk, an outdated data directory, and members that
+/// do not respond, lag, or have lost their disk.
+/// </summary>
+internal sealed class HealthLog(MembershipContext context)
+{
+    private const int MaxLagEntries = 50_000;
+
+    private static readonly TimeSpan SlowSync = TimeSpan.FromMilliseconds(200);
+
+    private readonly Dictionary<int, string> _problems = [];
+    private TimeSpan _syncTime;
+    private long _syncCount;
+    private EntryId _forgotten;
+    private bool _isDiskLow;
+
+    /// <summary>Call about once a second.</summary>
+    public void Check(RaftStatus status)
+    {
+        MemberFiles files = context.Replica.Files!;
+        CheckSyncs(files.Log!.Statistics);
+        CheckFreeSpace(files, status.Snapshot?.Size ?? 0);
+        CheckForgotten(status.Forgotten);
+        TimeSpan silenceLimit = context.SilenceLimit;
+        foreach (PeerStatus peer in status.Peers)
+            CheckPeer(peer, silenceLimit);
+
+        // Only a leader has the status of its peers.
+        if (status.Role != RaftRole.Leader)
+            _problems.Clear();
+    }
+
+    private void CheckSyncs(SyncStatistics syncs)
+    {
+        (TimeSpan time, long count) = (syncs.FsyncTotal, syncs.FsyncCount);
+        TimeSpan average = count > _syncCount ? (time - _syncTime) / (count - _syncCount) : TimeSpan.Zero;
+        (_syncTime, _syncCount) = (time, count);
+        if (average > SlowSync || syncs.Running > SlowSync)
+        {
+            context.Logger.LogWarning(
+                "Slow disk: syncing the log took {Milliseconds:0} ms on average in the last second. Every write waits "
+                + "for that", Math.Max(average.TotalMilliseconds, syncs.Running.TotalMilliseconds));
+        }
+    }
+
+    /// <summary>Warns early: on a full disk the next snapshot fails, and then the log cannot be compacted.</summary>
+    private void CheckFreeSpace(MemberFiles files, long snapshotSize)
+    {
+        long free = files.FreeBytes;
+        long needed = context.Options.MaxLogBytes + (2 * snapshotSize);
+        if (free < needed && !_isDiskLow)
+        {
+            context.Logger.LogWarning(
+                "The disk is nearly full: {Free} bytes are free in {Directory}, and the log and the next snapshot may "
+                + "take {Needed}. Free some space: a leader whose disk is nearly full refuses writes",
+                free, files.Path, needed);
+        }
+
+        _isDiskLow = free < needed;
+    }
+
+    /// <summary>Warns if this node's disk has lost acknowledged entries, even if it has them again by now.</summary>
+    private void CheckForgotten(EntryId forgotten)
+    {
+        if (forgotten != _forgotten)
+        {
+            context.Logger.LogWarning(
+                "This node stored entry {Entry} before, but its data directory does not have it: an older copy was "
+                + "restored. Until it has caught up, it does not become leader, and votes only for nodes that have the "
+                + "entry", forgotten);
+        }
+
+        _forgotten = forgotten;
+    }
+
+    /// <summary>Logs a member's problem when it begins, changes or ends.</summary>
+    private void CheckPeer(PeerStatus peer, TimeSpan silenceLimit)
+    {
+        string problem = peer switch
+        {
+            { IsWiped: true } => "lost the disk that it voted with and does not count: "
+                + $"{context.Terms.Remove} {peer.Id}, then let it join under a new id",
+            _ when peer.Silence >= silenceLimit => "does not answer",
+            { HasForgotten: true } => "restarted with older data than it had acknowledged, and is catching up",
+            { State: PeerState.Snapshot } => "is too far behind for the log and gets a snapshot",
+            { LagEntries: > MaxLagEntries } => "falls behind",
+            _ when context.Replica.Clocks.Error(peer.Id) is not 0 and long error =>
+                $"has a clock that is {Math.Abs(error) / 1000} s {(error > 0 ? "ahead" : "behind")}: set it",
+            _ => "",
+        };
+        if (problem == _problems.GetValueOrDefault(peer.Id, ""))
+            return;
+
+        _problems[peer.Id] = problem;
+        if (problem.Length > 0)
+        {
+            context.Logger.LogWarning(
+                "Node {NodeId} at {Address} {Problem}; it lacks {Entries} entries",
+                peer.Id, peer.Address, problem, peer.LagEntries);
+        }
+        else
+        {
+            context.Logger.LogInformation("Node {NodeId} at {Address} is healthy again", peer.Id, peer.Address);
+        }
+    }
+}

@@ -1,0 +1,83 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Transfers leadership to the member at <see cref="MembershipOptions.PreferredLeader"/>, once that member has been
+/// healthy and up to date for a probation period.
+/// </summary>
+/// <remarks>
+/// Every transfer pauses writes, so a preferred node that keeps crashing or resigning must not get leadership back at
+/// once. The period doubles whenever that node loses its leadership or a transfer to it fails, and is reset when it has
+/// led for a long time. Every node keeps this count, because any of them may be the next leader.
+/// </remarks>
+internal sealed class PreferredLeader(MembershipContext context)
+{
+    private const int ProbationInElectionTimeouts = 3;
+    private const int MaxDoublings = 7;
+    private const long ResetMilliseconds = 10 * 60 * 1000;
+
+    private int _preferredId;
+    private int _doublings;
+    private long? _healthySince;
+    private long? _leadingSince;
+    private long _committedAtLastCheck;
+
+    public void Check(RaftStatus status, long now)
+    {
+        string address = context.Options.PreferredLeader;
+
+        // After a lost disk two members have the address for a while, and the newer one is the live one.
+        Member? preferred = address.Length == 0 ? null
+            : status.Configuration.Members.Where(member => HostPort.AreSame(member.Address, address)).MaxBy(m => m.Id);
+        if (_preferredId != (preferred?.Id ?? 0))
+            (_preferredId, _doublings, _healthySince, _leadingSince) = (preferred?.Id ?? 0, 0, null, null);
+
+        if (preferred is null)
+            return;
+
+        TrackLeadership(status.Leader == preferred.Id, now);
+        TimeSpan timeout = context.Read(static server => server.Options.ElectionTimeout, TimeSpan.Zero);
+        _healthySince = IsHealthy(status, preferred) ? _healthySince ?? now : null;
+        _committedAtLastCheck = status.Cursors.Committed;
+        long probation = ((long)timeout.TotalMilliseconds * ProbationInElectionTimeouts) << _doublings;
+        if (now - _healthySince >= probation)
+            Transfer(preferred, now);
+    }
+
+    private void TrackLeadership(bool leads, long now)
+    {
+        if (leads)
+        {
+            _leadingSince ??= now;
+            if (now - _leadingSince >= ResetMilliseconds)
+                _doublings = 0;
+        }
+        else if (_leadingSince is not null)
+        {
+            _leadingSince = null;
+            _doublings = Math.Min(_doublings + 1, MaxDoublings);
+        }
+    }
+
+    /// <summary>Only a leader has the status of its peers, so this is false on every other node.</summary>
+    private bool IsHealthy(RaftStatus status, Member preferred) =>
+        preferred.CanLead()
+        && status is { IsConfigurationCommitted: true, IsTransferring: false }
+        && status.Peers.FirstOrDefault(peer => peer.Id == preferred.Id) is { IsWiped: false, HasForgotten: false } peer
+        && peer.Silence < context.SilenceLimit
+        && peer.Match >= _committedAtLastCheck
+        && context.Mesh.IsConnected(peer.Id)
+        && context.Replica.Clocks.Error(peer.Id) == 0; // ClockSkewMonitor would pass leadership on again
+
+    private void Transfer(Member preferred, long now)
+    {
+        context.Logger.LogInformation(
+            "Transferring leadership to the preferred leader, node {NodeId} at {Address}", preferred.Id, preferred.Address);
+        context.Step(server => server.TransferLeadership(preferred.Id));
+
+        // Assume success. If the next check finds another leader, the attempt counts as a lost leadership.
+        (_healthySince, _leadingSince) = (null, now);
+    }
+}

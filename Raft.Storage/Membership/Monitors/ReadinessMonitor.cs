@@ -1,0 +1,123 @@
+using System.Diagnostics.CodeAnalysis;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>Whether a node can serve requests. Load balancers and rolling updates wait for that.</summary>
+/// <param name="Role">The node's role; null outside a cluster.</param>
+/// <param name="Obstacle">
+/// Null if the node is ready; otherwise one word: uninitialized, removed, joining, loading, electing, disconnected or
+/// behind.
+/// </param>
+/// <param name="WasRecentlyReady">
+/// Whether the node was ready so recently that requests to it still wait for a leader. A balancer keeps such a node
+/// through an election, but drops one that stays partitioned.
+/// </param>
+[Experimental(LowLevelApi.Id)]
+public readonly record struct NodeReadiness(RaftRole? Role, string? Obstacle, bool WasRecentlyReady);
+
+/// <summary>
+/// Decides a node's <see cref="NodeReadiness"/>. It is ready if it has its role, has loaded its data, reaches the
+/// leader, and has caught up since the last setback: a change of leader, or a request that timed out.
+/// </summary>
+internal sealed class ReadinessMonitor
+{
+    private const long NotCaughtUp = -1;
+
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan IntervalWhenReady = TimeSpan.FromSeconds(1);
+
+    // A slower catch-up means a backlog, and more entries may have been committed in the meantime.
+    private static readonly TimeSpan MaxCatchUpTime = TimeSpan.FromSeconds(1);
+
+    private readonly MembershipContext _context;
+    private readonly ClusterFormation _formation;
+    private Completion _stateChanged = new();
+    private long _stateChanges;
+    private long _readyAt = long.MinValue;
+    private long _setbacksWhenCaughtUp = NotCaughtUp;
+    private volatile bool _hasLoaded;
+
+    public ReadinessMonitor(MembershipContext context, ClusterFormation formation)
+    {
+        (_context, _formation) = (context, formation);
+        context.Replica.StateChanged += _ =>
+        {
+            Interlocked.Increment(ref _stateChanges);
+            Interlocked.Exchange(ref _stateChanged, new Completion()).SetResult();
+        };
+    }
+
+    private long Setbacks => Volatile.Read(ref _stateChanges) + _context.Replica.Timeouts;
+
+    private bool WasRecentlyReady => Volatile.Read(ref _readyAt)
+        > Platform.TickCount - (long)(IntervalWhenReady + _context.Options.RequestTimeout).TotalMilliseconds;
+
+    /// <summary>Any thread; takes no lock. The grace period begins whenever a caller has seen the node ready.</summary>
+    public NodeReadiness Check()
+    {
+        MembershipPhase phase = _context.Host.Phase;
+        RaftChange state = _context.Replica.State;
+        if (phase != MembershipPhase.Loading)
+            _hasLoaded = true;
+
+        string? obstacle = phase switch
+        {
+            MembershipPhase.None => _formation.WasRemoved ? "removed" : "uninitialized",
+            MembershipPhase.Joining => "joining",
+
+            // Probes tolerate a long "loading" only at the start: Docker Swarm kills a task that reports it later.
+            MembershipPhase.Loading => _hasLoaded && !WasRecentlyReady ? "behind" : "loading",
+            _ when state.Leader == 0 => "electing",
+            _ when !_formation.IsComplete => "joining",
+            _ when !_context.Replica.ReachesLeader => "disconnected",
+            _ => Volatile.Read(ref _setbacksWhenCaughtUp) == Setbacks ? null : "behind",
+        };
+        if (obstacle is null)
+            Volatile.Write(ref _readyAt, Platform.TickCount);
+
+        bool isInCluster = phase is MembershipPhase.Loading or MembershipPhase.Member;
+        return new NodeReadiness(isInCluster ? state.Role : null, obstacle, WasRecentlyReady);
+    }
+
+    /// <summary>Catches up with the leader after each setback, until the node stops.</summary>
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        try
+        {
+            while (true)
+            {
+                Completion changed = Volatile.Read(ref _stateChanged);
+                long setbacks = Setbacks;
+                if (_context.Host.Phase != MembershipPhase.Member)
+                    Volatile.Write(ref _setbacksWhenCaughtUp, NotCaughtUp);
+                else if (_setbacksWhenCaughtUp != setbacks && await TryCatchUpAsync(stopping).ConfigureAwait(false))
+                    Volatile.Write(ref _setbacksWhenCaughtUp, setbacks);
+
+                TimeSpan pause = Check().Obstacle is null ? IntervalWhenReady : Interval;
+                await Task.WhenAny(changed.Task, Platform.Delay(pause, stopping)).ConfigureAwait(false);
+                stopping.ThrowIfCancellationRequested();
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // The node is stopping.
+        }
+    }
+
+    private async Task<bool> TryCatchUpAsync(CancellationToken stopping)
+    {
+        if (_context.Configuration.Find(_context.NodeId) is not { } self || !self.HasItsRole())
+            return false;
+
+        // A witness has no data to catch up on, and Raft gives it no read index.
+        if (self.Role == MemberRole.Witness)
+            return true;
+
+        Completion<bool> caughtUp = new();
+        long began = Platform.TickCount;
+        return _context.Host.CatchUp(caughtUp.SetResult)
+            && await caughtUp.Task.WaitAsync(stopping).ConfigureAwait(false)
+            && Platform.TickCount - began < MaxCatchUpTime.TotalMilliseconds;
+    }
+}

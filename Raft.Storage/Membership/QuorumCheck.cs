@@ -1,0 +1,55 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Checks that a cluster can do without a voter. A majority of the remaining voters must respond; otherwise nothing
+/// could be committed any more, not even an entry that reverts the change.
+/// </summary>
+/// <remarks>
+/// A machine that has just failed still looks healthy, and its last replies may be in flight. So only replies to a new
+/// round of heartbeats count.
+/// </remarks>
+internal static class QuorumCheck
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
+
+    /// <returns>Why the member's vote is needed; null if it is not, or if this node no longer leads.</returns>
+    public static async Task<string?> RunAsync(MembershipContext context, int nodeId)
+    {
+        long began = Platform.TickCount;
+        long round = 0;
+        context.Step(server => round = server.BeginRound());
+        while (round > 0)
+        {
+            (bool isSettled, string? objection) = context.Read(Evaluate, (true, null));
+            if (isSettled)
+                return objection;
+
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
+        }
+
+        return null;
+
+        (bool IsSettled, string? Objection) Evaluate(RaftServer server)
+        {
+            if (server.Role != RaftRole.Leader || server.Configuration.Find(nodeId) is not { IsVoter: true })
+                return (true, null);
+
+            int remaining = server.Configuration.Members.Count(member => member.IsVoter && member.Id != nodeId);
+            PeerStatus[] silent =
+                [.. server.Status().Peers.Where(peer => peer.IsVoter && peer.Id != nodeId && !HasResponded(peer))];
+            if (2 * (remaining - silent.Length) > remaining)
+                return (true, null);
+
+            bool hasTimedOut = Platform.TickCount - began > server.Options.ElectionTimeout.TotalMilliseconds;
+            int[] lost = [.. silent.Select(peer => peer.Id).Where(id => hasTimedOut || !context.Mesh.IsConnected(id))];
+            return (2 * (remaining - lost.Length) <= remaining, $"without node {nodeId} there would be no majority: "
+                + $"of {remaining} voting members {string.Join(", ", lost)} would not answer. "
+                + "Start or remove those first");
+        }
+
+        bool HasResponded(PeerStatus peer) =>
+            !peer.IsWiped && context.Mesh.IsConnected(peer.Id) && peer.AnsweredRound >= round;
+    }
+}

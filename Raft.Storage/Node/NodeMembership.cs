@@ -1,0 +1,175 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>Connects <see cref="ClusterMembership"/> to the options and the life cycle of a RaftNode.</summary>
+internal sealed class NodeMembership : IMembershipHost, IDisposable
+{
+    private static readonly TimeSpan CommitPollInterval = TimeSpan.FromMilliseconds(2);
+
+    // Nodes that are started together need a moment to find each other; only a longer wait deserves a warning.
+    private static readonly TimeSpan WarningDelay = TimeSpan.FromSeconds(2);
+
+    private readonly RaftNodeOptions _options;
+    private readonly NodeMember _member;
+    private readonly Action _startRaft;
+    private readonly Func<Task> _readBarrier;
+
+    /// <param name="options">The node's settings.</param>
+    /// <param name="member">The node's replica.</param>
+    /// <param name="network">The node's connections.</param>
+    /// <param name="startRaft">Starts the replica, once its files have an identity.</param>
+    /// <param name="readBarrier">Performs a linearizable read of nothing.</param>
+    /// <param name="logger">For the operator.</param>
+    public NodeMembership(
+        RaftNodeOptions options, NodeMember member, NodeNetwork network, Action startRaft, Func<Task> readBarrier,
+        ILogger logger)
+    {
+        (_options, _member, _startRaft, _readBarrier) = (options, member, startRaft, readBarrier);
+        NodeMembershipProtocol protocol = new(network.Dialer, member, () => Cluster!);
+        Cluster = new ClusterMembership(member.Replica, network.Mesh, this, protocol, Translate(options), logger);
+        member.QuestionHandler = protocol.AnswerAsync;
+    }
+
+    public ClusterMembership Cluster { get; }
+
+    /// <summary>Derived from the replica: a RaftNode without a cluster is always looking for one.</summary>
+    public MembershipPhase Phase
+    {
+        get => !_member.Replica.IsStarted || _member.IsGathering ? MembershipPhase.Joining
+            : _member.Replica.Loop.IsInstallingSnapshot ? MembershipPhase.Loading
+            : MembershipPhase.Member;
+        set => _ = value;
+    }
+
+    public string Address => _options.Address;
+
+    private MemberFiles Files => _member.Replica.Files!;
+
+    /// <summary>Runs until the node has its place in a cluster, or stops. Call it once the node listens.</summary>
+    public async Task RunAsync()
+    {
+        try
+        {
+            if (Files.IsMember)
+                await Cluster.VerifyIdentityAsync().ConfigureAwait(false);
+
+            if (Files.Identity.IsFounding)
+                await CompleteBootstrapAsync().ConfigureAwait(false);
+
+            Cluster.Start();
+            await Cluster.Formation.ConfigureAwait(false);
+        }
+        catch (OperationCanceledException)
+        {
+            // The node is stopping.
+        }
+        catch (Exception exception)
+        {
+            Fail(exception);
+        }
+    }
+
+    public async Task<string> BootstrapAsync(string? clusterId)
+    {
+        Files.Enter(clusterId ?? Metadata.NewClusterId(), nodeId: 1, isFounding: true);
+        _startRaft();
+        await CompleteBootstrapAsync().ConfigureAwait(false);
+        return Files.Identity.ClusterId;
+    }
+
+    public void EnterCluster(string clusterId, int nodeId)
+    {
+        Files.Enter(clusterId, nodeId, isFounding: false);
+        _startRaft();
+    }
+
+    public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done)
+    {
+        ProposeResult result = ProposeResult.NotLeader;
+        EntryId entry = default;
+        _member.Step(server =>
+        {
+            result = propose(server, out entry);
+            server.Replicate();
+        });
+        if (result == ProposeResult.Accepted)
+            _ = ReportCommitAsync(entry, done);
+
+        return result;
+    }
+
+    public bool CatchUp(Action<bool> done)
+    {
+        if (_member.State.Leader == 0)
+            return false;
+
+        _ = ReportAsync();
+        return true;
+
+        async Task ReportAsync()
+        {
+            Task barrier = _readBarrier();
+            await barrier.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            done(barrier.IsCompletedSuccessfully);
+        }
+    }
+
+    public void Fail(Exception exception) => _member.Fail(exception);
+
+    public void Dispose() => Cluster.Dispose();
+
+    private static MembershipOptions Translate(RaftNodeOptions options)
+    {
+        TimeSpan attempt = options.Raft.ElectionTimeout * 4;
+        return new MembershipOptions
+        {
+            // Members may be listed in any order, so the lowest address bootstraps.
+            Seeds = [.. options.Members.DefaultIfEmpty(options.Address).Distinct().Order(StringComparer.Ordinal)],
+            ClusterName = options.ClusterName,
+            Role = options.Role,
+            RemoveDeadAfter = options.RemoveDeadAfter,
+            PreferredLeader = options.PreferredLeader ?? "",
+            JoinTimeout = attempt > WarningDelay ? attempt : WarningDelay,
+            WarnAfter = WarningDelay,
+            Terms = new MembershipTerms(Seeds: nameof(RaftNodeOptions.Members)),
+        };
+    }
+
+    /// <summary>
+    /// Writes the first configuration and waits for the other initial members; a restart in between resumes here. Until
+    /// then nothing is proposed, because a majority of one would be a single disk.
+    /// </summary>
+    private async Task CompleteBootstrapAsync()
+    {
+        _member.Step(server =>
+        {
+            if (Files.Log!.Last.Index == 0)
+                server.Bootstrap(Address);
+        });
+        await Cluster.WaitForSeedsAsync().ConfigureAwait(false);
+        _member.Step(_ =>
+        {
+            Files.Founded();
+            _member.IsGathering = false;
+        });
+    }
+
+    /// <summary>Reports the commit, not the application, so that a slow state machine delays no change.</summary>
+    private async Task ReportCommitAsync(EntryId entry, Action<ProposalFate> done)
+    {
+        long deadline = Platform.TickCount + (long)Cluster.Options.RequestTimeout.TotalMilliseconds;
+        ProposalFate? fate;
+        while ((fate = _member.Look(FateOf, ProposalFate.Unknown)) is null && Platform.TickCount < deadline)
+            await Platform.Delay(CommitPollInterval).ConfigureAwait(false);
+
+        done(fate ?? ProposalFate.Unknown);
+
+        // Within the entry's term, no other leader can have replaced it.
+        ProposalFate? FateOf(RaftServer server) => server.Term != entry.Term ? ProposalFate.Unknown
+            : server.Cursors.Committed >= entry.Index ? ProposalFate.Committed
+            : server.Role != RaftRole.Leader ? ProposalFate.Unknown
+            : null;
+    }
+}

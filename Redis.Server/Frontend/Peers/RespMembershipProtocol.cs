@@ -1,0 +1,94 @@
+using System.Globalization;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Sends the requests of <see cref="ClusterMembership"/> as RAFT.* commands, and classifies their error replies.
+/// <see cref="MemberCommands"/> and <see cref="BootstrapCommand"/> are the receiving side.
+/// </summary>
+internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentity> self) : IMembershipProtocol
+{
+    public bool CanRequestMove => true;
+
+    public async Task<BootstrapState> GetBootstrapStateAsync(string address, CancellationToken cancellationToken)
+    {
+        RespReply reply = await client.AskAsync(address, ["RAFT.BOOTSTRAP"], cancellationToken).ConfigureAwait(false);
+        return reply.Items is [var instance, var phase, var clusterId, var seeds, ..]
+            ? new(instance.Text, phase.Text, clusterId.Text, seeds.Text, reply.Items.Count > 4 ? reply.Items[4].Text : "")
+            : throw new IOException(LoginRefusal.Explain(reply.ToString()));
+    }
+
+    public async Task<MembershipReply> GetInstanceAsync(string address, CancellationToken cancellationToken)
+    {
+        RespReply reply =
+            await client.AskAsync(address, ["RAFT.NODE", "INSTANCE"], cancellationToken).ConfigureAwait(false);
+
+        // On a node that only joins, the cluster's user may lack the permission for RAFT.NODE.
+        return !reply.IsError ? new(MembershipStatus.Done, reply.Text)
+            : Has(reply, "NOPERM") ? new(MembershipStatus.Done)
+            : Classify(reply);
+    }
+
+    public async Task<bool> HandshakeAsync(int nodeId, string address, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await client.MeetAsync(self, nodeId, address, cancellationToken).ConfigureAwait(false);
+            return true;
+        }
+        catch (NodeRemovedException)
+        {
+            return false;
+        }
+    }
+
+    public async Task<MembershipReply> SendAsync(
+        string address, MembershipRequest request, CancellationToken cancellationToken)
+    {
+        string id = request.NodeId.ToString(CultureInfo.InvariantCulture);
+        string[] words = request.Change switch
+        {
+            MembershipChange.Join when request.ClusterName.Length == 0 => ["ADD", id, request.Address, request.Instance!],
+            MembershipChange.Join => ["ADD", id, request.Address, request.Instance!, request.ClusterName],
+            MembershipChange.Move => ["MOVE", id, request.Address],
+            MembershipChange.Remove => ["REMOVE", id],
+            _ => throw new NotSupportedException($"Nodes do not send {request.Change} to each other."),
+        };
+        RespReply reply = await client.AskAsync(address, ["RAFT.NODE", .. words], cancellationToken).ConfigureAwait(false);
+        if (request.Change == MembershipChange.Join && Has(reply, "ERR wrong number of arguments"))
+        {
+            if (request.ClusterName.Length > 0)
+            {
+                return new(MembershipStatus.Denied, "cluster name differs: raft.cluster-name is not set in the cluster, "
+                    + $"and '{request.ClusterName}' on the new node");
+            }
+
+            // A leader of release 0.1.0 takes no instance.
+            reply = await client.AskAsync(address, ["RAFT.NODE", .. words[..^1]], cancellationToken).ConfigureAwait(false);
+        }
+
+        return reply.Items is [var nodeId, var clusterId]
+                && int.TryParse(nodeId.Text, CultureInfo.InvariantCulture, out int assigned)
+            ? new(MembershipStatus.Done, clusterId.Text, assigned)
+            : !reply.IsError && request.Change != MembershipChange.Join ? new(MembershipStatus.Done)
+            : Classify(reply);
+    }
+
+    public Task NotifyRemovedAsync(int nodeId, string address, CancellationToken cancellationToken) => client.AskAsync(
+        address, ["RAFT.NODESHUTDOWN", nodeId.ToString(CultureInfo.InvariantCulture)], cancellationToken);
+
+    private static bool Has(RespReply reply, string prefix) =>
+        reply.IsError && reply.Text.StartsWith(prefix, StringComparison.Ordinal);
+
+    private static MembershipReply Classify(RespReply reply)
+    {
+        string text = reply.ToString();
+        return reply.MovedTo is { } leader ? new(MembershipStatus.Redirect, leader)
+            : LoginRefusal.Is(text) ? new(MembershipStatus.Denied, LoginRefusal.Explain(text))
+            : Has(reply, "ERR cluster name differs") ? new(MembershipStatus.Denied, text)
+            : Has(reply, "ERR node id") || Has(reply, "ERR invalid") || Has(reply, "ERR address")
+                ? new(MembershipStatus.Refused, text)
+            : new(reply.IsInDoubt ? MembershipStatus.InDoubt : MembershipStatus.Retry, text);
+    }
+}

@@ -1,0 +1,55 @@
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server;
+
+/// <summary>Connects the library's <see cref="ClusterMembership"/> to the server's options and life cycle.</summary>
+internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMembershipHost
+{
+    private static readonly MembershipTerms Terms = new(
+        "raft.bootstrap", "raft.addr", "raft.cluster-name", "raft.id", "raft.remove-dead-after", "RAFT.NODE REMOVE",
+        "RAFT.CLUSTER JOIN");
+
+    public MembershipPhase Phase
+    {
+        get => host.Admission.State switch
+        {
+            NodeState.Uninitialized => MembershipPhase.None,
+            NodeState.Joining => MembershipPhase.Joining,
+            NodeState.Loading => MembershipPhase.Loading,
+            _ => MembershipPhase.Member,
+        };
+        set => host.Admission.State = value == MembershipPhase.Joining ? NodeState.Joining : NodeState.Uninitialized;
+    }
+
+    public string Address => options.AdvertisedAddress;
+
+    /// <summary>Translates the current values of the server's options.</summary>
+    public static MembershipOptions OptionsFrom(RaftSection raft) => new()
+    {
+        Seeds = raft.BootstrapName is { } name ? [name.Address] : raft.Bootstrap,
+        ExpectedNodes = raft.BootstrapName?.Count ?? 0,
+        ClusterName = raft.ClusterName,
+        NodeId = raft.Id,
+        HasFixedAddress = raft.Address.Length > 0,
+        RemoveDeadAfter = raft.RemoveDeadAfter,
+        PreferredLeader = raft.PreferredLeader,
+        MaxLogBytes = raft.LogMaxFileSize,
+        ConnectTimeout = raft.ConnectionTimeout,
+        RequestTimeout = raft.ProxyResponseTimeout,
+        ResponseTimeout = raft.ResponseTimeout,
+        JoinTimeout = raft.JoinTimeout,
+        Terms = Terms,
+    };
+
+    public Task<string> BootstrapAsync(string? clusterId) => host.States.InitAsync(clusterId);
+
+    public void EnterCluster(string clusterId, int nodeId) => host.States.BecomeMember(clusterId, nodeId);
+
+    public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
+        host.Consensus.Propose(propose, done);
+
+    public bool CatchUp(Action<bool> done) => host.Consensus.CatchUp(done);
+
+    public void Fail(Exception exception) => host.Fail(exception);
+}
