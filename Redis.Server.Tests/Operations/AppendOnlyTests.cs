@@ -71,7 +71,7 @@ internal sealed class AppendOnlyTests() : FreshCluster(0)
         WriteDump(dump, "key", "saved", DateTimeOffset.UtcNow.AddDays(-1));
         TestNode node = await StartAsync();
         Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("-ERR there are '")
-            .And.Contain("which is newer cannot be told").And.Contain("CONFIG GET appendonly"));
+            .And.Contain("copying lost their timestamps").And.Contain("CONFIG GET appendonly"));
 
         System.IO.Directory.Move(Folder, $"{Folder}.old");
         Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK"));

@@ -81,13 +81,13 @@ internal sealed class FieldTimesOfReplicasTests() : FreshCluster(0)
     public void WhatIsToldBehindACopy_HasToBeHeardToTheEnd()
     {
         string history = new('a', 40);
-        string known = ReplicaHistory.Of(history, 1000);
+        string known = DerivedReplicationId.Of(history, 1000);
         Assert.That(known, Has.Length.EqualTo(40).And.Not.EqualTo(history));
-        Assert.That(ReplicaHistory.Resolve(known, 999, history), Is.EqualTo(known));
-        Assert.That(ReplicaHistory.Resolve(known, 1000, history), Is.EqualTo(history));
-        Assert.That(ReplicaHistory.Resolve(known, 1000, new string('b', 40)), Is.EqualTo(known));
-        Assert.That(ReplicaHistory.Resolve(history, 5, history), Is.EqualTo(history));
-        Assert.That(ReplicaHistory.Resolve("?", -1, history), Is.EqualTo("?"));
+        Assert.That(DerivedReplicationId.Resolve(known, 999, history), Is.EqualTo(known));
+        Assert.That(DerivedReplicationId.Resolve(known, 1000, history), Is.EqualTo(history));
+        Assert.That(DerivedReplicationId.Resolve(known, 1000, new string('b', 40)), Is.EqualTo(known));
+        Assert.That(DerivedReplicationId.Resolve(history, 5, history), Is.EqualTo(history));
+        Assert.That(DerivedReplicationId.Resolve("?", -1, history), Is.EqualTo("?"));
     }
 
     [Test]
@@ -101,16 +101,16 @@ internal sealed class FieldTimesOfReplicasTests() : FreshCluster(0)
         };
         ReplicaFeed feed = context.ReplicaFeed;
         feed.Apply(FeedPayload.Build(long.MaxValue));
-        string history = feed.Backlog.History;
-        feed.Upgraded();
-        Assert.That(feed.Backlog.History, Is.EqualTo(history));
+        string history = feed.Backlog.ReplicationId;
+        feed.OnVersionRaised();
+        Assert.That(feed.Backlog.ReplicationId, Is.EqualTo(history));
 
         context.Version = GroupVersion.FieldTimesOfReplicas;
-        feed.Upgraded();
-        string next = feed.Backlog.History;
+        feed.OnVersionRaised();
+        string next = feed.Backlog.ReplicationId;
         Assert.That(next, Is.Not.EqualTo(history));
-        feed.Upgraded();
-        Assert.That(feed.Backlog.History, Is.EqualTo(next), "only once");
+        feed.OnVersionRaised();
+        Assert.That(feed.Backlog.ReplicationId, Is.EqualTo(next), "only once");
     }
 
     private async Task<TestNode> StartAsync()

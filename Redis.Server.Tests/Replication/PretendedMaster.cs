@@ -12,7 +12,7 @@ namespace Redis.Server.Tests.Replication;
 /// </summary>
 internal sealed class PretendedMaster : IDisposable
 {
-    private static readonly string History = new('a', 40);
+    private static readonly string ReplicationId = new('a', 40);
 
     private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
     private readonly byte[] _copy;
@@ -72,7 +72,7 @@ internal sealed class PretendedMaster : IDisposable
     private byte[] Answer(CommandArgs args, out bool isSync)
     {
         isSync = args.Is(0, "psync"u8);
-        return isSync ? [.. "+FULLRESYNC "u8, .. ByteText.Bytes(History), .. " 0\r\n$"u8,
+        return isSync ? [.. "+FULLRESYNC "u8, .. ByteText.Bytes(ReplicationId), .. " 0\r\n$"u8,
                 .. ByteText.Bytes($"{_copy.Length}"), .. "\r\n"u8]
             : args.Is(0, "ping"u8) ? [.. "+PONG\r\n"u8]
             : args.Is(1, "ack"u8) ? []

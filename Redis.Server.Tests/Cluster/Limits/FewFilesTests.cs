@@ -53,7 +53,7 @@ internal sealed class FewFilesTests
             Does.EndWith($"The operating system is not able to handle the specified number of clients, try with {most}"));
 
         await CrowdAsync(_node.Port, Files + 50);
-        await CrowdAsync(_metrics, MetricsEndpoint.MostAtOnce + 50);
+        await CrowdAsync(_metrics, MetricsEndpoint.MaxConnections + 50);
         Assert.That(await client.AskAsync("BGSAVE"), Is.EqualTo("+Background saving started"));
         await Eventually.TrueAsync("the snapshot", async () =>
             (await client.CallAsync("INFO", "persistence")).AsString.Contains("rdb_bgsave_in_progress:0",

@@ -15,15 +15,15 @@ internal sealed class ActivityHistoryTests
     {
         ReplyTimes times = new();
         ActivityHistory history = new(times);
-        history.Note(1000, 500);
+        history.Sample(1000, 500);
         for (int i = 1; i <= 100; i++)
             times.Add(i * 10);
-        history.Note(1000 + (Step / 2), 900);
+        history.Sample(1000 + (Step / 2), 900);
         Assert.That(history.Latest, Is.Empty, "the step is not over");
-        history.Note(1000 + Step, 500 + 3000);
+        history.Sample(1000 + Step, 500 + 3000);
         Assert.That(history.Latest, Is.EqualTo(new[] { new Activity(200, 500, 990) }));
 
-        history.Note(1000 + (2 * Step), 30); // CONFIG RESETSTAT, and no request was measured
+        history.Sample(1000 + (2 * Step), 30); // CONFIG RESETSTAT, and no request was measured
         Assert.That(history.Latest[^1], Is.EqualTo(new Activity(2, 0, 0)));
     }
 
@@ -32,15 +32,15 @@ internal sealed class ActivityHistoryTests
     {
         ActivityHistory history = new(new ReplyTimes());
         for (int i = 0; i <= 300; i++)
-            history.Note(i * Step, i * 15L * i);
+            history.Sample(i * Step, i * 15L * i);
         Assert.That(history.Latest, Has.Count.EqualTo(ActivityHistory.Steps));
         Assert.That(history.Latest[^1].Requests, Is.EqualTo(599));
         Assert.That(history.Latest[0].Requests, Is.EqualTo(121));
 
-        history.Note(310 * Step, (300L * 300 * 15) + 150);
+        history.Sample(310 * Step, (300L * 300 * 15) + 150);
         Assert.That(history.Latest.Skip(230).Select(step => step.Requests),
             Is.EqualTo(new double[] { 0, 0, 0, 0, 0, 0, 0, 0, 0, 10 }));
-        history.Note(10_000 * Step, 0);
+        history.Sample(10_000 * Step, 0);
         Assert.That(history.Latest.Select(step => step.Requests), Is.All.EqualTo(0));
     }
 

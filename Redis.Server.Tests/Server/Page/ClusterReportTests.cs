@@ -57,8 +57,8 @@ internal sealed class ClusterReportTests
         Assert.That(Report(old, Member(2, Healthy with { Leads = true, Leader = 2 })).Leader, Is.EqualTo(2));
         MemberReport follower = Member(2, Healthy);
         Assert.That(Report(Member(1, null, "is busy"), follower).Leader, Is.EqualTo(1));
-        Assert.That(Report(Member(1, null, Heard.Gone), follower).Leader, Is.Zero);
-        Assert.That(Report(Member(1, Healthy with { Leader = 0 }), follower with { Latest = null, Trouble = Heard.Gone })
+        Assert.That(Report(Member(1, null, MemberReportCache.Unreachable), follower).Leader, Is.Zero);
+        Assert.That(Report(Member(1, Healthy with { Leader = 0 }), follower with { Latest = null, Trouble = MemberReportCache.Unreachable })
             .Warnings.Select(warning => warning.Summary),
             Is.EqualTo(new[] { "The cluster has no leader: it refuses reads and writes" }));
     }
@@ -66,7 +66,7 @@ internal sealed class ClusterReportTests
     [Test]
     public void TheHour_IsThatOfAllNodes_AlsoOfOneThatIsGone()
     {
-        MemberReport gone = Member(1, Healthy with { History = [new(100, 5, 50), new(80, 6, 60)] }, Heard.Gone)
+        MemberReport gone = Member(1, Healthy with { History = [new(100, 5, 50), new(80, 6, 60)] }, MemberReportCache.Unreachable)
             with
         { Age = 16 };
         MemberReport there = Member(2, Healthy with { History = [new(1, 9, 90), new(2, 9, 90)], Now = new(3, 8, 80) });

@@ -2,100 +2,99 @@ using System.Collections.Frozen;
 
 namespace Redis.Server.Engine;
 
-/// <summary>How replicas are told what a command has done (<see cref="EffectRecorder"/>).</summary>
+/// <summary>The form in which <see cref="EffectRecorder"/> replicates a command.</summary>
 internal enum EffectForm
 {
-    /// <summary>Not at all: it changes nothing, or has said so itself.</summary>
+    /// <summary>Nothing: the command changes no data, or reports its effects through <see cref="IEffects"/>.</summary>
     None,
 
-    /// <summary>It does the same there.</summary>
-    AsGiven,
+    /// <summary>Verbatim, if it changed a key.</summary>
+    Verbatim,
 
-    /// <summary>The same, where a change does not show in the keyspace.</summary>
-    AlwaysAsGiven,
+    /// <summary>Verbatim, always: its change is not visible in the keyspace.</summary>
+    AlwaysVerbatim,
 
-    /// <summary>As SET, with the value that is there now.</summary>
+    /// <summary>SET with the resulting value.</summary>
     String,
 
-    /// <summary>The same of the key that it has changed, which need not be its first.</summary>
+    /// <summary>SET of the key that was changed, which need not be the first argument.</summary>
     ChangedString,
 
-    /// <summary>As SET of each key, with its value.</summary>
+    /// <summary>SET of each key.</summary>
     Strings,
 
-    /// <summary>As given, or, with an operation that Redis 7.0 does not have, as SET.</summary>
+    /// <summary>Verbatim, or SET for an operation that Redis 7.0 lacks.</summary>
     Bits,
 
-    /// <summary>As given, or, with an aggregate that Redis 7.0 does not have, as RESTORE.</summary>
+    /// <summary>Verbatim, or RESTORE for an aggregate that Redis 7.0 lacks.</summary>
     Scores,
 
-    /// <summary>As PEXPIREAT, PERSIST or DEL.</summary>
+    /// <summary>PEXPIREAT, PERSIST or DEL.</summary>
     Expiry,
 
-    /// <summary>As HSET, with the value that is there now.</summary>
+    /// <summary>HSET with the resulting value.</summary>
     Field,
 
-    /// <summary>As SREM of those that were drawn.</summary>
+    /// <summary>SREM of the members that were popped.</summary>
     Picks,
 
-    /// <summary>As HDEL of those that are gone, and the times of the others.</summary>
+    /// <summary>HDEL of the deleted fields, and the expiries of the others.</summary>
     FieldTimes,
 
-    /// <summary>As HSET of those that were set, or HDEL.</summary>
+    /// <summary>HSET of the fields that were set, or HDEL.</summary>
     FieldValues,
 
-    /// <summary>As RESTORE, with an absolute time.</summary>
+    /// <summary>RESTORE with an absolute expiry.</summary>
     Restored,
 
-    /// <summary>As RESTORE of what it has stored, or DEL.</summary>
+    /// <summary>RESTORE of the destination key, or DEL.</summary>
     Stored,
 
-    /// <summary>The key that had something, without a time-out.</summary>
+    /// <summary>A non-blocking pop from the key that was served.</summary>
     Pop,
 
-    /// <summary>From key to key, without a time-out.</summary>
+    /// <summary>The non-blocking form of a move between two lists.</summary>
     Move,
 
-    /// <summary>Several from the key that had something, without a time-out.</summary>
+    /// <summary>A non-blocking multi-pop from the key that was served.</summary>
     PopMany,
 
-    /// <summary>As XADD with the id that it has got.</summary>
+    /// <summary>XADD with the id that was assigned.</summary>
     StreamEntry,
 
-    /// <summary>As XTRIM to the length that it has now, or as XDEL where others than the first went.</summary>
+    /// <summary>XTRIM to the resulting length, or XDEL if the removed entries were not the oldest.</summary>
     StreamLength,
 
-    /// <summary>As XDEL of those that are gone.</summary>
+    /// <summary>XDEL of the removed entries.</summary>
     StreamRemovals,
 
-    /// <summary>With the id that the group has now.</summary>
+    /// <summary>XGROUP with the group's resulting id.</summary>
     Group,
 
-    /// <summary>With the limits for producers that the stream has now, and the id that XIDMPRECORD names.</summary>
+    /// <summary>The stream's resulting idempotency limits, and the id that XIDMPRECORD names.</summary>
     Producers,
 }
 
 /// <summary>
-/// Which command is told how. Those that are not named are told as given: they depend on nothing but data and
-/// arguments.
+/// The form of each command. Unlisted writes depend only on the data and their arguments, and are replicated verbatim.
 /// </summary>
 internal static class EffectForms
 {
-    private static readonly FrozenDictionary<string, EffectForm> Words = new Dictionary<string, EffectForm>
+    private static readonly FrozenDictionary<string, EffectForm> Forms = new Dictionary<string, EffectForm>
     {
         ["set"] = EffectForm.String,
         ["setex"] = EffectForm.String,
         ["psetex"] = EffectForm.String,
         ["incrbyfloat"] = EffectForm.String,
         ["increx"] = EffectForm.String,
-        ["raft.once"] = EffectForm.None, // what is inside is said
+        ["raft.once"] = EffectForm.None, // the nested command is recorded instead
         ["raft.answers"] = EffectForm.None,
         ["msetex"] = EffectForm.Strings,
         ["delex"] = EffectForm.Expiry,
         ["delifeq"] = EffectForm.Expiry,
         ["bitop"] = EffectForm.Bits,
         ["pfcount"] = EffectForm.ChangedString,
-        ["pfdebug"] = EffectForm.AlwaysAsGiven,
+        ["pfdebug"] = EffectForm.AlwaysVerbatim,
         ["zunionstore"] = EffectForm.Scores,
         ["zinterstore"] = EffectForm.Scores,
         ["getex"] = EffectForm.Expiry,
@@ -132,25 +131,25 @@ internal static class EffectForms
         ["xnack"] = EffectForm.None,
         ["xgroup|create"] = EffectForm.Group,
         ["xgroup|setid"] = EffectForm.Group,
-        ["xgroup|createconsumer"] = EffectForm.AlwaysAsGiven,
-        ["xgroup|delconsumer"] = EffectForm.AlwaysAsGiven,
-        ["xgroup|destroy"] = EffectForm.AlwaysAsGiven,
-        ["xack"] = EffectForm.AlwaysAsGiven,
-        ["xsetid"] = EffectForm.AlwaysAsGiven,
+        ["xgroup|createconsumer"] = EffectForm.AlwaysVerbatim,
+        ["xgroup|delconsumer"] = EffectForm.AlwaysVerbatim,
+        ["xgroup|destroy"] = EffectForm.AlwaysVerbatim,
+        ["xack"] = EffectForm.AlwaysVerbatim,
+        ["xsetid"] = EffectForm.AlwaysVerbatim,
         ["xreadgroup"] = EffectForm.None,
         ["xclaim"] = EffectForm.None,
         ["xautoclaim"] = EffectForm.None,
-        ["swapdb"] = EffectForm.AlwaysAsGiven,
-        ["publish"] = EffectForm.AlwaysAsGiven,
-        ["spublish"] = EffectForm.AlwaysAsGiven,
-        ["function|load"] = EffectForm.AlwaysAsGiven,
-        ["function|delete"] = EffectForm.AlwaysAsGiven,
-        ["function|flush"] = EffectForm.AlwaysAsGiven,
-        ["function|restore"] = EffectForm.AlwaysAsGiven,
+        ["swapdb"] = EffectForm.AlwaysVerbatim,
+        ["publish"] = EffectForm.AlwaysVerbatim,
+        ["spublish"] = EffectForm.AlwaysVerbatim,
+        ["function|load"] = EffectForm.AlwaysVerbatim,
+        ["function|delete"] = EffectForm.AlwaysVerbatim,
+        ["function|flush"] = EffectForm.AlwaysVerbatim,
+        ["function|restore"] = EffectForm.AlwaysVerbatim,
     }.ToFrozenDictionary();
 
-    // The feed is the same on all nodes, so older ones must know the word.
-    private static readonly FrozenDictionary<string, EffectForm> LaterWords = new Dictionary<string, EffectForm>
+    // The feed must be identical on all nodes, so these forms apply only once every member knows them.
+    private static readonly FrozenDictionary<string, EffectForm> LaterForms = new Dictionary<string, EffectForm>
     {
         ["sort"] = EffectForm.Stored,
         ["geosearchstore"] = EffectForm.Stored,
@@ -160,16 +159,16 @@ internal static class EffectForms
     }.ToFrozenDictionary();
 
     public static EffectForm Of(Command command, int groupVersion) =>
-        groupVersion >= GroupVersion.StoredTies && LaterWords.TryGetValue(command.FullName, out EffectForm later) ? later
-        : Words.TryGetValue(command.FullName, out EffectForm word) ? word
-        : command.IsWrite ? EffectForm.AsGiven
+        groupVersion >= GroupVersion.StoredTies && LaterForms.TryGetValue(command.FullName, out EffectForm later) ? later
+        : Forms.TryGetValue(command.FullName, out EffectForm form) ? form
+        : command.IsWrite ? EffectForm.Verbatim
         : EffectForm.None;
 
-    /// <summary>Whether it is named: commands that Redis 7.0 does not have must be.</summary>
-    public static bool Has(Command command) => Words.ContainsKey(command.FullName);
+    /// <summary>Whether a command is listed, as every write that Redis 7.0 lacks must be.</summary>
+    public static bool Has(Command command) => Forms.ContainsKey(command.FullName);
 
-    /// <summary>The name of the command that does the same without waiting.</summary>
-    public static ReadOnlySpan<byte> WithoutWaiting(Command command) => command.Name switch
+    /// <summary>The non-blocking counterpart of a blocking command.</summary>
+    public static ReadOnlySpan<byte> NonBlockingName(Command command) => command.Name switch
     {
         "blpop" => "LPOP"u8,
         "brpop" => "RPOP"u8,

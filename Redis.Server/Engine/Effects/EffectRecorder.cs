@@ -3,8 +3,8 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Says what commands did in commands that do the same on any Redis 7.0: no scripts, no chance, no waiting, absolute
-/// times. The same on every node. Application's turn only.
+/// Records the effects of an entry as commands that have the same result on any Redis 7.0 or later. Scripts,
+/// randomness, blocking and relative times are resolved. The output is identical on every node. Apply thread only.
 /// </summary>
 internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 {
@@ -21,29 +21,29 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     public EffectRecorder(CommandContext context, EffectStream stream) => (_context, _stream) = (context, stream);
 
-    /// <summary>What the entry has done so far.</summary>
+    /// <summary>The commands recorded for the current entry.</summary>
     public RespWriter Commands { get; } = new();
 
-    /// <summary>How many commands that are.</summary>
+    /// <summary>The number of recorded commands.</summary>
     public int Count => _count;
 
-    /// <summary>The members that SPOP has drawn.</summary>
+    /// <summary>The members that the current SPOP has removed.</summary>
     private RespWriter PickedMembers { get; } = new();
 
-    /// <summary>The entries that a command has deleted, wherever they stood.</summary>
+    /// <summary>The stream entries that the current command has deleted.</summary>
     private RespWriter RemovedIds { get; } = new();
 
-    /// <summary>The key that the command which runs changed first.</summary>
+    /// <summary>The first key that the current command changed.</summary>
     private ReadOnlySpan<byte> ChangedKey => _key.AsSpan(0, _keyLength);
 
     public void BeginEntry() => _stream.BeginEntry();
 
     public void EndEntry() => _stream.EndEntry();
 
-    /// <summary>The entry ends: the next one begins with database 0.</summary>
+    /// <summary>Ends the entry in database 0, where the next one starts.</summary>
     public void Finish() => Select(0);
 
-    /// <summary>Another entry begins.</summary>
+    /// <summary>Discards the recorded commands.</summary>
     public void Clear()
     {
         Commands.Clear();
@@ -51,7 +51,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         _database = 0;
     }
 
-    /// <summary>Runs a command, and says what it has changed.</summary>
+    /// <summary>Executes a command and records its effects.</summary>
     public void Run(Command command, CommandArgs args)
     {
         int errors = _context.Reply.ErrorCount;
@@ -60,24 +60,22 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         command.Handler!(_context, args);
         _isRunning = false;
         if (_context.Reply.ErrorCount > errors || command is ScriptCommand || command.Form is not null)
-            return; // nothing was changed; or what a script has called has been said
+            return; // nothing changed, or the nested calls are already recorded
 
-        EffectForm word = EffectForms.Of(command, _context.Version);
-        if (_changes > 0 || word is EffectForm.AlwaysAsGiven or EffectForm.Group or EffectForm.Producers)
-            Say(word, command, args);
+        EffectForm form = EffectForms.Of(command, _context.Version);
+        if (_changes > 0 || form is EffectForm.AlwaysVerbatim or EffectForm.Group or EffectForm.Producers)
+            Record(form, command, args);
     }
 
-    /// <summary>A sign of life, and the question how far they are.</summary>
-    public void AskOffset() => Begin(3, "REPLCONF"u8).With("GETACK"u8).With("*"u8);
+    /// <summary>Asks replicas to acknowledge their offset, which also serves as a keepalive.</summary>
+    public void RequestAcknowledgement() => Begin(3, "REPLCONF"u8).With("GETACK"u8).With("*"u8);
 
-    /// <summary>SPOP has drawn this member.</summary>
     public void Picked(PackedElement member)
     {
         PickedMembers.BulkString(member);
         _pickedCount++;
     }
 
-    /// <summary>A consumer has got a pending entry, or has got it once more.</summary>
     public void Delivered(ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
     {
         if (group.TryFindPending(id, out PendingEntry pending))
@@ -87,7 +85,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>
-    /// A consumer has given an entry back. In Redis 7.0 it keeps it, and has had it for so long that all may claim it.
+    /// Redis 7.0 has no XNACK, so there the consumer keeps the entry with delivery time 0, and anyone can claim it.
     /// </summary>
     public void GivenBack(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
         long deliveries)
@@ -100,27 +98,23 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         StreamStateCommands.WriteReleased(Commands, key, group, [id], isLast: true);
     }
 
-    /// <summary>An entry was deleted, and there may be others before it.</summary>
     public void Removed(StreamId id)
     {
         RemovedIds.StreamId(id);
         _removedCount++;
     }
 
-    /// <summary>An entry that is no more is pending no longer.</summary>
     public void Dropped(ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
     {
         Begin(4, "XACK"u8).With(key).With(group.Name).With(id);
     }
 
-    /// <summary>The group has read further.</summary>
     public void HasRead(ReadOnlySpan<byte> key, StreamGroup group)
     {
         Begin(7, "XGROUP"u8).With("SETID"u8).With(key).With(group.Name).With(group.LastDeliveredId)
             .With("ENTRIESREAD"u8).With(group.EntriesRead);
     }
 
-    /// <summary>A consumer was made by the command that named it first.</summary>
     public void Appeared(ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<byte> consumer) =>
         Begin(5, "XGROUP"u8).With("CREATECONSUMER"u8).With(key).With(group.Name).With(consumer);
 
@@ -148,81 +142,81 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
         bool isExpired = kind == EventClass.Expired;
         if (isExpired || name.SequenceEqual("hexpired"u8))
-            _changes--; // not the command's doing
+            _changes--; // expiry is not an effect of the current command
 
         if (_context.IsApplying && (isExpired || (!_isRunning && kind == EventClass.Generic)))
-            SayValue(database, key); // also of keys that come from other groups, or go there
+            RecordValue(database, key); // includes keys that migrate between shard groups
     }
 
-    private void Say(EffectForm word, Command command, CommandArgs args)
+    private void Record(EffectForm form, Command command, CommandArgs args)
     {
-        switch (word)
+        switch (form)
         {
             case EffectForm.Bits when !BitCombination.TryParse(args[1], GroupVersion.Oldest, out _):
-                SayString(args[2]);
+                RecordString(args[2]);
                 break;
             case EffectForm.Scores when SortedSetAlgebraQuery.Counts(args):
-                SayValue(_context.Keyspace.Number, args[1]);
+                RecordValue(_context.Keyspace.Number, args[1]);
                 break;
-            case EffectForm.AsGiven or EffectForm.AlwaysAsGiven or EffectForm.Bits or EffectForm.Scores:
+            case EffectForm.Verbatim or EffectForm.AlwaysVerbatim or EffectForm.Bits or EffectForm.Scores:
                 Select(_context.Keyspace.Number);
                 Commands.Raw(args.IsWhole ? args.Frame : FrameRewriting.Of(args));
                 _count++;
                 break;
             case EffectForm.String:
-                SayString(args[1]);
+                RecordString(args[1]);
                 break;
             case EffectForm.ChangedString:
-                SayString(ChangedKey);
+                RecordString(ChangedKey);
                 break;
             case EffectForm.Strings:
-                SayStrings(args);
+                RecordStrings(args);
                 break;
             case EffectForm.Expiry:
-                SayExpiry(args[1]);
+                RecordExpiry(args[1]);
                 break;
             case EffectForm.Field:
-                SayField(args[1], args[2]);
+                RecordField(args[1], args[2]);
                 break;
             case EffectForm.Picks:
-                SayPicked(args[1]);
+                RecordPicked(args[1]);
                 break;
             case EffectForm.FieldTimes:
-                SayFields(args, hasValues: false);
+                RecordFields(args, hasValues: false);
                 break;
             case EffectForm.FieldValues:
-                SayFields(args, hasValues: true);
+                RecordFields(args, hasValues: true);
                 break;
             case EffectForm.Restored:
-                SayValue(_context.Keyspace.Number, args[1]);
+                RecordValue(_context.Keyspace.Number, args[1]);
                 break;
             case EffectForm.Stored:
-                SayValue(_context.Keyspace.Number, ChangedKey);
+                RecordValue(_context.Keyspace.Number, ChangedKey);
                 break;
             case EffectForm.Pop:
-                Begin(2, EffectForms.WithoutWaiting(command)).With(ChangedKey);
+                Begin(2, EffectForms.NonBlockingName(command)).With(ChangedKey);
                 break;
             case EffectForm.Move:
-                Begin(args.Count - 1, EffectForms.WithoutWaiting(command));
+                Begin(args.Count - 1, EffectForms.NonBlockingName(command));
                 With(args, 1, args.Count - 1);
                 break;
             case EffectForm.PopMany:
-                SayPopMany(command, args);
+                RecordPopMany(command, args);
                 break;
             case EffectForm.StreamEntry:
-                SayStreamEntry(args);
+                RecordStreamEntry(args);
                 break;
             case EffectForm.StreamRemovals:
-                SayRemoved(args[1]);
+                RecordRemoved(args[1]);
                 break;
             case EffectForm.StreamLength when _removedCount > 0:
-                SayRemoved(args[1]);
+                RecordRemoved(args[1]);
                 break;
             case EffectForm.StreamLength:
                 Begin(5, "XTRIM"u8).With(args[1]).With("MAXLEN"u8).With("="u8).With(Find<StreamValue>(args[1])!.Count);
                 break;
             case EffectForm.Group:
-                SayGroup(args);
+                RecordGroup(args);
                 break;
             case EffectForm.Producers when command.Name == "xcfgset":
                 BeginProducers(args[1], ids: 0);
@@ -233,8 +227,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         }
     }
 
-    /// <summary>A string as it is now, with its expiry time.</summary>
-    private void SayString(ReadOnlySpan<byte> key)
+    /// <summary>Records a string's current value and expiry.</summary>
+    private void RecordString(ReadOnlySpan<byte> key)
     {
         RedisValue value = _context.Keyspace.Peek(key);
         if (value.IsNone)
@@ -250,15 +244,15 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             With("PXAT"u8).With(expiry);
     }
 
-    /// <summary>MSETEX: a key may stand there twice.</summary>
-    private void SayStrings(CommandArgs args)
+    /// <summary>MSETEX may name a key twice, so the resulting values are recorded, not the arguments.</summary>
+    private void RecordStrings(CommandArgs args)
     {
         _ = Numbers.TryParseInteger(args[1], out long count);
         for (int i = 0; i < count; i++)
-            SayString(args[2 + (2 * i)]);
+            RecordString(args[2 + (2 * i)]);
     }
 
-    private void SayExpiry(ReadOnlySpan<byte> key)
+    private void RecordExpiry(ReadOnlySpan<byte> key)
     {
         if (_context.Keyspace.Peek(key).IsNone)
             Delete(key);
@@ -268,21 +262,21 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             Begin(2, "PERSIST"u8).With(key);
     }
 
-    private void SayField(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
+    private void RecordField(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
         if (Find<HashValue>(key) is not { } hash || !hash.TryGet(field, _context.Horizon, out PackedElement value))
             return;
 
-        Begin(4, "HSET"u8).With(key).With(field).With(value); // the field has no time after that
+        Begin(4, "HSET"u8).With(key).With(field).With(value); // HSET clears the field's expiry
         if (TimeOf(hash, field) is >= 0 and long time)
-            SayTime(key, field, time);
+            RecordTime(key, field, time);
     }
 
-    /// <summary>When a field expires, if replicas are told; -1: never.</summary>
+    /// <summary>A field's expiry; -1 if it has none, or if the group version does not replicate it.</summary>
     private long TimeOf(HashValue hash, ReadOnlySpan<byte> field) =>
         _context.Version >= GroupVersion.FieldTimesOfReplicas ? hash.Expiry?.TimeOf(field) ?? -1 : -1;
 
-    private void SayTime(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field, long time)
+    private void RecordTime(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field, long time)
     {
         Select(_context.Keyspace.Number);
         _count++;
@@ -290,7 +284,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         FieldTimesCommand.Add(Commands, field, time);
     }
 
-    private void SayPicked(ReadOnlySpan<byte> key)
+    private void RecordPicked(ReadOnlySpan<byte> key)
     {
         if (_context.Keyspace.Peek(key).IsNone)
         {
@@ -306,7 +300,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         _pickedCount = 0;
     }
 
-    private void SayRemoved(ReadOnlySpan<byte> key)
+    private void RecordRemoved(ReadOnlySpan<byte> key)
     {
         if (_removedCount == 0)
             return;
@@ -325,26 +319,27 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>
-    /// The fields behind FIELDS and their number. Before version 3 replicas hear only of those that were due at once.
+    /// Records the fields of a FIELDS block. Before group version 3, a new expiry is replicated only if it deleted the
+    /// field.
     /// </summary>
-    private void SayFields(CommandArgs args, bool hasValues)
+    private void RecordFields(CommandArgs args, bool hasValues)
     {
         HashValue? hash = Find<HashValue>(args[1]);
         _ = FieldBlock.TryFind(args, hasValues ? 2 : 1, out int fields, out int end);
-        bool tellsAll = hasValues || _context.Version >= GroupVersion.FieldTimesOfReplicas;
+        bool recordsAll = hasValues || _context.Version >= GroupVersion.FieldTimesOfReplicas;
         for (int i = fields + 2; i < end; i += hasValues ? 2 : 1)
         {
             if (hash is null || !hash.Contains(args[i], _context.Horizon))
                 Begin(3, "HDEL"u8).With(args[1]).With(args[i]);
             else if (!hasValues && TimeOf(hash, args[i]) is >= 0 and long time)
-                SayTime(args[1], args[i], time);
-            else if (tellsAll)
-                SayField(args[1], args[i]);
+                RecordTime(args[1], args[i], time);
+            else if (recordsAll)
+                RecordField(args[1], args[i]);
         }
     }
 
-    /// <summary>A whole value as it is now, with its expiry time.</summary>
-    private void SayValue(int database, ReadOnlySpan<byte> key)
+    /// <summary>Records a key's whole current value and expiry.</summary>
+    private void RecordValue(int database, ReadOnlySpan<byte> key)
     {
         Keyspace keyspace = _context.Databases[database];
         RedisValue value = keyspace.Peek(key);
@@ -375,20 +370,20 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             Begin(3, "PEXPIREAT"u8, database).With(key).With(expiry);
     }
 
-    /// <summary>BLMPOP and BZMPOP: from the key that had something.</summary>
-    private void SayPopMany(Command command, CommandArgs args)
+    /// <summary>Records BLMPOP or BZMPOP as a pop from the key that was served.</summary>
+    private void RecordPopMany(Command command, CommandArgs args)
     {
         int end = 3 + (Numbers.TryParseInteger(args[2], out long keys) ? (int)keys : 0);
-        Begin(3 + args.Count - end, EffectForms.WithoutWaiting(command)).With("1"u8).With(ChangedKey);
+        Begin(3 + args.Count - end, EffectForms.NonBlockingName(command)).With("1"u8).With(ChangedKey);
         With(args, end, args.Count);
     }
 
-    /// <summary>XADD with the id that the entry has got, and as many entries as were left.</summary>
-    private void SayStreamEntry(CommandArgs args)
+    /// <summary>Records XADD with the assigned id, and with an exact trim to the resulting length.</summary>
+    private void RecordStreamEntry(CommandArgs args)
     {
         StreamValue stream = Find<StreamValue>(args[1])!;
         int id = 2;
-        bool isTrimmed = false, leavesSome = false;
+        bool isTrimmed = false, keepsUnacknowledged = false;
         while (true)
         {
             if (args.Is(id, "nomkstream"u8))
@@ -410,7 +405,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             }
             else if (StreamDeletion.TryParse(args, id, out StreamReferences references))
             {
-                leavesSome = references == StreamReferences.Acknowledged;
+                keepsUnacknowledged = references == StreamReferences.Acknowledged;
                 id++;
             }
             else
@@ -419,7 +414,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             }
         }
 
-        isTrimmed &= !leavesSome;
+        isTrimmed &= !keepsUnacknowledged;
 
         Begin(2 + (isTrimmed ? 3 : 0) + args.Count - id, "XADD"u8).With(args[1]);
         if (isTrimmed)
@@ -434,10 +429,10 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             StreamStateCommands.Add(Commands, last.Producer, last.Id, stream.LastId);
         }
 
-        SayRemoved(args[1]);
+        RecordRemoved(args[1]);
     }
 
-    /// <summary>False in a group whose older members send replicas nothing about producers.</summary>
+    /// <summary>Returns false if the group version does not replicate producers.</summary>
     private bool BeginProducers(ReadOnlySpan<byte> key, int ids)
     {
         if (_context.Version < GroupVersion.Redis88Details)
@@ -450,7 +445,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>XGROUP CREATE and SETID, with the id that $ stood for.</summary>
-    private void SayGroup(CommandArgs args)
+    private void RecordGroup(CommandArgs args)
     {
         StreamGroup group = Find<StreamValue>(args[2])!.FindGroup(args[3])!;
         bool isNew = args.Is(1, "create"u8);
@@ -468,7 +463,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private T? Find<T>(ReadOnlySpan<byte> key)
         where T : RedisObject => _context.Keyspace.Peek(key).Object as T;
 
-    /// <summary>Begins a command of so many words with its name.</summary>
+    /// <summary>Starts a command that has <paramref name="count"/> arguments, including its name.</summary>
     private EffectRecorder Begin(int count, ReadOnlySpan<byte> name) => Begin(count, name, _context.Keyspace.Number);
 
     private EffectRecorder Begin(int count, ReadOnlySpan<byte> name, int database)

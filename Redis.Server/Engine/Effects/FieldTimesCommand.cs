@@ -1,18 +1,18 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Tells any Redis when fields of a hash expire. Those before 7.4, and Valkey before 9, do not know the command for it:
-/// in a script they pass over it, while outside of one they would log an error of their master.
+/// Replicates hash field expiries to any Redis. HPEXPIREAT is wrapped in a script, because Redis before 7.4 and Valkey
+/// before 9 ignore an unknown command there, but log an error if their master sends it directly.
 /// </summary>
 internal static class FieldTimesCommand
 {
-    /// <summary>The most fields that one command is to name.</summary>
-    public const int MostFields = 500;
+    /// <summary>The maximum number of fields per command.</summary>
+    public const int MaxFields = 500;
 
     private static ReadOnlySpan<byte> Script =>
         "for i=1,#ARGV,2 do redis.pcall('HPEXPIREAT',KEYS[1],ARGV[i],'FIELDS',1,ARGV[i+1]) end"u8;
 
-    /// <summary>Begins a command for so many fields.</summary>
+    /// <summary>Starts a command, which <paramref name="fields"/> calls of <see cref="Add"/> complete.</summary>
     public static void Begin(RespWriter commands, ReadOnlySpan<byte> key, int fields)
     {
         commands.ArrayHeader(4 + (2 * fields));
@@ -22,23 +22,23 @@ internal static class FieldTimesCommand
         commands.BulkString(key);
     }
 
-    /// <summary>The next field, and its time in milliseconds.</summary>
+    /// <summary>Adds a field and its expiry in Unix milliseconds.</summary>
     public static void Add(RespWriter commands, ReadOnlySpan<byte> field, long time)
     {
         commands.BulkInteger(time);
         commands.BulkString(field);
     }
 
-    /// <summary>Says all of a hash's times.</summary>
-    /// <returns>How many commands that took.</returns>
+    /// <summary>Writes all field expiries of a hash.</summary>
+    /// <returns>The number of commands written.</returns>
     public static int Write(RespWriter commands, ReadOnlySpan<byte> key, ExpiryTable times)
     {
         int count = 0;
         for (int i = 0; i < times.Count; i++)
         {
-            if (i % MostFields == 0)
+            if (i % MaxFields == 0)
             {
-                Begin(commands, key, Math.Min(MostFields, times.Count - i));
+                Begin(commands, key, Math.Min(MaxFields, times.Count - i));
                 count++;
             }
 

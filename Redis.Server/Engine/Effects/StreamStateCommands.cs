@@ -8,12 +8,12 @@ internal static class StreamStateCommands
 {
     private const int IdsPerCommand = 500;
 
-    // XCFGSET with unchanged limits keeps what is remembered.
+    // XCFGSET with unchanged limits keeps the recorded ids.
     private static ReadOnlySpan<byte> ProducersScript =>
         "redis.pcall('XCFGSET',KEYS[1],'IDMP-DURATION',ARGV[1],'IDMP-MAXSIZE',ARGV[2]) "u8
         + "for i=3,#ARGV,3 do redis.pcall('XIDMPRECORD',KEYS[1],ARGV[i],ARGV[i+1],ARGV[i+2]) end"u8;
 
-    // For older servers a consumer without a name owns released entries. It goes where XNACK has taken them from it.
+    // On older servers a consumer with an empty name owns released entries. It is deleted where XNACK succeeds.
     private static ReadOnlySpan<byte> ReleasedScript =>
         "local n=redis.pcall('XNACK',KEYS[1],ARGV[1],'FAIL','IDS',#ARGV-2,unpack(ARGV,3)) "u8
         + "if type(n)=='number' and ARGV[2]=='1' then redis.pcall('XGROUP','DELCONSUMER',KEYS[1],ARGV[1],'') end"u8;
@@ -28,7 +28,7 @@ internal static class StreamStateCommands
         commands.BulkInteger(producers.Most);
     }
 
-    /// <summary>Adds what a producer calls an entry.</summary>
+    /// <summary>Adds a producer's idempotency id for an entry.</summary>
     public static void Add(RespWriter commands, ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, StreamId entry)
     {
         commands.BulkString(producer);

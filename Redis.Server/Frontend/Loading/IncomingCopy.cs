@@ -3,29 +3,29 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A full copy of another server on its way: entries bring the pieces of its RDB file, and a thread makes keys of them
-/// in databases beside the cluster's own, which stays as it is until the copy is whole.
+/// An RDB file that arrives in log entries. A background thread parses it into separate databases, so the cluster's
+/// data stays untouched until the file is complete.
 /// </summary>
 internal sealed class IncomingCopy : IDisposable
 {
-    // More than that waits where it comes from. Some more is on its way then; a node that is behind the leader lets it
-    // wait in the log. A small heap has no room for that much beside two sets of data.
-    private static readonly long MostWaiting =
+    // Above this backlog the leader stops reading from the sender, and above twice as much applying blocks, which
+    // leaves the chunks in the log. The limit scales with the heap, which must also hold two datasets.
+    private static readonly long MaxQueuedBytes =
         Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 64, 1024 * 1024, 32 * 1024 * 1024);
 
-    private readonly PieceStream _pieces = new();
+    private readonly ChunkStream _chunks = new();
     private readonly CancellationTokenSource _stop = new();
     private readonly RdbReader _reader;
     private readonly BackgroundThread _thread;
     private volatile Exception? _failure;
 
-    /// <param name="options">Those as of the entry: they decide how values are stored.</param>
-    /// <param name="now">Cluster time.</param>
-    /// <param name="groupVersion">What all members understand.</param>
+    /// <param name="options">The options as of the current entry, which determine the encoding of values.</param>
+    /// <param name="now">The cluster time.</param>
+    /// <param name="groupVersion">The group version as of the current entry.</param>
     public IncomingCopy(DataOptions options, long now, int groupVersion)
     {
         Databases = new Databases { Now = now };
-        _reader = new RdbReader(_pieces, options)
+        _reader = new RdbReader(_chunks, options)
         {
             Loader = static () => new KeyLoader(),
             DatabaseLimit = groupVersion >= GroupVersion.SourceDecides ? int.MaxValue : options.Databases,
@@ -34,40 +34,38 @@ internal sealed class IncomingCopy : IDisposable
         _thread = BackgroundThread.Start("incoming copy", Load);
     }
 
-    /// <summary>Of use after <see cref="Complete"/>.</summary>
+    /// <summary>The loaded keys. Valid after <see cref="Complete"/>.</summary>
     public Databases Databases { get; }
 
-    /// <summary>What there is besides keys. Of use after <see cref="Complete"/>.</summary>
+    /// <summary>The file's auxiliary fields and functions. Valid after <see cref="Complete"/>.</summary>
     public RdbExtras Extras => _reader.Extras;
 
     /// <summary>Keys read so far. Any thread.</summary>
     public long Keys => _reader.KeysRead;
 
-    /// <summary>Whether keys are made more slowly than pieces come. Any thread.</summary>
-    public bool IsFull => _pieces.Waiting > MostWaiting;
+    /// <summary>Whether chunks arrive faster than they are parsed. Any thread.</summary>
+    public bool IsFull => _chunks.QueuedBytes > MaxQueuedBytes;
 
-    /// <summary>
-    /// What the copy has that this server does not, or that is wrong with it; null while all is well. Any thread.
-    /// </summary>
+    /// <summary>Why the file is corrupt or unsupported; null if no error was found so far. Any thread.</summary>
     public string? Refusal => (_failure as RdbFormatException)?.Message;
 
-    /// <summary>The next bytes of the file. Waits where their keys are made far more slowly than they come.</summary>
-    public void Add(ReadOnlySpan<byte> piece) => _pieces.Add(piece.ToArray(), 2 * MostWaiting);
+    /// <summary>Adds the next chunk. Blocks if the parser is far behind.</summary>
+    public void Add(ReadOnlySpan<byte> chunk) => _chunks.Add(chunk.ToArray(), 2 * MaxQueuedBytes);
 
-    /// <summary>Waits until the keys of all pieces are made. Answers null, or what is in the way.</summary>
+    /// <summary>Waits until all chunks are parsed. Returns null, or why the file cannot be loaded.</summary>
     public string? Complete()
     {
-        _pieces.End();
+        _chunks.End();
         _thread.Join();
         return _failure is null or RdbFormatException ? Refusal
             : throw new InvalidOperationException("The copy could not be loaded", _failure);
     }
 
-    /// <summary>Nobody wants it any more.</summary>
+    /// <summary>Abandons the file and stops the thread.</summary>
     public void Dispose()
     {
         _stop.Cancel();
-        _pieces.Abandon();
+        _chunks.Abandon();
     }
 
     private void Load()
@@ -78,11 +76,11 @@ internal sealed class IncomingCopy : IDisposable
         }
         catch (Exception exception)
         {
-            _failure = exception; // told to who waits for the copy
+            _failure = exception; // reported by Complete
         }
         finally
         {
-            _pieces.Abandon();
+            _chunks.Abandon();
         }
     }
 }

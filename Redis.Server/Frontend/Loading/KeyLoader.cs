@@ -4,8 +4,8 @@ using System.Runtime.ExceptionServices;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Puts keys into keyspaces on a thread of its own, in their order, while the next ones are being parsed: finding a
-/// key's place takes about as long as reading it.
+/// Inserts keys in order on a separate thread while the caller parses the next ones. Inserting a key takes about as
+/// long as parsing it, so the two overlap well.
 /// </summary>
 internal sealed class KeyLoader : IKeyLoader
 {
@@ -38,7 +38,7 @@ internal sealed class KeyLoader : IKeyLoader
         ThrowFailure();
     }
 
-    /// <summary>Ends the thread. The keyspaces are of use only after <see cref="Finish"/>.</summary>
+    /// <summary>Stops the thread. The keyspaces are complete only after <see cref="Finish"/>.</summary>
     public void Dispose()
     {
         End();
@@ -69,7 +69,7 @@ internal sealed class KeyLoader : IKeyLoader
     {
         foreach (Batch batch in _full.GetConsumingEnumerable())
         {
-            // After a failure the rest is only taken off the queue, so that the other thread never waits.
+            // After a failure, keep draining the queue so that the producer never blocks.
             try
             {
                 for (int i = 0; i < batch.Count && _failure is null; i++)
@@ -77,7 +77,7 @@ internal sealed class KeyLoader : IKeyLoader
             }
             catch (Exception exception)
             {
-                _failure = exception; // thrown where the file is read
+                _failure = exception; // rethrown on the producer's thread
             }
 
             batch.Keys.AsSpan(0, batch.Count).Clear();

@@ -6,68 +6,68 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Debugging;
 
 /// <summary>
-/// DEBUG, if enable-debug-command allows it, and RAFT.DEBUG EXEC. What would change data on one node alone goes through
-/// the log, or is refused.
+/// DEBUG, which requires enable-debug-command unless it is nested in RAFT.DEBUG EXEC. A subcommand that would change
+/// data on one node only is either replicated through the log or refused.
 /// </summary>
 internal static class DebugCommands
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
 
-    private const string EndsFromOutside = "a node is ended and started from outside";
+    private const string NoCrashes = "stop or restart the process from outside";
     private const string NoClusterBus = "nodes do not talk over Redis Cluster's bus";
     private const string NoAllocator = "memory is the .NET runtime's, not jemalloc's";
 
-    // Redis makes ten million, which takes seconds in which no other client is answered.
+    // Redis tries ten million, which would block all other clients for seconds.
     private const int RandomMatches = 100_000;
 
     private static readonly byte[] Accepted = "OK"u8.ToArray();
 
     private static readonly Dictionary<string, Subcommand> Subcommands = new(StringComparer.OrdinalIgnoreCase)
     {
-        ["help"] = new(2, 2, Answer((_, _, reply) => HelpReply.Write(reply, "DEBUG"))),
-        ["change-repl-id"] = Refused("the history of a Raft log has no other name"),
-        ["config-rewrite-force-all"] = new(2, 2, Answer(RewriteAll)),
+        ["help"] = new(2, 2, Immediate((_, _, reply) => HelpReply.Write(reply, "DEBUG"))),
+        ["change-repl-id"] = Refused("a Raft log has no replication id to change"),
+        ["config-rewrite-force-all"] = new(2, 2, Immediate(RewriteAll)),
         ["aof-flush-sleep"] = Refused("there is no append-only file"),
-        ["assert"] = Refused(EndsFromOutside),
+        ["assert"] = Refused(NoCrashes),
         ["client-eviction"] = Refused("clients are not kept in pools by their size"),
         ["clusterlink"] = Refused(NoClusterBus),
-        ["crash-and-recover"] = Refused(EndsFromOutside),
+        ["crash-and-recover"] = Refused(NoCrashes),
         ["drop-cluster-packet-filter"] = Refused(NoClusterBus),
-        ["jmap"] = Refused("there is no such thing here"),
+        ["jmap"] = Refused("this server has no such feature"),
         ["leak"] = Refused("it harms the server"),
         ["mallctl"] = Refused(NoAllocator),
         ["mallctl-str"] = Refused(NoAllocator),
-        ["oom"] = Refused(EndsFromOutside),
-        ["panic"] = Refused(EndsFromOutside),
-        ["restart"] = Refused(EndsFromOutside),
-        ["segfault"] = Refused(EndsFromOutside),
-        ["replicate"] = Refused("what only some nodes got would make them differ"),
-        ["digest"] = new(2, 2, Answer(DebugValues.Digest)),
-        ["digest-value"] = new(2, int.MaxValue, Answer(DebugValues.DigestValue)),
-        ["error"] = new(3, 3, Answer((_, args, reply) => reply.Error(args[2]))),
-        ["log"] = new(3, 3, Answer(Log)),
-        ["htstats"] = new(3, 3, Answer(DebugValues.TableStatistics)),
-        ["htstats-key"] = new(3, 3, Answer(DebugValues.TableStatisticsOfKey)),
-        ["listpack"] = new(3, 3, Answer(DebugValues.ListPack)),
-        ["loadaof"] = new(2, 2, Answer(Reload)),
-        ["object"] = new(3, 3, Answer(DebugValues.Object)),
-        ["pause-cron"] = new(3, 3, Answer(Accept)),
+        ["oom"] = Refused(NoCrashes),
+        ["panic"] = Refused(NoCrashes),
+        ["restart"] = Refused(NoCrashes),
+        ["segfault"] = Refused(NoCrashes),
+        ["replicate"] = Refused("sending a command to only some nodes would make them diverge"),
+        ["digest"] = new(2, 2, Immediate(DebugValues.Digest)),
+        ["digest-value"] = new(2, int.MaxValue, Immediate(DebugValues.DigestValue)),
+        ["error"] = new(3, 3, Immediate((_, args, reply) => reply.Error(args[2]))),
+        ["log"] = new(3, 3, Immediate(Log)),
+        ["htstats"] = new(3, 3, Immediate(DebugValues.TableStatistics)),
+        ["htstats-key"] = new(3, 3, Immediate(DebugValues.TableStatisticsOfKey)),
+        ["listpack"] = new(3, 3, Immediate(DebugValues.ListPack)),
+        ["loadaof"] = new(2, 2, Immediate(Reload)),
+        ["object"] = new(3, 3, Immediate(DebugValues.Object)),
+        ["pause-cron"] = new(3, 3, Immediate(Accept)),
         ["populate"] = new(3, 5, DebugPopulate.Run),
-        ["protocol"] = new(3, 3, Answer(DebugProtocol.Run)),
-        ["quicklist"] = new(3, 4, Answer(DebugValues.QuickList)),
-        ["quicklist-packed-threshold"] = new(3, 3, Answer(PackedThreshold)),
-        ["reload"] = new(2, 5, Answer(Reload)),
-        ["replybuffer"] = new(4, 4, Answer(Accept)),
-        ["sdslen"] = new(3, 3, Answer(DebugValues.StringLength)),
+        ["protocol"] = new(3, 3, Immediate(DebugProtocol.Run)),
+        ["quicklist"] = new(3, 4, Immediate(DebugValues.QuickList)),
+        ["quicklist-packed-threshold"] = new(3, 3, Immediate(PackedThreshold)),
+        ["reload"] = new(2, 5, Immediate(Reload)),
+        ["replybuffer"] = new(4, 4, Immediate(Accept)),
+        ["sdslen"] = new(3, 3, Immediate(DebugValues.StringLength)),
         ["set-active-expire"] = new(3, 3, Switch((options, isOn) => options with { ExpiresActively = isOn })),
         ["set-disable-deny-scripts"] = new(3, 3, Switch((options, isOn) => options with { ScriptsMayBlock = isOn })),
         ["set-skip-checksum-validation"] = new(3, 3,
             Switch((options, isOn) => options with { IgnoresChecksums = isOn })),
-        ["sleep"] = new(3, 3, Answer(Sleep)),
-        ["stringmatch-len"] = new(4, 4, Answer((_, args, reply) => reply.Integer(Glob.Matches(args[2], args[3])))),
-        ["stringmatch-test"] = new(2, 2, Answer(MatchAtRandom)),
-        ["structsize"] = new(2, 2, Answer((_, _, reply) => reply.SimpleString("bits:64"u8))),
+        ["sleep"] = new(3, 3, Immediate(Sleep)),
+        ["stringmatch-len"] = new(4, 4, Immediate((_, args, reply) => reply.Integer(Glob.Matches(args[2], args[3])))),
+        ["stringmatch-test"] = new(2, 2, Immediate(MatchAtRandom)),
+        ["structsize"] = new(2, 2, Immediate((_, _, reply) => reply.SimpleString("bits:64"u8))),
     };
 
     public static IReadOnlyList<Command> Rows { get; } =
@@ -75,11 +75,13 @@ internal static class DebugCommands
         new LocalCommand("debug", -2, Flags, AclCategories.None, Run) { Refusal = RefusalOf, MayChangeCluster = true },
     ];
 
-    /// <summary>Runs a DEBUG subcommand without asking whether it is enabled. False: the reply comes later.</summary>
+    /// <summary>
+    /// Runs a subcommand without checking enable-debug-command. Returns false if the reply is deferred.
+    /// </summary>
     public static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (Subcommands.TryGetValue(Encoding.Latin1.GetString(args[1]), out Subcommand? found)
-            && args.Count >= found.Least && args.Count <= found.Most)
+            && args.Count >= found.MinArguments && args.Count <= found.MaxArguments)
         {
             return found.Run(client, args, reply);
         }
@@ -93,21 +95,21 @@ internal static class DebugCommands
             ? null
             : "ERR not supported by RedisRaft: DEBUG needs enable-debug-command yes or local, in the configuration file";
 
-    private static LocalHandler Answer(LocalReplyHandler handler) => (client, args, reply) =>
+    private static LocalHandler Immediate(LocalReplyHandler handler) => (client, args, reply) =>
     {
         handler(client, args, reply);
         return true;
     };
 
-    private static LocalHandler Switch(Func<DataOptions, bool, DataOptions> change) => Answer((client, args, reply) =>
+    private static LocalHandler Switch(Func<DataOptions, bool, DataOptions> change) => Immediate((client, args, reply) =>
     {
-        // like C's atoi, anything that is not a number is 0
+        // As with atoi in Redis, anything that is not a number counts as 0.
         bool isOn = Numbers.TryParseInteger(args[2], out long value) && value != 0;
-        Adjust(client, reply, options => change(options, isOn));
+        ChangeDataOptions(client, reply, options => change(options, isOn));
     });
 
-    private static Subcommand Refused(string because) =>
-        new(2, int.MaxValue, Answer((_, _, reply) => reply.Error($"ERR not supported by RedisRaft: {because}")));
+    private static Subcommand Refused(string reason) =>
+        new(2, int.MaxValue, Immediate((_, _, reply) => reply.Error($"ERR not supported by RedisRaft: {reason}")));
 
     private static void Accept(ClientConnection client, CommandArgs args, RespWriter reply) =>
         reply.SimpleString(Accepted);
@@ -118,7 +120,7 @@ internal static class DebugCommands
         reply.Ok();
     }
 
-    /// <summary>Tries random patterns, to see whether one crashes the matcher.</summary>
+    /// <summary>STRINGMATCH-TEST: fuzzes the glob matcher with random patterns.</summary>
     private static void MatchAtRandom(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         Span<byte> bytes = stackalloc byte[64];
@@ -134,7 +136,7 @@ internal static class DebugCommands
 
     private static void Sleep(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        // As C's strtod: what is no number is none.
+        // As with strtod in Redis, anything that is not a number counts as 0.
         if (double.TryParse(Encoding.Latin1.GetString(args[2]), NumberStyles.Float, CultureInfo.InvariantCulture,
             out double seconds) && seconds > 0)
         {
@@ -149,7 +151,7 @@ internal static class DebugCommands
         if (MemorySize.TryParse(Encoding.Latin1.GetString(args[2]), out long bytes) && bytes <= (4L << 30) - (1 << 20))
         {
             long threshold = bytes == 0 ? new DataOptions().QuickListPackedThreshold : bytes;
-            Adjust(client, reply, options => options with { QuickListPackedThreshold = threshold });
+            ChangeDataOptions(client, reply, options => options with { QuickListPackedThreshold = threshold });
         }
         else
         {
@@ -171,8 +173,8 @@ internal static class DebugCommands
         }
     }
 
-    /// <summary>Changes an option that decides data, on all nodes by a log entry.</summary>
-    private static void Adjust(ClientConnection client, RespWriter reply, Func<DataOptions, DataOptions> change)
+    /// <summary>Changes a setting that affects the data. A log entry carries it to all nodes.</summary>
+    private static void ChangeDataOptions(ClientConnection client, RespWriter reply, Func<DataOptions, DataOptions> change)
     {
         client.Services.Host.OverrideDataOptions(change);
         reply.Ok();
@@ -215,5 +217,5 @@ internal static class DebugCommands
         }
     }
 
-    private sealed record Subcommand(int Least, int Most, LocalHandler Run);
+    private sealed record Subcommand(int MinArguments, int MaxArguments, LocalHandler Run);
 }

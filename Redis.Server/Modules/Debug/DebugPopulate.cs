@@ -4,8 +4,8 @@ using Raft.Core;
 namespace Redis.Server.Modules.Debugging;
 
 /// <summary>
-/// DEBUG POPULATE count [prefix [size]]: creates the keys prefix:0, prefix:1, … that do not exist, on all nodes, by one
-/// SETNX entry after the other.
+/// DEBUG POPULATE count [prefix [size]]: creates the missing keys prefix:0, prefix:1, … on all nodes, by proposing a
+/// sequence of SETNX entries.
 /// </summary>
 internal sealed class DebugPopulate
 {
@@ -25,7 +25,7 @@ internal sealed class DebugPopulate
         _size = size;
     }
 
-    /// <summary>Begins; false: the reply comes when the last entry is applied.</summary>
+    /// <summary>Starts populating. Returns false if the reply is deferred until the last entry is applied.</summary>
     public static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (!TryParse(client, args, reply, out DebugPopulate? populate))
@@ -44,7 +44,7 @@ internal sealed class DebugPopulate
         return false;
     }
 
-    /// <summary>Fills this node alone, past the log (RAFT.DEBUG EXEC).</summary>
+    /// <summary>Populates only this node, bypassing the log (RAFT.DEBUG EXEC).</summary>
     public static void RunLocally(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (!TryParse(client, args, reply, out DebugPopulate? populate))
@@ -57,7 +57,7 @@ internal sealed class DebugPopulate
                 client.Keyspace.SetString(key, populate.Value(i));
         }
 
-        client.Services.Databases.EndEntry(); // no entry does it
+        client.Services.Databases.EndEntry(); // this runs outside a log entry
         reply.Ok();
     }
 
@@ -80,7 +80,7 @@ internal sealed class DebugPopulate
 
     private byte[] Key(long number) => Encoding.Latin1.GetBytes($"{_prefix}:{number}");
 
-    /// <summary>value:number, cut or filled with zero bytes to the size asked for.</summary>
+    /// <summary>"value:number", truncated or padded with zero bytes to the requested size.</summary>
     private byte[] Value(long number)
     {
         byte[] value = Encoding.Latin1.GetBytes($"value:{number}");

@@ -1,6 +1,6 @@
 namespace Redis.Server.Modules.Debugging;
 
-/// <summary>DEBUG PROTOCOL: a value of each type, for client libraries' tests.</summary>
+/// <summary>DEBUG PROTOCOL: replies with a sample of a RESP type, for the tests of client libraries.</summary>
 internal static class DebugProtocol
 {
     public static void Run(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -4,10 +4,10 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Debugging;
 
-/// <summary>The subcommands of DEBUG that inspect values, on this node.</summary>
+/// <summary>The DEBUG subcommands that inspect values on this node.</summary>
 internal static class DebugValues
 {
-    // A DUMP payload is the value with its type before and a version and checksum after it.
+    // A DUMP payload wraps the value in a type byte, a version and a checksum.
     private const int DumpFrame = 1 + 2 + 8;
 
     public static void Digest(ClientConnection client, CommandArgs args, RespWriter reply) =>

@@ -43,7 +43,7 @@ internal static class RaftDebugCommands
             case ("compact", <= 3):
                 return Compact(client, args, reply);
             case ("digest", 2):
-                // of all in which members must not differ, unlike DEBUG DIGEST
+                // Unlike DEBUG DIGEST, this covers everything that must be identical on all members.
                 reply.SimpleString(Encoding.ASCII.GetBytes(Digest.Of(client.Services.Databases).ToString()));
                 return true;
             case ("nodecfg", 3):
@@ -77,7 +77,7 @@ internal static class RaftDebugCommands
         }
     }
 
-    /// <summary>Runs any command on this node alone, past the log.</summary>
+    /// <summary>EXEC: runs any command on this node only, bypassing the log.</summary>
     private static bool Execute(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         Command? command = client.Services.Commands.Resolve(args, reply);
@@ -94,8 +94,8 @@ internal static class RaftDebugCommands
     }
 
     /// <summary>
-    /// COMPACT [async]: takes a snapshot and keeps nothing of the log behind it. A number other than 0 means async,
-    /// too.
+    /// COMPACT [async]: takes a snapshot and discards all log entries that it covers. A non-zero number also means
+    /// async.
     /// </summary>
     private static bool Compact(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -137,7 +137,7 @@ internal static class RaftDebugCommands
         });
     }
 
-    /// <summary>SENDSNAPSHOT id: the leader sends a member its latest snapshot.</summary>
+    /// <summary>SENDSNAPSHOT id: makes the leader send its latest snapshot to a member.</summary>
     private static void SendSnapshot(ClientServices services, CommandArgs args, RespWriter reply)
     {
         if (!services.Host.Consensus.IsStarted)
@@ -179,7 +179,7 @@ internal static class RaftDebugCommands
             reply.Integer(id);
     }
 
-    /// <summary>DISABLE_APPLY, DELAY_APPLY: set options that were commands in earlier versions of RedisRaft.</summary>
+    /// <summary>DISABLE_APPLY and DELAY_APPLY, which later versions of RedisRaft turned into options.</summary>
     private static void SetFailure(ClientConnection client, string option, string value, RespWriter reply)
     {
         if (client.Services.Options.Table.Set([(option, value)]) is { } refusal)
@@ -196,7 +196,7 @@ internal static class RaftDebugCommands
             return;
         }
 
-        // RedisRaft's bits: read-only, write, not supported, not through the log.
+        // RedisRaft's flags: read-only, write, unsupported, not replicated.
         reply.Integer(
             (command.Has(CommandFlags.ReadOnly) ? 1 << 1 : 0)
             | (command.IsWrite ? 1 << 2 : 0)

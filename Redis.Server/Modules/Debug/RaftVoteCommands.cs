@@ -4,9 +4,9 @@ using Raft.Core;
 namespace Redis.Server.Modules.Debugging;
 
 /// <summary>
-/// RAFT.DEBUG NODECFG id "-voting" or "+voting": takes a member's vote, and gives it back. In RedisRaft this changes
-/// only the node that is asked; here it is a change of members that the cluster agrees on, because two nodes with
-/// different ideas of the majority could both lead.
+/// RAFT.DEBUG NODECFG id -voting|+voting: demotes a voter, or lets it be promoted again. RedisRaft changes only the
+/// local node. Here it is a replicated membership change, because nodes that disagree about the majority could elect
+/// two leaders.
 /// </summary>
 internal static class RaftVoteCommands
 {

@@ -5,38 +5,36 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>What a path of metrics-port answers with.</summary>
-/// <param name="Type">Media type.</param>
-/// <param name="Body">UTF-8.</param>
-internal sealed record HttpAnswer(string Type, byte[] Body);
+/// <summary>The media type and UTF-8 body of an HTTP response.</summary>
+internal sealed record HttpResource(string Type, byte[] Body);
 
 /// <summary>
-/// metrics-port: answers GET /metrics with the node's figures for Prometheus, and GET / with a page about the cluster.
-/// HEAD gets the same headers. One request for each connection. Protected mode applies as it does to clients.
+/// The HTTP server on metrics-port: GET /metrics for Prometheus, and GET / for the cluster page. It serves one request
+/// per connection. Protected mode applies as it does to Redis clients.
 /// </summary>
 internal sealed class MetricsEndpoint(
-    PrometheusText figures, ClusterPage page, ProtectedMode protection, ILogger logger) : IDisposable
+    PrometheusText metrics, ClusterPage page, ProtectedMode protection, ILogger logger) : IDisposable
 {
-    /// <summary>Requests that are answered at the same time; others are turned away.</summary>
-    public const int MostAtOnce = 16;
+    /// <summary>Connections beyond this limit are closed, so they cannot exhaust the node's file descriptors.</summary>
+    public const int MaxConnections = 16;
 
     private const int MaxRequestLength = 8 * 1024;
     private const int Backlog = 16;
-    private const string Protected =
+    private const string ProtectedModeError =
         "Protected mode: without a password only this machine is served. Set requirepass, or protected-mode no.\n";
 
-    // Browsers get nothing from elsewhere, run nothing that stands in the data, and show it to no other site.
-    private const string Rules = "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; "
+    // The page loads only from this node, never executes data as script, and cannot be embedded by other sites.
+    private const string SecurityHeaders = "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; "
         + "connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'\r\n"
         + "Cross-Origin-Resource-Policy: same-origin\r\nX-Content-Type-Options: nosniff\r\n"
         + "Referrer-Policy: no-referrer\r\nCache-Control: no-store\r\n";
 
-    private static readonly TimeSpan RequestLimit = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
 
     private readonly List<Socket> _sockets = [];
-    private int _underWay;
+    private int _connections;
 
-    /// <summary>Listens on these addresses, written as in bind.</summary>
+    /// <summary>Listens on the given addresses, which use the syntax of the bind option.</summary>
     /// <exception cref="SocketException">The port is in use.</exception>
     public void Start(IEnumerable<string> addresses, int port)
     {
@@ -45,9 +43,9 @@ internal sealed class MetricsEndpoint(
             if (new BindAddress(address).Listen(port, Backlog, logger) is { } socket)
             {
                 _sockets.Add(socket);
-                logger.LogInformation("Metrics at http://{Address}/metrics, and a page about the cluster at http://{Page}/",
+                logger.LogInformation("Metrics at http://{Address}/metrics, and the cluster page at http://{Page}/",
                     socket.LocalEndPoint, socket.LocalEndPoint);
-                _ = AcceptLoop.RunAsync(socket.AcceptAsync, Welcome, logger);
+                _ = AcceptLoop.RunAsync(socket.AcceptAsync, OnAccepted, logger);
             }
         }
     }
@@ -58,36 +56,35 @@ internal sealed class MetricsEndpoint(
             socket.Dispose();
     }
 
-    /// <summary>Limited, so that these connections cannot take the descriptors that the node needs.</summary>
-    private void Welcome(Socket client)
+    private void OnAccepted(Socket client)
     {
-        if (Interlocked.Increment(ref _underWay) <= MostAtOnce)
+        if (Interlocked.Increment(ref _connections) <= MaxConnections)
         {
             _ = AnswerAsync(client);
         }
         else
         {
-            Interlocked.Decrement(ref _underWay);
+            Interlocked.Decrement(ref _connections);
             client.Dispose();
         }
     }
 
     private async Task AnswerAsync(Socket client)
     {
-        // leaves the accepting thread, which serves all sockets
+        // Leave the accepting thread, which also serves the other sockets.
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         using (client)
         {
             try
             {
-                using CancellationTokenSource limit = new(RequestLimit);
-                string request = await ReadRequestAsync(client, limit.Token).ConfigureAwait(false);
+                using CancellationTokenSource timeout = new(RequestTimeout);
+                string request = await ReadRequestAsync(client, timeout.Token).ConfigureAwait(false);
                 (string method, string path) = ParseRequestLine(request);
-                (string status, HttpAnswer answer) = protection.Refuses(client.RemoteEndPoint)
-                    ? ("403 Forbidden", Text(Protected))
+                (string status, HttpResource content) = protection.Refuses(client.RemoteEndPoint)
+                    ? ("403 Forbidden", Text(ProtectedModeError))
                     : await RouteAsync(method, path).ConfigureAwait(false);
-                byte[] response = [.. Headers(status, answer), .. method == "HEAD" ? [] : answer.Body];
-                await client.SendAsync(response, SocketFlags.None, limit.Token).ConfigureAwait(false);
+                byte[] response = [.. Headers(status, content), .. method == "HEAD" ? [] : content.Body];
+                await client.SendAsync(response, SocketFlags.None, timeout.Token).ConfigureAwait(false);
                 client.Shutdown(SocketShutdown.Send);
             }
             catch (Exception exception) when (exception is SocketException or OperationCanceledException or IOException)
@@ -96,21 +93,21 @@ internal sealed class MetricsEndpoint(
             }
             finally
             {
-                Interlocked.Decrement(ref _underWay);
+                Interlocked.Decrement(ref _connections);
             }
         }
     }
 
-    private async ValueTask<(string Status, HttpAnswer Answer)> RouteAsync(string method, string path) =>
+    private async ValueTask<(string Status, HttpResource Answer)> RouteAsync(string method, string path) =>
         method is not ("GET" or "HEAD") ? ("405 Method Not Allowed", Text("Only GET and HEAD are supported\n"))
         : await FindAsync(path).ConfigureAwait(false) is { } found ? ("200 OK", found)
-        : ("404 Not Found", Text("The figures are at /metrics, and a page about the cluster at /\n"));
+        : ("404 Not Found", Text("Metrics are at /metrics, and the cluster page is at /\n"));
 
-    private async ValueTask<HttpAnswer?> FindAsync(string path) => path == "/metrics"
-        ? new HttpAnswer("text/plain; version=0.0.4; charset=utf-8", Encoding.UTF8.GetBytes(figures.Scrape()))
+    private async ValueTask<HttpResource?> FindAsync(string path) => path == "/metrics"
+        ? new HttpResource("text/plain; version=0.0.4; charset=utf-8", Encoding.UTF8.GetBytes(metrics.Scrape()))
         : await page.FindAsync(path).ConfigureAwait(false);
 
-    /// <summary>The method, and the path without a query; both empty if the request is malformed.</summary>
+    /// <summary>Returns the method and the path without its query; both are empty for a malformed request.</summary>
     private static (string Method, string Path) ParseRequestLine(string request) =>
         request.Split(' ', 3) is [var method, var target, _] ? (method, target.Split('?')[0]) : ("", "");
 
@@ -128,12 +125,12 @@ internal sealed class MetricsEndpoint(
                 return text;
         }
 
-        throw new IOException("a request that is too long");
+        throw new IOException("the request is too long");
     }
 
-    private static HttpAnswer Text(string text) => new("text/plain", Encoding.UTF8.GetBytes(text));
+    private static HttpResource Text(string text) => new("text/plain", Encoding.UTF8.GetBytes(text));
 
-    private static byte[] Headers(string status, HttpAnswer answer) => Encoding.ASCII.GetBytes(
-        $"HTTP/1.1 {status}\r\nContent-Type: {answer.Type}\r\nContent-Length: {answer.Body.Length}\r\n"
-        + $"Allow: GET, HEAD\r\n{Rules}Connection: close\r\n\r\n");
+    private static byte[] Headers(string status, HttpResource content) => Encoding.ASCII.GetBytes(
+        $"HTTP/1.1 {status}\r\nContent-Type: {content.Type}\r\nContent-Length: {content.Body.Length}\r\n"
+        + $"Allow: GET, HEAD\r\n{SecurityHeaders}Connection: close\r\n\r\n");
 }

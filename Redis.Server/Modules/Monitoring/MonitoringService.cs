@@ -17,7 +17,7 @@ internal sealed class MonitoringService : IModuleService
         _history = new ActivityHistory(services.ReplyTimes);
         NodeMetrics.Publish(services);
         _prometheus = new PrometheusText(services.Metrics.Meter);
-        Heard reports = new(services, slowLog => NodeReport.Of(services, _history, slowLog));
+        MemberReportCache reports = new(services, slowLog => NodeReport.Of(services, _history, slowLog));
         _endpoint = new MetricsEndpoint(_prometheus, new ClusterPage(reports), services.ProtectedMode,
             services.Loggers.CreateLogger<MetricsEndpoint>());
         services.Sampler.Sampled += OnSampled;
@@ -39,7 +39,7 @@ internal sealed class MonitoringService : IModuleService
 
     private void OnSampled()
     {
-        _history.Note(Environment.TickCount64, _services.Clients.Traffic.Requests);
+        _history.Sample(Environment.TickCount64, _services.Clients.Traffic.Requests);
         _services.ReplyTimes.Ask();
     }
 

@@ -4,7 +4,7 @@ using System.Text;
 
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>What a histogram instrument has measured so far, counted as Prometheus wants it. Any thread.</summary>
+/// <summary>Accumulates a histogram instrument in Prometheus's cumulative buckets. Thread-safe.</summary>
 internal sealed class PrometheusHistogram(Histogram<double> instrument)
 {
     private readonly Lock _lock = new();
@@ -28,15 +28,15 @@ internal sealed class PrometheusHistogram(Histogram<double> instrument)
         text.Append(CultureInfo.InvariantCulture, $"# HELP {name} {instrument.Description}\n# TYPE {name} histogram\n");
         lock (_lock)
         {
-            long seen = 0;
+            long cumulative = 0;
             for (int i = 0; i < _counts.Length; i++)
             {
-                seen += _counts[i];
+                cumulative += _counts[i];
                 string bound = i < _bounds.Length ? _bounds[i].ToString(CultureInfo.InvariantCulture) : "+Inf";
-                text.Append(CultureInfo.InvariantCulture, $"{name}_bucket{{le=\"{bound}\"}} {seen}\n");
+                text.Append(CultureInfo.InvariantCulture, $"{name}_bucket{{le=\"{bound}\"}} {cumulative}\n");
             }
 
-            text.Append(CultureInfo.InvariantCulture, $"{name}_sum {_sum}\n{name}_count {seen}\n");
+            text.Append(CultureInfo.InvariantCulture, $"{name}_sum {_sum}\n{name}_count {cumulative}\n");
         }
     }
 }

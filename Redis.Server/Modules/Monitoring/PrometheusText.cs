@@ -10,9 +10,9 @@ internal sealed class PrometheusText : IDisposable
 {
     private readonly MeterListener _listener = new();
     private readonly StringBuilder _text = new();
-    private readonly Lock _scraping = new();
+    private readonly Lock _lock = new();
     private readonly ConcurrentQueue<PrometheusHistogram> _histograms = new();
-    private string _described = "";
+    private string _lastMetricName = "";
 
     public PrometheusText(Meter meter)
     {
@@ -37,13 +37,13 @@ internal sealed class PrometheusText : IDisposable
 
     public void Dispose() => _listener.Dispose();
 
-    /// <summary>All figures as of now.</summary>
+    /// <summary>Reads all instruments and formats their current values.</summary>
     public string Scrape()
     {
-        lock (_scraping)
+        lock (_lock)
         {
             _text.Clear();
-            _described = "";
+            _lastMetricName = "";
             _listener.RecordObservableInstruments();
             foreach (PrometheusHistogram histogram in _histograms)
                 histogram.Write(_text);
@@ -63,9 +63,9 @@ internal sealed class PrometheusText : IDisposable
     {
         bool isCounter = instrument.GetType().GetGenericTypeDefinition() == typeof(ObservableCounter<>);
         string name = instrument.Name.Replace('.', '_') + (isCounter ? "_total" : "");
-        if (_described != name)
+        if (_lastMetricName != name)
         {
-            _described = name;
+            _lastMetricName = name;
             _text.Append(
                 CultureInfo.InvariantCulture, $"# HELP {name} {instrument.Description}\n# TYPE {name} {(isCounter ? "counter" : "gauge")}\n");
         }

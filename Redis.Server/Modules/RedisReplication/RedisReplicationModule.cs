@@ -2,7 +2,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>Follows a Redis (REPLICAOF), and feeds plain Redis replicas (PSYNC).</summary>
+/// <summary>
+/// Replicates from an upstream Redis (REPLICAOF) and to Redis replicas (PSYNC), and imports append-only files.
+/// </summary>
 internal sealed class RedisReplicationModule : ServerModule
 {
     public override IEnumerable<Command> Commands => [.. ReplicaOfCommands.Rows, .. ReplicaCommands.Rows];
@@ -15,11 +17,11 @@ internal sealed class RedisReplicationModule : ServerModule
 
     public override void AddState(CommandContext context)
     {
-        context.EntryKinds[EntryPayload.Source] = new EntryKind(context.Following.Apply, context.Following.IsQuick);
+        context.EntryKinds[EntryPayload.Source] = new EntryKind(context.SourceState.Apply, context.SourceState.IsQuick);
         context.EntryKinds[EntryPayload.Feed] = new EntryKind(context.ReplicaFeed.Apply);
-        context.VersionRaised += context.ReplicaFeed.Upgraded;
-        context.Replacement.Replaced += context.ReplicaFeed.Break;
-        context.SnapshotParts.Add(context.Following);
+        context.VersionRaised += context.ReplicaFeed.OnVersionRaised;
+        context.Replacement.Replaced += context.ReplicaFeed.ForceFullResync;
+        context.SnapshotParts.Add(context.SourceState);
         context.SnapshotParts.Add(context.ReplicaFeed);
     }
 

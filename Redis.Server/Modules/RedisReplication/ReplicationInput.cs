@@ -3,33 +3,33 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>What comes over a connection between a Redis and its replica, as lines and as bytes.</summary>
+/// <summary>Reads a replication connection, which mixes lines and raw bytes.</summary>
 internal sealed class ReplicationInput(Transport transport)
 {
     private const int Room = 64 * 1024;
 
     private readonly TransportReader _input = transport.Reader;
 
-    /// <summary>When something last came (<see cref="Environment.TickCount64"/>). Any thread.</summary>
-    public long LastHeard { get; private set; } = Environment.TickCount64;
+    /// <summary>When data last arrived (<see cref="Environment.TickCount64"/>). Any thread.</summary>
+    public long LastReceivedAt { get; private set; } = Environment.TickCount64;
 
     public ReadOnlyMemory<byte> Unread => _input.Unread;
 
-    /// <summary>The first so many unread bytes are dealt with.</summary>
+    /// <summary>Consumes bytes from the start of <see cref="Unread"/>.</summary>
     public void Take(int count) => _input.Consume(count);
 
-    /// <summary>Waits for more.</summary>
-    /// <exception cref="IOException">Nothing more comes.</exception>
+    /// <summary>Waits for more data.</summary>
+    /// <exception cref="IOException">The peer has closed the connection.</exception>
     public async ValueTask ReceiveAsync()
     {
         await _input.YieldIfBusyAsync().ConfigureAwait(false);
         if (!await _input.ReadAsync(_input.Length + Room).ConfigureAwait(false))
             throw new IOException("it closed the connection");
 
-        LastHeard = Environment.TickCount64;
+        LastReceivedAt = Environment.TickCount64;
     }
 
-    /// <summary>The next line that is not empty: empty ones only say that the other side is still there.</summary>
+    /// <summary>Reads the next non-empty line. Empty lines are keepalives.</summary>
     public async ValueTask<string> ReadLineAsync()
     {
         while (true)

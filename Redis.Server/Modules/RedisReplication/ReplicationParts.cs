@@ -10,7 +10,7 @@ internal static class ReplicationParts
 
     extension(CommandContext context)
     {
-        public Following Following => context.Parts.Get(static own => new Following(own));
+        public SourceState SourceState => context.Parts.Get(static own => new SourceState(own));
 
         public ReplicaFeed ReplicaFeed => context.Parts.Get(static own => new ReplicaFeed(own));
     }

@@ -7,27 +7,27 @@ namespace Redis.Server.Modules.RedisReplication;
 internal sealed class ReplicationService : IModuleService, IExternalReplication
 {
     private readonly IConsensus _consensus;
-    private readonly Following _following;
-    private readonly SourceFollower _follower;
+    private readonly SourceState _state;
+    private readonly SourceConnector _connector;
     private readonly Replicas _replicas;
 
     public ReplicationService(ClientServices services)
     {
         ServerOptions options = services.Options;
         _consensus = services.Host.Consensus;
-        _following = services.Context.Following;
+        _state = services.Context.SourceState;
         _replicas = services.Replicas;
-        _follower = new SourceFollower(_consensus, services.Host.Self, services.Context, options,
+        _connector = new SourceConnector(_consensus, services.Host.Self, services.Context, options,
             (address, cancellation) =>
                 services.Tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation),
-            services.Loggers.CreateRaftLogger<SourceFollower>());
-        SourceOrders filter = new(_consensus, services.Host.Self, services.Host.NodeClient, options, services.Logger);
+            services.Loggers.CreateRaftLogger<SourceConnector>());
+        ReplicaOfFilter filter = new(_consensus, services.Host.Self, services.Host.NodeClient, options, services.Logger);
         services.Hooks.CheckRequest = filter.Refusal;
         services.ExternalReplication = this;
         services.NodeSubcommands["replicas"] = RenewFeed;
         services.InfoRows.Add("stats.sync", text => InfoText.Fields(text,
-            ("sync_full", _replicas.CopyCount),
-            ("sync_partial_ok", _replicas.ResumptionCount),
+            ("sync_full", _replicas.FullSyncCount),
+            ("sync_partial_ok", _replicas.PartialSyncCount),
             ("sync_partial_err", 0)));
     }
 
@@ -41,10 +41,10 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
             _ => "online",
         },
         replica.Description.Offset,
-        (Environment.TickCount64 - replica.LastHeard) / 1000));
+        (Environment.TickCount64 - replica.LastReceivedAt) / 1000));
 
-    public ReplicationOffsets? Offsets => _replicas.Backlog is { History.Length: > 0 } backlog
-        ? new(backlog.History, backlog.First, backlog.End, backlog.End, backlog.Size(), _replicas.Feed.OffsetAt)
+    public ReplicationOffsets? Offsets => _replicas.Backlog is { ReplicationId.Length: > 0 } backlog
+        ? new(backlog.ReplicationId, backlog.First, backlog.End, backlog.End, backlog.Size(), _replicas.Feed.OffsetAt)
         : null;
 
     public int CountAcknowledged(long offset, bool isOnDisk) =>
@@ -53,28 +53,28 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     public void RequestAcknowledgements()
     {
         if (_replicas.All.Count > 0)
-            _replicas.Propose();
+            _replicas.ProposeRenewal();
     }
 
     public void WriteUpstreamInfo(StringBuilder text)
     {
-        if (_following.Source is not { } source)
+        if (_state.Source is not { } source)
             return;
 
-        SourceLink? link = _follower.Link;
+        SourceLink? link = _connector.Link;
         SourceLinkState? state = link?.State;
         InfoText.Fields(text,
             ("master_host", source.Host),
             ("master_port", source.Port),
             ("master_link_status", state == SourceLinkState.Connected ? "up" : "down"),
-            ("master_last_io_seconds_ago", link?.Silence ?? -1),
+            ("master_last_io_seconds_ago", link?.SilenceSeconds ?? -1),
             ("master_sync_in_progress", state == SourceLinkState.Copying ? 1 : 0),
             ("slave_read_repl_offset", source.Offset),
             ("slave_repl_offset", source.Offset));
         if (state == SourceLinkState.Copying)
-            InfoText.Fields(text, ("master_sync_read_keys", _follower.CopiedKeys));
+            InfoText.Fields(text, ("master_sync_read_keys", _connector.CopiedKeys));
 
-        long downSeconds = (Environment.TickCount64 - _follower.EndedAt) / 1000;
+        long downSeconds = (Environment.TickCount64 - _connector.DisconnectedAt) / 1000;
         if (state != SourceLinkState.Connected)
             InfoText.Fields(text, ("master_link_down_since_seconds", downSeconds));
 
@@ -86,10 +86,10 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
 
     public bool TryWriteUpstreamRole(RespWriter reply)
     {
-        if (_following.Source is not { } source)
+        if (_state.Source is not { } source)
             return false;
 
-        string state = _follower.Link?.State switch
+        string state = _connector.Link?.State switch
         {
             SourceLinkState.Connected => "connected",
             SourceLinkState.Copying => "sync",
@@ -100,11 +100,11 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         return true;
     }
 
-    public void OnLeaderChanged(in RaftChange change) => _follower.Reconcile();
+    public void OnLeaderChanged(in RaftChange change) => _connector.Reconcile();
 
     public void Dispose()
     {
-        _follower.Dispose();
+        _connector.Dispose();
         _replicas.Dispose();
     }
 
@@ -117,7 +117,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         }
         else
         {
-            _replicas.Propose();
+            _replicas.ProposeRenewal();
             reply.Ok();
         }
 

@@ -4,15 +4,15 @@ using System.Text;
 namespace Redis.Server.Modules.Sentinel;
 
 /// <summary>
-/// SENTINEL: the questions with which client libraries find the master. Every node answers them, on its ports for
-/// clients and on sentinel-port. https://redis.io/docs/latest/develop/reference/sentinel-clients/
+/// The SENTINEL subcommands with which client libraries discover the master. Every node answers them, on its client
+/// ports and on sentinel-port. https://redis.io/docs/latest/develop/reference/sentinel-clients/
 /// </summary>
 internal static class SentinelCommands
 {
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
     private const string NoSuchMaster = "ERR No such master with that name";
 
-    private delegate void OfMaster(ClientConnection client, SentinelView view, string name, RespWriter reply);
+    private delegate void MasterHandler(ClientConnection client, SentinelView view, string name, RespWriter reply);
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -20,11 +20,11 @@ internal static class SentinelCommands
         [
             Row("get-master-addr-by-name", 3, Address),
             Row("masters", 2, Masters),
-            Row("master", 3, OfKnown(Master)),
-            Row("replicas", 3, OfKnown(Replicas)),
-            Row("slaves", 3, OfKnown(Replicas)),
-            Row("sentinels", 3, OfKnown(Sentinels)),
-            Row("ckquorum", 3, OfKnown(CheckQuorum)),
+            Row("master", 3, ForMaster(Master)),
+            Row("replicas", 3, ForMaster(Replicas)),
+            Row("slaves", 3, ForMaster(Replicas)),
+            Row("sentinels", 3, ForMaster(Sentinels)),
+            Row("ckquorum", 3, ForMaster(CheckQuorum)),
             Row("myid", 2, (client, _, reply) =>
                 reply.BulkString(client.Services.Sentinel.Group.NameOf(client.Services.Host.Self.NodeId))),
             HelpRow.Of("SENTINEL"),
@@ -34,10 +34,10 @@ internal static class SentinelCommands
     private static LocalCommand Row(string name, int arity, LocalReplyHandler run) =>
         new(name, arity, Flags, AclCategories.None, run) { IsTransparent = true };
 
-    private static LocalReplyHandler OfKnown(OfMaster answer) => (client, args, reply) =>
+    private static LocalReplyHandler ForMaster(MasterHandler answer) => (client, args, reply) =>
     {
         string name = Encoding.UTF8.GetString(args[2]);
-        if (client.Services.Sentinel.Knows(name))
+        if (client.Services.Sentinel.AcceptsName(name))
             answer(client, client.Services.Sentinel, name, reply);
         else
             reply.Error(NoSuchMaster);
@@ -46,7 +46,7 @@ internal static class SentinelCommands
     private static void Address(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         SentinelView view = client.Services.Sentinel;
-        if (!view.Knows(Encoding.UTF8.GetString(args[2])))
+        if (!view.AcceptsName(Encoding.UTF8.GetString(args[2])))
         {
             reply.NullArray();
             return;
@@ -75,12 +75,12 @@ internal static class SentinelCommands
         [
             .. Instance(client, view, name, ClientPorts.PlaceOf(master.Address, client), master,
                 view.Group.Leader is null ? "s_down,o_down,master" : "master"),
-            .. Reported("master"),
+            .. ReportedRoleFields("master"),
             ("config-epoch", view.Group.Term),
             ("num-slaves", others),
             ("num-other-sentinels", others),
             ("quorum", view.Majority),
-            ("failover-timeout", Silence(client)),
+            ("failover-timeout", DownAfterMilliseconds(client)),
             ("parallel-syncs", 1),
         ]);
     }
@@ -93,14 +93,14 @@ internal static class SentinelCommands
         reply.ArrayHeader(replicas.Length);
         foreach (Raft.Core.Member replica in replicas)
         {
-            bool isUp = view.Reaches(replica);
+            bool isUp = view.IsReachable(replica);
             (string host, int port) = ClientPorts.PlaceOf(replica.Address, client);
             Write(reply,
             [
                 .. Instance(
                     client, view, $"{host}:{port}", (host, port), replica,
                     isUp ? "slave" : "s_down,slave,disconnected"),
-                .. Reported("slave"),
+                .. ReportedRoleFields("slave"),
                 ("master-link-down-time", 0),
                 ("master-link-status", isUp && view.Group.Leader is not null ? "ok" : "err"),
                 ("master-host", masterHost),
@@ -124,7 +124,7 @@ internal static class SentinelCommands
             Write(reply,
             [
                 .. Instance(client, view, view.Group.NameOf(other.Id), address, other,
-                    view.Reaches(other) ? "sentinel" : "s_down,sentinel,disconnected"),
+                    view.IsReachable(other) ? "sentinel" : "s_down,sentinel,disconnected"),
                 ("last-hello-message", 0),
                 ("voted-leader", leader),
                 ("voted-leader-epoch", view.Group.Term),
@@ -134,7 +134,7 @@ internal static class SentinelCommands
 
     private static void CheckQuorum(ClientConnection client, SentinelView view, string name, RespWriter reply)
     {
-        int usable = view.Group.LeaderFirst.Count(member => member.IsVoter && view.Reaches(member));
+        int usable = view.Group.LeaderFirst.Count(member => member.IsVoter && view.IsReachable(member));
         if (usable >= view.Majority)
         {
             string text = $"OK {usable} usable Sentinels. Quorum and failover authorization can be reached";
@@ -147,7 +147,7 @@ internal static class SentinelCommands
             + "Not enough available Sentinels to reach the majority and authorize a failover");
     }
 
-    /// <summary>The fields with which Sentinel begins every description.</summary>
+    /// <summary>The fields that Sentinel reports first for every master, replica and sentinel.</summary>
     private static (string Name, object Value)[] Instance(
         ClientConnection client, SentinelView view, string name, (string Host, int Port) address,
         Raft.Core.Member member, string flags) =>
@@ -162,16 +162,16 @@ internal static class SentinelCommands
         ("last-ping-sent", 0),
         ("last-ok-ping-reply", 0),
         ("last-ping-reply", 0),
-        ("down-after-milliseconds", Silence(client)),
+        ("down-after-milliseconds", DownAfterMilliseconds(client)),
     ];
 
-    private static (string Name, object Value)[] Reported(string role) =>
+    private static (string Name, object Value)[] ReportedRoleFields(string role) =>
         [("info-refresh", 0), ("role-reported", role), ("role-reported-time", 0)];
 
-    private static long Silence(ClientConnection client) =>
+    private static long DownAfterMilliseconds(ClientConnection client) =>
         (long)client.Services.Options.Raft.ElectionTimeout.TotalMilliseconds;
 
-    /// <summary>Like Sentinel's, all values are strings.</summary>
+    /// <summary>Writes a map in which all values are strings, as Sentinel does.</summary>
     private static void Write(RespWriter reply, (string Name, object Value)[] fields)
     {
         reply.MapHeader(fields.Length);

@@ -4,14 +4,14 @@ internal sealed class SentinelOptions(OptionTable table)
 {
     private readonly IntegerOption _port = table.BeginBefore("dir", OptionSection.Network).Add(new IntegerOption(
         "sentinel-port", 0, 0, 65535, "", OptionFlags.Immutable | OptionFlags.Ours,
-        "Second port, which is only a Redis Sentinel. Its distance from port must be the same on all nodes. 0: none."));
+        "Port on which the node acts as a Redis Sentinel. Its distance from port must be the same on all nodes. 0: none."));
 
     /// <summary>The port that serves the Sentinel protocol; 0 disables it.</summary>
     public int Port => (int)_port.Value;
 
     private readonly TextOption _name = table.Add(new TextOption(
         "sentinel-name", "", OptionFlags.Immutable | OptionFlags.Ours,
-        "The cluster's name for clients that ask a Sentinel; empty: whatever they ask for.", accepts: "name"));
+        "The master name that Sentinel clients must use; empty: any name is accepted.", accepts: "name"));
 
     /// <summary>The master name reported to Sentinel clients; if empty, any name is accepted.</summary>
     public string Name => _name.Value;

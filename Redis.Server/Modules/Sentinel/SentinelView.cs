@@ -4,55 +4,55 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sentinel;
 
 /// <summary>
-/// The cluster as a Redis Sentinel would describe it: the leader is the master; during an election the last leader is,
-/// and it is down. There are no processes that watch it, because each node knows who leads. Application's turn only.
+/// The cluster as a Redis Sentinel would describe it. The leader is the master; during an election the previous leader
+/// is, and it is reported as down. No monitoring processes are needed, because each node knows the leader. Apply thread
+/// only.
 /// </summary>
 internal sealed class SentinelView(
     IConsensus consensus, PeerMesh mesh, NodeIdentity self, ServerOptions options, Channels channels)
 {
-    private const string UsualName = "mymaster";
-    private const int MostNames = 16;
+    private const string DefaultName = "mymaster";
+    private const int MaxNames = 16;
 
-    // Without sentinel-name any name will do, and each client gets news under the name that it has asked for.
-    private readonly List<string> _names = [UsualName];
+    // Without sentinel-name any name is accepted, and events are published under each name that a client has used.
+    private readonly List<string> _names = [DefaultName];
     private Raft.Core.Member? _master;
-    private int _lastLeader; // kept apart, because a node that has just joined knows the leader before the members
+    private int _lastLeader; // a node that has just joined knows the leader's id before the members
     private bool _isDown;
 
-    /// <summary>Subscribers on sentinel-port.</summary>
+    /// <summary>The pub/sub channels of sentinel-port.</summary>
     public Channels Channels { get; } = new();
 
-    /// <summary>The names of the cluster.</summary>
+    /// <summary>The master names under which the cluster is reported.</summary>
     public IReadOnlyList<string> Names => options.Sentinel.Name.Length > 0 ? [options.Sentinel.Name] : _names;
 
     public GroupView Group => GroupView.Of(consensus, self);
 
-    /// <summary>The leader, or the last one; null before there was any.</summary>
-    public Raft.Core.Member? Master => Group.Leader ?? Last;
+    /// <summary>The current or most recent leader; null before the first election.</summary>
+    public Raft.Core.Member? Master => Group.Leader ?? PreviousMaster;
 
     public int Majority => (Group.LeaderFirst.Count(member => member.IsVoter) / 2) + 1;
 
-    private Raft.Core.Member? Last => _master ?? Group.LeaderFirst.FirstOrDefault(member => member.Id == _lastLeader);
+    private Raft.Core.Member? PreviousMaster => _master ?? Group.LeaderFirst.FirstOrDefault(member => member.Id == _lastLeader);
 
-    /// <summary>Whether a name means this cluster: any does, unless sentinel-name gives one.</summary>
-    public bool Knows(string name)
+    /// <summary>Whether a master name refers to this cluster. Any name does unless sentinel-name is set.</summary>
+    public bool AcceptsName(string name)
     {
         if (Master is null)
             return false;
 
-        if (options.Sentinel.Name.Length == 0 && _names.Count < MostNames && !_names.Contains(name))
+        if (options.Sentinel.Name.Length == 0 && _names.Count < MaxNames && !_names.Contains(name))
             _names.Add(name);
 
         return options.Sentinel.Name.Length == 0 || name == options.Sentinel.Name;
     }
 
-    /// <summary>Whether this node has a connection to a member.</summary>
-    public bool Reaches(Raft.Core.Member member) =>
+    /// <summary>Whether a member is this node or is connected to it.</summary>
+    public bool IsReachable(Raft.Core.Member member) =>
         member.Id == self.NodeId || mesh.IsConnected(member.Id);
 
     /// <summary>
-    /// A member's sentinel-port, which is as far from its port as this node's is. As a Sentinel it answers on every
-    /// client port, but clients of sentinel-port get that one.
+    /// A member's Sentinel address. All nodes must have the same distance between port and sentinel-port.
     /// </summary>
     public (string Host, int Port) SentinelOf(Raft.Core.Member member)
     {
@@ -60,66 +60,66 @@ internal sealed class SentinelView(
         return (address, port + options.Sentinel.Port - HostPort.Parse(options.AdvertisedAddress).Port);
     }
 
-    /// <summary>Tells subscribers of a new leader, in Sentinel's words.</summary>
-    /// <param name="leaderId">Who leads now; 0: nobody.</param>
+    /// <summary>Publishes the events with which Sentinel announces an outage or a failover.</summary>
+    /// <param name="leaderId">The new leader, or 0 if there is none.</param>
     public void OnLeaderChanged(int leaderId)
     {
-        Raft.Core.Member? before = Last;
+        Raft.Core.Member? previous = PreviousMaster;
         _lastLeader = leaderId != 0 ? leaderId : _lastLeader;
         if (Group.Leader is not { } leader)
         {
-            if (before is not null && !_isDown)
+            if (previous is not null && !_isDown)
             {
                 _isDown = true;
-                Tell("+sdown", (name, at) => $"master {name} {at(before)}");
-                Tell("+odown", (name, at) => $"master {name} {at(before)} #quorum {Majority}/{Majority}");
+                Publish("+sdown", (name, endpoint) => $"master {name} {endpoint(previous)}");
+                Publish("+odown", (name, endpoint) => $"master {name} {endpoint(previous)} #quorum {Majority}/{Majority}");
             }
 
             return;
         }
 
         _master = leader;
-        if (before is not null && before.Address != leader.Address)
+        if (previous is not null && previous.Address != leader.Address)
         {
-            Tell("+switch-master", (name, at) => $"{name} {at(before)} {at(leader)}");
-            Tell("+slave", (name, at) =>
-                $"slave {at(before).Replace(' ', ':')} {at(before)} @ {name} {at(leader)}");
+            Publish("+switch-master", (name, endpoint) => $"{name} {endpoint(previous)} {endpoint(leader)}");
+            Publish("+slave", (name, endpoint) =>
+                $"slave {endpoint(previous).Replace(' ', ':')} {endpoint(previous)} @ {name} {endpoint(leader)}");
         }
         else if (_isDown)
         {
-            Tell("-sdown", (name, at) => $"master {name} {at(leader)}");
-            Tell("-odown", (name, at) => $"master {name} {at(leader)}");
+            Publish("-sdown", (name, endpoint) => $"master {name} {endpoint(leader)}");
+            Publish("-odown", (name, endpoint) => $"master {name} {endpoint(leader)}");
         }
 
-        if (_isDown || before?.Address != leader.Address)
-            TellClients(ReportedRole.StackExchangeChannel, at => at(leader).Replace(' ', ':'));
+        if (_isDown || previous?.Address != leader.Address)
+            PublishToClients(ReportedRole.StackExchangeChannel, endpoint => endpoint(leader).Replace(' ', ':'));
 
         _isDown = false;
     }
 
-    private void Tell(string what, Func<string, Func<Raft.Core.Member, string>, string> details)
+    private void Publish(string eventName, Func<string, Func<Raft.Core.Member, string>, string> details)
     {
-        byte[] channel = Encoding.ASCII.GetBytes(what);
+        byte[] channel = Encoding.ASCII.GetBytes(eventName);
         foreach (string name in Names)
         {
-            // beside a port without TLS, sentinel-port has none either
-            Channels.Publish(channel, Encoding.UTF8.GetBytes(details(name, member => PlaceOf(member, withTls: false))));
-            TellClients(channel, at => details(name, at));
+            // sentinel-port uses TLS only if the node has no plain port.
+            Channels.Publish(channel, Encoding.UTF8.GetBytes(details(name, member => Endpoint(member, withTls: false))));
+            PublishToClients(channel, endpoint => details(name, endpoint));
         }
     }
 
-    /// <summary>Subscribers on the client ports hear of the ports that they speak to.</summary>
-    private void TellClients(byte[] channel, Func<Func<Raft.Core.Member, string>, string> details)
+    /// <summary>Publishes on the client ports. Each subscriber gets the port that matches its use of TLS.</summary>
+    private void PublishToClients(byte[] channel, Func<Func<Raft.Core.Member, string>, string> details)
     {
         bool hasBoth = ClientPorts.HasBoth(options);
         foreach (bool withTls in hasBoth ? (bool[])[false, true] : [false])
         {
-            byte[] message = Encoding.UTF8.GetBytes(details(member => PlaceOf(member, withTls)));
+            byte[] message = Encoding.UTF8.GetBytes(details(member => Endpoint(member, withTls)));
             channels.PublishNews(channel, message, hasBoth ? subscriber => subscriber.UsesTls == withTls : null);
         }
     }
 
-    private string PlaceOf(Raft.Core.Member member, bool withTls)
+    private string Endpoint(Raft.Core.Member member, bool withTls)
     {
         (string host, int port) = ClientPorts.PlaceOf(member.Address, options, withTls);
         return $"{host} {port}";

@@ -1,66 +1,68 @@
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>What a node did for its clients in one step of time.</summary>
-/// <param name="Requests">Requests that it answered a second.</param>
-/// <param name="Median">Half of the replies took at most so many microseconds; 0: none was measured.</param>
-/// <param name="Slow">99 of 100 did.</param>
+/// <summary>A node's client traffic in one interval. The member names are part of the JSON report.</summary>
+/// <param name="Requests">Requests answered per second.</param>
+/// <param name="Median">The p50 reply latency in microseconds; 0 without a sample.</param>
+/// <param name="Slow">The p99 reply latency in microseconds.</param>
 internal readonly record struct Activity(double Requests, long Median, long Slow);
 
-/// <summary>The last hour of a node, in steps of a quarter of a minute. Time comes in; any thread.</summary>
+/// <summary>A ring buffer of a node's activity in the last hour, in 15-second steps. Thread-safe.</summary>
 internal sealed class ActivityHistory(ReplyTimes times)
 {
     public const int Steps = 240;
 
-    /// <summary>Milliseconds.</summary>
+    /// <summary>The length of a step in milliseconds.</summary>
     public const long StepLength = 15_000;
 
     private readonly Lock _lock = new();
     private readonly Activity[] _steps = new Activity[Steps];
-    private long _ended;
-    private long _begunAt = -1;
+    private long _completedSteps;
+    private long _stepStartedAt = -1;
     private long _answeredBefore;
 
-    /// <summary>The steps that have ended, the latest last.</summary>
+    /// <summary>The completed steps, oldest first.</summary>
     public IReadOnlyList<Activity> Latest
     {
         get
         {
             lock (_lock)
             {
-                int count = (int)Math.Min(_ended, Steps);
-                return [.. Enumerable.Range(0, count).Select(i => _steps[(_ended - count + i) % Steps])];
+                int count = (int)Math.Min(_completedSteps, Steps);
+                return [.. Enumerable.Range(0, count).Select(i => _steps[(_completedSteps - count + i) % Steps])];
             }
         }
     }
 
-    /// <summary>Call it often.</summary>
-    /// <param name="now">Milliseconds that never jump.</param>
-    /// <param name="answered">Requests that clients got answers to so far.</param>
-    public void Note(long now, long answered)
+    /// <summary>
+    /// Completes the current step if its time is up. Must be called much more often than once per step.
+    /// </summary>
+    /// <param name="now">A monotonic clock, in milliseconds.</param>
+    /// <param name="answered">The total number of requests answered.</param>
+    public void Sample(long now, long answered)
     {
-        if (_begunAt >= 0 && now - _begunAt < StepLength)
+        if (_stepStartedAt >= 0 && now - _stepStartedAt < StepLength)
             return;
 
         lock (_lock)
         {
-            if (_begunAt >= 0)
-                End(now - _begunAt, answered);
+            if (_stepStartedAt >= 0)
+                CompleteStep(now - _stepStartedAt, answered);
 
-            (_begunAt, _answeredBefore) = (now, answered);
+            (_stepStartedAt, _answeredBefore) = (now, answered);
         }
     }
 
-    private void End(long elapsed, long answered)
+    private void CompleteStep(long elapsed, long answered)
     {
-        // After CONFIG RESETSTAT the count begins at zero.
+        // CONFIG RESETSTAT resets the total to zero.
         long added = answered >= _answeredBefore ? answered - _answeredBefore : answered;
-        (long median, long slow) = times.Sum();
+        (long p50, long p99) = times.Sum();
         times.Clear();
-        // A process that was stopped for a while did nothing meanwhile.
+        // Steps during which the process was suspended count as idle.
         for (long missed = Math.Min((elapsed / StepLength) - 1, Steps); missed > 0; missed--)
-            _steps[_ended++ % Steps] = default;
+            _steps[_completedSteps++ % Steps] = default;
 
-        _steps[_ended++ % Steps] = new Activity(
-            added * 1000.0 / (StepLength + (elapsed % StepLength)), median, slow);
+        _steps[_completedSteps++ % Steps] = new Activity(
+            added * 1000.0 / (StepLength + (elapsed % StepLength)), p50, p99);
     }
 }

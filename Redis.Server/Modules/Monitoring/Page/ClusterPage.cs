@@ -1,7 +1,7 @@
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>The page about the cluster: its files, which are parts of the program, and what they show.</summary>
-internal sealed class ClusterPage(Heard heard)
+/// <summary>Serves the cluster page: its embedded files, and the JSON report that it polls.</summary>
+internal sealed class ClusterPage(MemberReportCache reports)
 {
     private static readonly Dictionary<string, (string Resource, string Type)> Files = new()
     {
@@ -11,11 +11,11 @@ internal sealed class ClusterPage(Heard heard)
         ["/charts.js"] = ("charts.js", "text/javascript; charset=utf-8"),
     };
 
-    /// <summary>What is at a path; null: nothing.</summary>
-    public async ValueTask<HttpAnswer?> FindAsync(string path)
+    /// <summary>Returns the resource at a path, or null if there is none.</summary>
+    public async ValueTask<HttpResource?> FindAsync(string path)
     {
         if (path == "/report")
-            return new HttpAnswer("application/json", (await heard.ReportAsync().ConfigureAwait(false)).ToJson());
+            return new HttpResource("application/json", (await reports.ReportAsync().ConfigureAwait(false)).ToJson());
 
         if (!Files.TryGetValue(path, out (string Resource, string Type) file))
             return null;
@@ -23,6 +23,6 @@ internal sealed class ClusterPage(Heard heard)
         using Stream stream = typeof(ClusterPage).Assembly.GetManifestResourceStream(file.Resource)!;
         byte[] content = new byte[stream.Length];
         stream.ReadExactly(content);
-        return new HttpAnswer(file.Type, content);
+        return new HttpResource(file.Type, content);
     }
 }

@@ -3,58 +3,52 @@ using System.Text.Json.Serialization;
 
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>A member as its group names it, and what it says of itself.</summary>
-/// <param name="Id">Node id.</param>
-/// <param name="Address">host:port.</param>
-/// <param name="Role">voter, joining (it gets a vote when it has caught up) or learner.</param>
-/// <param name="Trouble">Why there is no news of it; empty: there is.</param>
-/// <param name="Age">Seconds since it told the latest.</param>
-/// <param name="ClockAhead">Seconds by which its clock differs from that of the node that asked.</param>
-/// <param name="Latest">What it told, without its history and slow commands; null: nothing yet.</param>
-/// <param name="Lag">What the leader knows of it; null: it leads, or nobody does.</param>
+/// <summary>A member of the group, with its latest report.</summary>
+/// <param name="Id">The node id.</param>
+/// <param name="Address">Its host:port.</param>
+/// <param name="Role">voter, learner, or joining (a voter once it has caught up).</param>
+/// <param name="Trouble">Why there is no current report; empty if there is one.</param>
+/// <param name="Age">Seconds since the latest report.</param>
+/// <param name="ClockAhead">Seconds by which its clock is ahead of this node's.</param>
+/// <param name="Latest">The latest report; null if none has arrived yet.</param>
+/// <param name="Lag">The leader's view of it; null for the leader itself, or if there is no leader.</param>
 internal sealed record MemberReport(int Id, string Address, string Role, string Trouble, double Age, double ClockAhead,
     NodeReport? Latest, FollowerReport? Lag);
 
-/// <summary>Slots of a group that lie side by side.</summary>
-/// <param name="First">The first one.</param>
-/// <param name="Last">The last one.</param>
-/// <param name="Moves">They are on their way to another group, or from there.</param>
+/// <summary>An inclusive range of slots, and whether it is migrating.</summary>
 internal sealed record SlotReport(int First, int Last, bool Moves);
 
-/// <summary>One of the groups that share the slots.</summary>
-/// <param name="Id">Cluster id.</param>
-/// <param name="IsOwn">It is the one that the page is about.</param>
-/// <param name="Nodes">Addresses, the leader first as far as is known.</param>
-/// <param name="Slots">What it serves.</param>
+/// <summary>A shard group.</summary>
+/// <param name="Id">Its cluster id.</param>
+/// <param name="IsOwn">Whether this node belongs to it.</param>
+/// <param name="Nodes">The addresses of its nodes, with the last known leader first.</param>
+/// <param name="Slots">The slots that it serves.</param>
 internal sealed record GroupReport(string Id, bool IsOwn, IReadOnlyList<string> Nodes, IReadOnlyList<SlotReport> Slots);
 
-/// <summary>A slow command.</summary>
-/// <param name="Node">Where it ran.</param>
-/// <param name="Ago">Seconds since it ended.</param>
-/// <param name="Command">Which one.</param>
+/// <summary>A slow command, the node that ran it, and the seconds since it finished.</summary>
 internal sealed record SlowReport(int Node, double Ago, SlowCommand Command);
 
-/// <summary>All that the page about a cluster shows.</summary>
-/// <param name="Asked">The node that answers.</param>
-/// <param name="Cluster">Cluster id; empty: this node belongs to none.</param>
-/// <param name="Leader">Who leads; 0: nobody.</param>
-/// <param name="StepLength">Seconds of a step of the history.</param>
-/// <param name="Warnings">What needs attention, the worst first.</param>
-/// <param name="Members">All of them by number.</param>
-/// <param name="Groups">The groups that share the slots.</param>
-/// <param name="Now">What all nodes do at the moment.</param>
-/// <param name="History">What they did in the last hour, the latest step last.</param>
-/// <param name="Slow">The latest slow commands first.</param>
+/// <summary>The data of the cluster page. page.js reads it as JSON.</summary>
+/// <param name="Asked">The id of the node that serves the page.</param>
+/// <param name="Cluster">The cluster id; empty if this node is not in a cluster.</param>
+/// <param name="Leader">The leader's id, or 0.</param>
+/// <param name="StepLength">Seconds per step of the history.</param>
+/// <param name="Warnings">The firing alerts, critical ones first.</param>
+/// <param name="Members">All members, ordered by id.</param>
+/// <param name="Groups">The shard groups.</param>
+/// <param name="Now">The current activity of all nodes together.</param>
+/// <param name="History">Their activity in the last hour, oldest step first.</param>
+/// <param name="Slow">The latest slow commands, newest first.</param>
 internal sealed record ClusterReport(int Asked, string Cluster, int Leader, double StepLength,
     IReadOnlyList<PageWarning> Warnings, IReadOnlyList<MemberReport> Members, IReadOnlyList<GroupReport> Groups,
     Activity Now, IReadOnlyList<Activity> History, IReadOnlyList<SlowReport> Slow)
 {
-    private const int MostSlow = 10;
+    private const int MaxSlowCommands = 10;
 
-    /// <summary>Seconds since the latest backup that any member knows of; null: there has been none.</summary>
+    /// <summary>Seconds since the latest backup that any member knows of; null if there was none.</summary>
     public double? LastBackupAge => Members.Min(member => member.Latest?.LastBackupAge + member.Age);
 
-    /// <summary>Puts together what the members told.</summary>
+    /// <summary>Combines the members' reports.</summary>
     public static ClusterReport Of(int asked, string cluster, IReadOnlyList<MemberReport> members,
         IReadOnlyList<GroupReport> groups)
     {
@@ -63,20 +57,18 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
             ?.Latest?.Followers ?? []];
         MemberReport[] complete =
             [.. members.Select(member => member with { Lag = Array.Find(lags, lag => lag.Id == member.Id) })];
-        MemberReport[] told = [.. members.Where(member => member.Latest is not null)];
+        MemberReport[] reporting = [.. members.Where(member => member.Latest is not null)];
         return new ClusterReport(asked, cluster, leader, ActivityHistory.StepLength / 1000.0,
             AlertEvaluator.Evaluate(leader, complete),
             [.. complete.Select(member => member with
                 { Latest = member.Latest is { } latest ? latest with { History = [], Slow = [] } : null })],
             groups,
-            Sum([.. told.Where(member => member.Trouble == "").Select(member => member.Latest!.Now)]),
-            Sum([.. told.Select(member => (member.Latest!.History, StepsOf(member.Age)))]),
-            [.. told.SelectMany(SlowOf).OrderBy(slow => slow.Ago).Take(MostSlow)]);
+            Sum([.. reporting.Where(member => member.Trouble == "").Select(member => member.Latest!.Now)]),
+            Sum([.. reporting.Select(member => (member.Latest!.History, StepsOf(member.Age)))]),
+            [.. reporting.SelectMany(SlowOf).OrderBy(slow => slow.Ago).Take(MaxSlowCommands)]);
     }
 
-    /// <summary>
-    /// The groups that a node knows; without a table its own one has all slots.
-    /// </summary>
+    /// <summary>Describes the shard groups. Without sharding, this node's group owns all slots.</summary>
     public static IReadOnlyList<GroupReport> GroupsOf(ITopology? table, string own, IReadOnlyList<string> ownNodes) =>
         table is null ? [new GroupReport(own, true, ownNodes, [new SlotReport(0, KeySlot.Count - 1, false)])]
         : [.. table.Groups.Select(group => new GroupReport(group.Id, group.Id == own,
@@ -87,25 +79,27 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
     public byte[] ToJson() => JsonSerializer.SerializeToUtf8Bytes(this, ReportJson.Default.ClusterReport);
 
     /// <summary>
-    /// Who says so in the latest term. A leader that is too busy to tell still leads: then the others know.
+    /// The leader named by the report with the highest term. A leader that is too busy to report still counts, because
+    /// its followers name it; one that is disconnected does not.
     /// </summary>
     private static int LeaderOf(IReadOnlyList<MemberReport> members)
     {
         NodeReport? latest = members.Where(member => member.Trouble == "").Select(member => member.Latest)
             .OfType<NodeReport>().OrderByDescending(node => node.Term).ThenByDescending(node => node.Leads)
             .FirstOrDefault();
-        return latest is not null && members.Any(member => member.Id == latest.Leader && member.Trouble != Heard.Gone)
+        return latest is not null && members.Any(member => member.Id == latest.Leader && member.Trouble != MemberReportCache.Unreachable)
             ? latest.Leader : 0;
     }
 
-    /// <summary>Requests add up; waiting times are those of the node that has most of them.</summary>
+    /// <summary>Sums the request rates. Percentiles cannot be summed, so the busiest node's are used.</summary>
     private static Activity Sum(IReadOnlyList<Activity> nodes)
     {
         Activity busiest = nodes.MaxBy(node => node.Requests);
         return busiest with { Requests = nodes.Sum(node => node.Requests) };
     }
 
-    /// <param name="nodes">The steps of each node, and how many have passed since it told them.</param>
+    /// <summary>Aligns the nodes' histories in time and sums each step.</summary>
+    /// <param name="nodes">Each node's steps, and how many steps have passed since it reported them.</param>
     private static IReadOnlyList<Activity> Sum(IReadOnlyList<(IReadOnlyList<Activity> Steps, int Passed)> nodes)
     {
         int length = Math.Min(ActivityHistory.Steps,
@@ -121,7 +115,7 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
         new SlowReport(member.Id, Math.Max(0, (member.Latest.Time / 1000.0) - slow.Time) + member.Age, slow));
 }
 
-/// <summary>The JSON of reports, made without reflection.</summary>
+/// <summary>Source-generated JSON serialization, because the native build has no reflection.</summary>
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
 [JsonSerializable(typeof(ClusterReport))]
 [JsonSerializable(typeof(NodeReport))]

@@ -3,21 +3,19 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>What a leader knows of another member.</summary>
-/// <param name="Id">Node id.</param>
-/// <param name="LagEntries">Entries that it is not known to have.</param>
-/// <param name="LagSeconds">How much older its last known entry is than the leader's; null: nobody knows.</param>
-/// <param name="Silence">Seconds since it was heard.</param>
+/// <summary>The leader's view of a follower.</summary>
+/// <param name="Id">The node id.</param>
+/// <param name="LagEntries">Entries that it has not acknowledged.</param>
+/// <param name="LagSeconds">How much older its last acknowledged entry is than the leader's; null if unknown.</param>
+/// <param name="Silence">Seconds since its last message.</param>
 internal sealed record FollowerReport(int Id, long LagEntries, double? LagSeconds, double Silence);
 
-/// <summary>A certificate that a node uses.</summary>
-/// <param name="Option">The option that names it.</param>
-/// <param name="SecondsLeft">Until it expires.</param>
+/// <summary>The option that names a certificate, and the seconds until the certificate expires.</summary>
 internal sealed record CertificateReport(string Option, double SecondsLeft);
 
 /// <summary>
-/// What a node tells of itself for the page about its cluster (<see cref="ClusterReport"/>). It goes between nodes as
-/// JSON, also between releases: a later one may add members that are not required, and removes none.
+/// A node's contribution to the <see cref="ClusterReport"/>. Nodes of different releases exchange it as JSON, so
+/// members must not be renamed or removed, and new ones must be optional.
 /// </summary>
 internal sealed record NodeReport
 {
@@ -27,22 +25,22 @@ internal sealed record NodeReport
 
     public required string Release { get; init; }
 
-    /// <summary>Milliseconds since 1970 by its clock.</summary>
+    /// <summary>Unix time in milliseconds, by the node's clock.</summary>
     public required long Time { get; init; }
 
     public required long Uptime { get; init; }
 
     public required bool Leads { get; init; }
 
-    /// <summary>As RAFT.HEALTH says it.</summary>
+    /// <summary>The reply to RAFT.HEALTH.</summary>
     public required string Health { get; init; }
 
     public required long Term { get; init; }
 
-    /// <summary>The leader that it knows; 0: none.</summary>
+    /// <summary>The id of the leader that the node knows, or 0.</summary>
     public required int Leader { get; init; }
 
-    /// <summary>Last entry of its log.</summary>
+    /// <summary>The index of its last log entry.</summary>
     public required long Last { get; init; }
 
     public required long Applied { get; init; }
@@ -53,70 +51,72 @@ internal sealed record NodeReport
 
     public required int Clients { get; init; }
 
-    /// <summary>Bytes of the data, which maxmemory limits.</summary>
+    /// <summary>Bytes used by the data, which maxmemory limits.</summary>
     public required long Memory { get; init; }
 
-    /// <summary>maxmemory; 0: none.</summary>
+    /// <summary>maxmemory; 0 if there is no limit.</summary>
     public required long MemoryLimit { get; init; }
 
     public required long ProcessMemory { get; init; }
 
-    /// <summary>What the process may use.</summary>
+    /// <summary>Bytes of memory available to the process.</summary>
     public required long MachineMemory { get; init; }
 
-    /// <summary>Negative: the system does not tell.</summary>
+    /// <summary>Free bytes on the disk; negative if unknown.</summary>
     public required long DiskFree { get; init; }
 
-    /// <summary>Bytes of the log's files.</summary>
+    /// <summary>The size of the log files in bytes.</summary>
     public required long Log { get; init; }
 
-    /// <summary>Bytes of the latest snapshot.</summary>
+    /// <summary>The size of the latest snapshot in bytes.</summary>
     public required long Snapshot { get; init; }
 
-    /// <summary>Seconds.</summary>
+    /// <summary>Seconds since the latest snapshot.</summary>
     public required double SnapshotAge { get; init; }
 
-    /// <summary>Seconds since the cluster was last backed up, as far as it knows; negative: that is not wanted.</summary>
+    /// <summary>Seconds since the last backup or since startup; negative if none was made or is scheduled.</summary>
     public required double BackupAge { get; init; }
 
     /// <summary>backup-every, in seconds.</summary>
     public required double BackupEvery { get; init; }
 
-    /// <summary>Seconds since the last backup of the cluster; null: there has been none.</summary>
+    /// <summary>Seconds since the last backup; null if there was none.</summary>
     public double? LastBackupAge { get; init; }
 
-    /// <summary>How many other clusters it has found where its own members are.</summary>
+    /// <summary>The number of other clusters found at the addresses of its peers.</summary>
     public int ForeignClusters { get; init; }
 
-    /// <summary>Whether another node has other users or passwords for clients.</summary>
+    /// <summary>Whether another node has different users or passwords for clients.</summary>
     public bool AccessDiffers { get; init; }
 
-    /// <summary>Whether a restore is under way, or was interrupted.</summary>
+    /// <summary>Whether a restore is in progress or was interrupted.</summary>
     public bool IsRestoring { get; init; }
 
     public required IReadOnlyList<CertificateReport> Certificates { get; init; }
 
-    /// <summary>Where its own page is; 0: it has none.</summary>
+    /// <summary>Its metrics-port, or 0.</summary>
     public required int PagePort { get; init; }
 
-    /// <summary>What it does at the moment.</summary>
+    /// <summary>Its current activity.</summary>
     public required Activity Now { get; init; }
 
-    /// <summary>The last hour, the latest step last.</summary>
+    /// <summary>Its activity in the last hour, oldest step first.</summary>
     public required IReadOnlyList<Activity> History { get; init; }
 
     /// <summary>The latest slow commands of its clients.</summary>
     public required IReadOnlyList<SlowCommand> Slow { get; init; }
 
-    /// <summary>Any thread; it asks the disk, which may take time.</summary>
+    /// <summary>
+    /// Builds this node's report. It queries the file system, so it must not run on the apply thread.
+    /// </summary>
     /// <param name="services">The node.</param>
     /// <param name="history">Its activity in the last hour.</param>
-    /// <param name="slowLog">Its slow log, copied on the application's turn.</param>
+    /// <param name="slowLog">A copy of its slow log, taken on the apply thread.</param>
     public static NodeReport Of(ClientServices services, ActivityHistory history, IReadOnlyList<SlowLogEntry> slowLog)
     {
         MetricRegistry metrics = services.Metrics;
         RaftStatus? status = services.Host.Consensus.Read<RaftStatus?>(static (server, _) => server.Status(), null);
-        (long median, long slowest) = services.ReplyTimes.Sum();
+        (long p50, long p99) = services.ReplyTimes.Sum();
         return new NodeReport
         {
             Cluster = services.Host.Self.ClusterId,
@@ -151,7 +151,7 @@ internal sealed record NodeReport
             Certificates = [.. services.Tls.Terms.Select(term =>
                 new CertificateReport(term.Option, (term.End - DateTime.UtcNow).TotalSeconds))],
             PagePort = services.Options.Monitoring.MetricsPort,
-            Now = new Activity(services.Sampler.Requests.PerSecond, median, slowest),
+            Now = new Activity(services.Sampler.Requests.PerSecond, p50, p99),
             History = history.Latest,
             Slow = SlowCommand.LatestOf(slowLog, services.Commands),
         };

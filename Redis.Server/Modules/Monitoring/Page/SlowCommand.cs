@@ -1,29 +1,25 @@
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>
-/// A command of the slow log as the page shows it: with its first key, and without values, because whoever may see the
-/// metrics need not log in.
-/// </summary>
-/// <param name="Time">When it ended, Unix seconds.</param>
-/// <param name="Microseconds">How long it took.</param>
-/// <param name="Name">"sort", "config|set".</param>
-/// <param name="Key">Its first key; empty where there is none.</param>
+/// <summary>A slow log entry as the page shows it. It omits all values, because the page requires no login.</summary>
+/// <param name="Time">When the command finished, in Unix seconds.</param>
+/// <param name="Microseconds">Its duration.</param>
+/// <param name="Name">Its full name, such as "sort" or "config|set".</param>
+/// <param name="Key">Its first key; empty if it has none.</param>
 internal sealed record SlowCommand(long Time, long Microseconds, string Name, string Key)
 {
-    private const int Most = 10;
+    private const int MaxCount = 10;
 
     /// <summary>
-    /// The latest of these that clients of this node sent: each node has replicated writes and what scripts call in its
-    /// slow log, too. What nodes ask each other is nobody's concern.
+    /// Selects the latest commands of this node's own clients. The slow log also has replicated writes, which every
+    /// node would report, calls made by scripts, and RAFT.* commands.
     /// </summary>
     public static IReadOnlyList<SlowCommand> LatestOf(IEnumerable<SlowLogEntry> entries, CommandTable table) =>
     [
         .. entries.Where(entry => entry.Address.Length > 0 && entry.Address != ScriptIdentity.Instance.Address)
             .Select(entry => Of(entry, table))
-            .Where(command => !command.Name.StartsWith("raft.", StringComparison.Ordinal)).Take(Most),
+            .Where(command => !command.Name.StartsWith("raft.", StringComparison.Ordinal)).Take(MaxCount),
     ];
 
-    /// <summary>An entry of the slow log.</summary>
     private static SlowCommand Of(SlowLogEntry entry, CommandTable table)
     {
         using RespWriter frame = new();
@@ -44,7 +40,7 @@ internal sealed record SlowCommand(long Time, long Microseconds, string Name, st
             hasKey ? TextOf(args[keys[0].Position]) : "");
     }
 
-    /// <summary>For people: what is no text, or cannot be seen, becomes a sign that stands for it.</summary>
+    /// <summary>Decodes a key for display. Invalid UTF-8 and control characters become U+FFFD.</summary>
     private static string TextOf(ReadOnlySpan<byte> key) => string.Concat(
         System.Text.Encoding.UTF8.GetString(key).Select(character => char.IsControl(character) ? '\uFFFD' : character));
 }

@@ -1,4 +1,4 @@
-// Lines over the last hour. What stands in the data becomes text and numbers, never markup.
+// Line charts of the last hour. Data is only ever inserted as text or numbers, never as markup.
 
 const svg = "http://www.w3.org/2000/svg";
 
@@ -19,15 +19,15 @@ export function micros(time) {
   return time < 1000 ? `${time} µs` : time < 1e6 ? `${count(time / 1000)} ms` : `${count(time / 1e6)} s`;
 }
 
-/** A scale from 0 to a round number, with where its lines are. */
-function linear(most) {
-  const unit = 10 ** Math.floor(Math.log10(Math.max(most, 1)));
-  const top = [1, 2, 5, 10].map(factor => factor * unit).find(end => end >= most);
+/** A linear scale from 0 to a round number, with its grid lines. */
+function linear(max) {
+  const unit = 10 ** Math.floor(Math.log10(Math.max(max, 1)));
+  const top = [1, 2, 5, 10].map(factor => factor * unit).find(end => end >= max);
   return { at: value => value / top, lines: [0, top / 2, top] };
 }
 
-/** A scale of powers of ten, as waiting times are usually short and sometimes a thousand times longer. */
-function powers(values) {
+/** A logarithmic scale, because latency spikes can be a thousand times the usual value. */
+function logarithmic(values) {
   const shown = values.filter(value => value > 0);
   const first = Math.floor(Math.log10(Math.min(...shown, 1e4)));
   const last = Math.max(first + 1, Math.ceil(Math.log10(Math.max(...shown, 1))));
@@ -45,13 +45,13 @@ function path(kind, points) {
 
 /**
  * A chart of one or two lines.
- * @param title what it shows
- * @param lines for each: its name, and a value for each step, the latest last; 0 in a scale of powers: none
- * @param options how many steps there is room for, seconds in a step, how to write a value, and whether the scale has powers of ten
+ * @param title the heading
+ * @param lines a name and the values of each line, oldest first; on a logarithmic scale 0 is a gap
+ * @param options the number of steps, seconds per step, a value formatter, and whether the scale is logarithmic
  */
-export function chart(title, lines, { steps, stepLength, write, hasPowers }) {
+export function chart(title, lines, { steps, stepLength, write, isLogarithmic }) {
   const values = lines.flatMap(line => line.values);
-  const scale = hasPowers ? powers(values) : linear(Math.max(...values, 0));
+  const scale = isLogarithmic ? logarithmic(values) : linear(Math.max(...values, 0));
   const drawing = document.createElementNS(svg, "svg");
   drawing.setAttribute("viewBox", "0 0 100 100");
   drawing.setAttribute("preserveAspectRatio", "none");
@@ -60,7 +60,7 @@ export function chart(title, lines, { steps, stepLength, write, hasPowers }) {
   drawing.append(...scale.lines.map(value => path("grid", [[0, scale.at(value)], [100, scale.at(value)]])));
   const xOf = (i, length) => 100 * (steps - length + i) / (steps - 1);
   lines.forEach((line, number) => drawing.append(path(number === 0 ? "first" : "second", line.values.map((value, i) =>
-    [xOf(i, line.values.length), hasPowers && value === 0 ? null : scale.at(value)]))));
+    [xOf(i, line.values.length), isLogarithmic && value === 0 ? null : scale.at(value)]))));
 
   const read = element("div", "read");
   const field = element("div", "field", drawing);
@@ -69,7 +69,7 @@ export function chart(title, lines, { steps, stepLength, write, hasPowers }) {
     const length = lines[0].values.length;
     const ago = Math.round((length - 1 - i) * stepLength / 60);
     read.replaceChildren(...lines.map((line, number) => element("span", number === 0 ? "first" : "second",
-      `${line.name} ${hasPowers && !line.values[i] ? "–" : write(line.values[i] ?? 0)}`)),
+      `${line.name} ${isLogarithmic && !line.values[i] ? "–" : write(line.values[i] ?? 0)}`)),
       element("span", "quiet", i === length - 1 ? "now" : ago === 0 ? "less than a minute ago" : `${ago} min ago`));
   };
   const last = lines[0].values.length - 1;

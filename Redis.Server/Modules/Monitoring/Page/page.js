@@ -1,16 +1,16 @@
-// Shows the node's /report, and asks for it again while somebody looks. All text from the data becomes text nodes.
+// Renders /report, and polls it while the page is visible. Data is only ever inserted as text nodes, never as markup.
 
 import { chart, count, element, micros } from "./charts.js";
 
-const pause = 2000;
-const patience = 5000;
-const leastSteps = 20;
+const pollInterval = 2000;
+const requestTimeout = 5000;
+const minSteps = 20;
 const slots = 16384;
 
-const place = id => document.getElementById(id);
+const byId = id => document.getElementById(id);
 const shown = new Map();
 let latest = null;
-let heardAt = Date.now();
+let receivedAt = Date.now();
 let timer = 0;
 
 function bytes(number) {
@@ -24,13 +24,13 @@ function duration(seconds) {
   return `${Math.floor(seconds / length)} ${unit}`;
 }
 
-/** Fills a part of the page, unless it would look the same: what a reader has selected stays selected. */
+/** Redraws a section only if its data has changed, which preserves the user's text selection. */
 function show(id, data, draw) {
   const text = JSON.stringify(data);
   if (shown.get(id) === text)
     return;
   shown.set(id, text);
-  place(id).replaceChildren(...draw(data));
+  byId(id).replaceChildren(...draw(data));
 }
 
 function meter(name, text, share) {
@@ -39,7 +39,7 @@ function meter(name, text, share) {
   return [element("dt", "", name), element("dd", "", text), element("div", "meter", bar)];
 }
 
-/** Where the page of a member is; null: it has none. */
+/** A link to a member's own page; null if it has none or is unreachable. */
 function pageOf(member) {
   if (member.trouble || !member.latest?.pagePort)
     return null;
@@ -49,10 +49,10 @@ function pageOf(member) {
   return link;
 }
 
-/** How a member is, in a few words, and how they are to look. */
+/** A member's status text and its CSS class. */
 function stateOf(member, leader) {
   if (member.trouble)
-    return [member.trouble + (member.latest ? `; last heard ${duration(member.age)} ago` : ""), "bad"];
+    return [member.trouble + (member.latest ? `; last seen ${duration(member.age)} ago` : ""), "bad"];
   const { health } = member.latest;
   if (health.endsWith(" ready")) {
     const lag = member.lag;
@@ -61,8 +61,8 @@ function stateOf(member, leader) {
     return [`${count(lag.lagEntries)} entries behind${lag.lagSeconds === null ? "" : `, or ${duration(lag.lagSeconds)}`}`,
       "warn"];
   }
-  const words = { uninitialized: "belongs to no cluster", joining: "joins the cluster", loading: "loads its data",
-    electing: "looks for a leader", disconnected: "cannot reach the leader", behind: "catches up",
+  const words = { uninitialized: "not in a cluster", joining: "joining the cluster", loading: "loading data",
+    electing: "electing a leader", disconnected: "cannot reach the leader", behind: "catching up",
     removed: "was removed from its cluster" };
   return [words[health.split(" ").at(-1)] ?? health, "warn"];
 }
@@ -82,7 +82,7 @@ function figures(node) {
 }
 
 function card({ member, leader, isAsked }) {
-  const [state, look] = stateOf(member, leader);
+  const [state, style] = stateOf(member, leader);
   const role = member.id === leader ? "leader" : member.role === "voter" ? "follower" : member.role;
   const where = element("small", "", element("span", "theirs", member.address));
   const page = isAsked ? null : pageOf(member);
@@ -93,7 +93,7 @@ function card({ member, leader, isAsked }) {
   return element("article", `card${member.trouble ? " gone" : ""}`,
     element("header", "", element("h3", "", `Node ${member.id}`),
       element("span", `tag ${role === "leader" ? "good" : "quiet"}`, role)),
-    where, element("p", look, state), ...(member.latest ? [figures(member.latest),
+    where, element("p", style, state), ...(member.latest ? [figures(member.latest),
       element("small", "", `release ${member.latest.release}, up for ${duration(member.latest.uptime)}`)] : []));
 }
 
@@ -123,28 +123,28 @@ function slowTable(slow) {
   return [element("div", "card", element("table", "",
     element("thead", "", row("th", ["Ago", "number"], ["Took", "number"], ["Command and first key", "most"], ["Node", "number"])),
     element("tbody", "", ...slow.map(({ ago, took, name, key, node }) => row("td", [ago, "number"], [took, "number"],
-      [element("span", "", element("code", "", name.replace("|", " ").toUpperCase()), " ",
+      [element("span", "", element("code", "", name.rebyId("|", " ").toUpperCase()), " ",
         element("code", "theirs", key))], [`${node}`, "number"])))))];
 }
 
-/** Whether a mouse is on a chart, to read it: then it stays as it is. */
-function isRead() {
+/** Whether the mouse is over a chart, which is then not redrawn. */
+function isChartHovered() {
   return matchMedia("(hover: hover)").matches && document.querySelector(".field:hover") !== null;
 }
 
 function chartsOf(history, stepLength) {
-  const common = { steps: Math.max(leastSteps, history.length), stepLength };
+  const common = { steps: Math.max(minSteps, history.length), stepLength };
   return [
-    chart("Requests a second", [{ name: "", values: history.map(step => step.requests) }],
-      { ...common, write: count, hasPowers: false }),
-    chart("Time until the reply", [{ name: "p50", values: history.map(step => step.median) },
+    chart("Requests per second", [{ name: "", values: history.map(step => step.requests) }],
+      { ...common, write: count, isLogarithmic: false }),
+    chart("Reply latency", [{ name: "p50", values: history.map(step => step.median) },
       { name: "p99", values: history.map(step => step.slow) }],
-    { ...common, write: micros, hasPowers: true })];
+    { ...common, write: micros, isLogarithmic: true })];
 }
 
-function drawHeadline(text, look) {
-  place("headline").textContent = text;
-  place("headline").className = look;
+function drawHeadline(text, style) {
+  byId("headline").textContent = text;
+  byId("headline").className = style;
   document.title = `${text} – Redis on Raft`;
 }
 
@@ -152,15 +152,15 @@ function draw(report) {
   const { members, leader, warnings, now } = report;
   const severe = warnings.some(warning => warning.severity === "critical");
   const gone = members.filter(member => member.trouble).length;
-  const headline = report.cluster === "" ? "This node belongs to no cluster"
+  const headline = report.cluster === "" ? "This node is not in a cluster"
     : leader === 0 ? "The cluster has no leader"
-    : warnings.length > 0 ? `${warnings.length === 1 ? "One thing needs" : `${warnings.length} things need`} attention`
-    : gone > 0 ? `${gone === 1 ? "One node does" : `${gone} nodes do`} not answer` : "All is well";
+    : warnings.length > 0 ? `${warnings.length === 1 ? "One problem needs" : `${warnings.length} problems need`} attention`
+    : gone > 0 ? `${gone === 1 ? "One node does" : `${gone} nodes do`} not answer` : "The cluster is healthy";
   drawHeadline(headline, severe || leader === 0 ? "bad" : warnings.length + gone > 0 ? "warn" : "good");
   const backup = report.cluster === "" ? ""
     : report.lastBackupAge === null ? "no backup yet" : `last backup ${duration(report.lastBackupAge)} ago`;
-  place("summary").textContent = [`${members.length === 1 ? "1 node" : `${members.length} nodes`}`,
-    leader ? `node ${leader} leads` : "", `${count(now.requests)} requests a second`, backup]
+  byId("summary").textContent = [`${members.length === 1 ? "1 node" : `${members.length} nodes`}`,
+    leader ? `leader: node ${leader}` : "", `${count(now.requests)} requests per second`, backup]
     .filter(Boolean).join(" · ");
 
   show("attention", warnings, () => warnings.map(warning =>
@@ -169,7 +169,7 @@ function draw(report) {
   show("members", members.map(member => ({ member, leader, isAsked: member.id === report.asked })),
     all => all.map(card));
   const history = [...report.history, now];
-  if (!isRead())
+  if (!isChartHovered())
     show("charts", history, () => chartsOf(history, report.stepLength));
   show("groups", report.groups, groupLines);
   show("slow", report.slow.map(({ ago, command, node }) =>
@@ -177,47 +177,47 @@ function draw(report) {
   document.querySelector("main").hidden = false;
 }
 
-/** Says that this node is silent, and where the others' pages are. */
-function drawSilence() {
+/** Shows that this node is not responding, with links to the other nodes' pages. */
+function drawUnreachable() {
   const links = (latest?.members ?? []).filter(member => member.id !== latest.asked)
     .map(member => [member, pageOf(member)]).filter(([, link]) => link);
   for (const [member, link] of links)
     link.textContent = `node ${member.id}`;
   drawHeadline("This node does not answer", "bad");
-  place("silence").replaceChildren(latest
-    ? `What you see is from ${duration((Date.now() - heardAt) / 1000)} ago. ` : "Nothing is known yet. ",
-    ...(links.length > 0 ? ["Others have the same page: ", ...links.flatMap(([, link], i) => i ? [", ", link] : [link])]
+  byId("silence").replaceChildren(latest
+    ? `The data shown is from ${duration((Date.now() - receivedAt) / 1000)} ago. ` : "No data has arrived yet. ",
+    ...(links.length > 0 ? ["Other nodes serve the same page: ", ...links.flatMap(([, link], i) => i ? [", ", link] : [link])]
       : []));
-  place("silence").hidden = false;
+  byId("silence").hidden = false;
 }
 
-/** The node's report; null: it does not answer. */
+/** Fetches the report; returns null if the node does not respond. */
 async function fetchReport() {
   try {
-    const answer = await fetch("report", { signal: AbortSignal.timeout(patience) });
+    const answer = await fetch("report", { signal: AbortSignal.timeout(requestTimeout) });
     return answer.ok ? await answer.json() : null;
   } catch {
     return null;
   }
 }
 
-async function ask() {
+async function poll() {
   clearTimeout(timer);
   const report = await fetchReport();
   if (!document.hidden)
-    timer = setTimeout(ask, pause);
+    timer = setTimeout(poll, pollInterval);
   if (report === null) {
-    drawSilence();
+    drawUnreachable();
     return;
   }
   latest = report;
-  heardAt = Date.now();
-  place("silence").hidden = true;
+  receivedAt = Date.now();
+  byId("silence").hidden = true;
   draw(report);
 }
 
 document.addEventListener("visibilitychange", () => {
   if (!document.hidden)
-    ask();
+    poll();
 });
-ask();
+poll();

@@ -2,39 +2,39 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>Runs the commands of an append-only file on data that are in no log yet.</summary>
-/// <param name="context">Whose data.</param>
-/// <param name="runOnTurn">Runs something on the application's turn, and waits for it.</param>
-/// <param name="now">The time, in milliseconds since the Unix epoch.</param>
-internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> runOnTurn, Func<long> now)
+/// <summary>Replays the commands of an append-only file into a node's state before the cluster has a log.</summary>
+/// <param name="context">The state.</param>
+/// <param name="runOnApplyThread">Runs an action on the apply thread and waits for it.</param>
+/// <param name="now">The Unix time in milliseconds.</param>
+internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> runOnApplyThread, Func<long> now)
 {
-    private const int PieceSize = 1024 * 1024;
+    private const int ReadSize = 1024 * 1024;
 
     private readonly SourceCommands _commands = new(context);
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private FollowedSource _place = new(Number: 0, Host: "", Port: 0);
-    private byte[] _buffer = new byte[2 * PieceSize];
+    private FollowedSource _position = new(Number: 0, Host: "", Port: 0);
+    private byte[] _buffer = new byte[2 * ReadSize];
     private int _length;
 
-    /// <summary>Runs a file's commands from its present position on.</summary>
-    /// <returns>Bytes at the end that are no whole command or transaction: the Redis ended while it wrote.</returns>
-    /// <exception cref="StorageException">Something there is no command, or none that this server has.</exception>
+    /// <summary>Replays a file from its current position.</summary>
+    /// <returns>The length of an incomplete command or transaction at its end, left by a crash of Redis.</returns>
+    /// <exception cref="StorageException">The file is corrupt or contains an unsupported command.</exception>
     public long Run(FileStream file, CancellationToken stop)
     {
         _length = 0;
-        int read = 0, whole = 0;
+        int read = 0, complete = 0;
         bool isInTransaction = false;
         while (Fill(file))
         {
             stop.ThrowIfCancellationRequested();
             while (TryRead(file, ref read, ref isInTransaction))
-                whole = isInTransaction ? whole : read;
+                complete = isInTransaction ? complete : read;
 
-            Apply(file, _buffer.AsMemory(0, whole));
-            _buffer.AsSpan(whole, _length - whole).CopyTo(_buffer);
-            _length -= whole;
-            read -= whole;
-            whole = 0;
+            Apply(file, _buffer.AsMemory(0, complete));
+            _buffer.AsSpan(complete, _length - complete).CopyTo(_buffer);
+            _length -= complete;
+            read -= complete;
+            complete = 0;
         }
 
         return _length;
@@ -42,7 +42,7 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
 
     private bool Fill(FileStream file)
     {
-        if (_buffer.Length - _length < PieceSize)
+        if (_buffer.Length - _length < ReadSize)
             Array.Resize(ref _buffer, (int)Math.Min(Array.MaxLength, 2L * _buffer.Length));
 
         if (_length == _buffer.Length)
@@ -53,7 +53,7 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
         return count > 0;
     }
 
-    /// <summary>Goes behind the next command, if it is all there.</summary>
+    /// <summary>Advances past the next command; false if it is incomplete.</summary>
     private bool TryRead(FileStream file, ref int read, ref bool isInTransaction)
     {
         ReadOnlySpan<byte> rest = _buffer.AsSpan(read, _length - read);
@@ -62,11 +62,11 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
             case ParseStatus.Incomplete:
                 return false;
             case ParseStatus.Error:
-                throw new StorageException($"'{file.Name}' is damaged near byte {file.Position - rest.Length}: {_parser.Error}. Copy it once more; redis-check-aof tells whether it is in order.");
+                throw new StorageException($"'{file.Name}' is damaged near byte {file.Position - rest.Length}: {_parser.Error}. Copy it again, or check it with redis-check-aof.");
         }
 
-        if (SourceWords.Of(_parser.Args(_parser.Frame(rest, length))) is (SourceWord.Begin or SourceWord.End) and var word)
-            isInTransaction = word == SourceWord.Begin;
+        if (SourceCommandClassifier.Of(_parser.Args(_parser.Frame(rest, length))) is (SourceCommandKind.Multi or SourceCommandKind.Exec) and var word)
+            isInTransaction = word == SourceCommandKind.Multi;
 
         read += length;
         return true;
@@ -77,16 +77,16 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
         if (commands.IsEmpty)
             return;
 
-        runOnTurn(() =>
+        runOnApplyThread(() =>
         {
             int version = context.Version;
-            context.Version = GroupVersion.Newest; // no other member sees these commands, but their outcome
+            context.Version = GroupVersion.Newest; // other members receive only the resulting snapshot
             context.BeginEntry(default, now());
-            _place = _commands.Run(_place, commands.Span);
+            _position = _commands.Run(_position, commands.Span);
             context.EndEntry(expiries: 0);
             context.Version = version;
         });
-        if (_place.Refusal.Length > 0)
-            throw new StorageException($"'{file.Name}' cannot be loaded here: {_place.Refusal}");
+        if (_position.Refusal.Length > 0)
+            throw new StorageException($"'{file.Name}' cannot be loaded here: {_position.Refusal}");
     }
 }

@@ -3,18 +3,18 @@ using Raft.Storage;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>The append-only file that a Redis with "appendonly yes" left in its data directory.</summary>
-/// <param name="Name">What is there: the manifest, or the one file of a Redis before 7.0.</param>
-/// <param name="Parts">The files to be read, in this order: a base, and what was written since.</param>
+/// <param name="Name">The path of the manifest, or of the single file that Redis wrote before 7.0.</param>
+/// <param name="Parts">The files to load, in order: the base, then the incremental ones.</param>
 internal sealed record AppendOnlyFiles(string Name, IReadOnlyList<string> Parts)
 {
     /// <summary>When the last command was written.</summary>
     public DateTime WrittenAt => Parts.Max(File.GetLastWriteTimeUtc);
 
-    /// <summary>Null: there is none.</summary>
+    /// <summary>Finds the files; returns null if there are none.</summary>
     /// <param name="directory">The data directory.</param>
-    /// <param name="folder">appenddirname</param>
-    /// <param name="name">appendfilename</param>
-    /// <exception cref="StorageException">The manifest names no files, or files that are not there.</exception>
+    /// <param name="folder">The option appenddirname.</param>
+    /// <param name="name">The option appendfilename.</param>
+    /// <exception cref="StorageException">The manifest is empty or lists a missing file.</exception>
     public static AppendOnlyFiles? Find(string directory, string folder, string name)
     {
         string manifest = Path.Combine(directory, folder, $"{name}.manifest");
@@ -24,7 +24,7 @@ internal sealed record AppendOnlyFiles(string Name, IReadOnlyList<string> Parts)
             return File.Exists(single) ? new AppendOnlyFiles(single, [single]) : null;
         }
 
-        List<string> bases = [], later = [];
+        List<string> bases = [], increments = [];
         foreach (string line in File.ReadLines(manifest))
         {
             List<string> words = Words.Split(line) ?? [];
@@ -35,16 +35,16 @@ internal sealed record AppendOnlyFiles(string Name, IReadOnlyList<string> Parts)
                     bases.Add(part);
                     break;
                 case "i":
-                    later.Add(part);
+                    increments.Add(part);
                     break;
             }
         }
 
-        string[] parts = [.. bases, .. later];
+        string[] parts = [.. bases, .. increments];
         return Array.Find(parts, part => !File.Exists(part)) is { } missing
             ? throw new StorageException($"'{manifest}' names '{missing}', which is not there. Copy the whole directory '{folder}'.")
             : parts.Length == 0
-            ? throw new StorageException($"'{manifest}' names no files. Copy it once more.")
+            ? throw new StorageException($"'{manifest}' names no files. Copy it again.")
             : new AppendOnlyFiles(manifest, parts);
     }
 

@@ -57,8 +57,8 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
     {
         if (HasLostTimestamp(rdb) || files.Parts.Any(HasLostTimestamp))
         {
-            throw new StorageException($"there are '{files.Name}' and '{rdb}', and which is newer cannot be told, "
-                + "as they were copied without their times. If the old server says 'no' to CONFIG GET appendonly, "
+            throw new StorageException($"cannot tell whether '{files.Name}' or '{rdb}' is newer, "
+                + "because copying lost their timestamps. If CONFIG GET appendonly is 'no' on the old server, "
                 + "remove the first, otherwise the second; or copy both again with 'cp -a'");
         }
 

@@ -1,41 +1,41 @@
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The end of a replication stream: one thread adds bytes, and others read them from any offset that is still kept.
-/// What a reader lacks is kept longer, up to a limit.
+/// The replication backlog: the most recent part of the replication stream. The apply thread appends, and each
+/// replica's task reads at its own offset. Data that a connected replica has not read is retained up to a limit.
 /// </summary>
 internal sealed class Backlog
 {
-    private const int PieceSize = 64 * 1024;
+    private const int ChunkSize = 64 * 1024;
 
     private readonly Lock _lock = new();
-    private readonly List<byte[]> _pieces = [];
+    private readonly List<byte[]> _chunks = [];
     private readonly List<BacklogReader> _readers = [];
-    private TaskCompletionSource? _more;
+    private TaskCompletionSource? _dataAvailable;
     private long _end;
 
-    /// <summary>Bytes to be kept for replicas that come back.</summary>
-    public Func<long> Size { get; set; } = static () => PieceSize;
+    /// <summary>Bytes retained for replicas that reconnect (repl-backlog-size).</summary>
+    public Func<long> Size { get; set; } = static () => ChunkSize;
 
-    /// <summary>Bytes to be kept at most for a replica that is slow; 0: no limit.</summary>
-    public Func<long> MostBehind { get; set; } = static () => 0;
+    /// <summary>The most bytes retained for a slow replica; 0 for no limit.</summary>
+    public Func<long> MaxReaderLag { get; set; } = static () => 0;
 
-    /// <summary>The replication id; empty: there is no stream. Any thread.</summary>
-    public string History { get; private set; } = "";
+    /// <summary>The replication id; empty while there is no stream. Any thread.</summary>
+    public string ReplicationId { get; private set; } = "";
 
-    /// <summary>The first offset that is kept.</summary>
+    /// <summary>The oldest retained offset.</summary>
     public long First { get; private set; }
 
-    /// <summary>The offset behind the last byte.</summary>
+    /// <summary>The offset after the last byte.</summary>
     public long End => Volatile.Read(ref _end);
 
-    /// <summary>Another stream begins, at this offset. Readers of the one before get no more.</summary>
-    public void Begin(string history, long offset)
+    /// <summary>Starts a new stream at an offset. Readers of the previous stream are invalidated.</summary>
+    public void Begin(string replicationId, long offset)
     {
         lock (_lock)
         {
-            _pieces.Clear();
-            History = history;
+            _chunks.Clear();
+            ReplicationId = replicationId;
             First = offset;
             Volatile.Write(ref _end, offset);
         }
@@ -43,44 +43,44 @@ internal sealed class Backlog
         Publish();
     }
 
-    /// <summary>Adds bytes; readers that wait hear of them by <see cref="Publish"/>.</summary>
+    /// <summary>Appends bytes. Waiting readers wake at the next <see cref="Publish"/>.</summary>
     public void Append(ReadOnlySpan<byte> bytes)
     {
         lock (_lock)
         {
             while (!bytes.IsEmpty)
             {
-                int at = (int)((_end - First) % PieceSize);
+                int at = (int)((_end - First) % ChunkSize);
                 if (at == 0)
                 {
-                    Drop();
-                    _pieces.Add(GC.AllocateUninitializedArray<byte>(PieceSize));
+                    Trim();
+                    _chunks.Add(GC.AllocateUninitializedArray<byte>(ChunkSize));
                 }
 
-                int count = Math.Min(bytes.Length, PieceSize - at);
-                bytes[..count].CopyTo(_pieces[^1].AsSpan(at));
+                int count = Math.Min(bytes.Length, ChunkSize - at);
+                bytes[..count].CopyTo(_chunks[^1].AsSpan(at));
                 bytes = bytes[count..];
                 Volatile.Write(ref _end, _end + count);
             }
         }
     }
 
-    /// <summary>Wakes the readers that wait.</summary>
+    /// <summary>Wakes the waiting readers.</summary>
     public void Publish()
     {
-        if (Volatile.Read(ref _more) is not null)
-            Interlocked.Exchange(ref _more, null)?.SetResult();
+        if (Volatile.Read(ref _dataAvailable) is not null)
+            Interlocked.Exchange(ref _dataAvailable, null)?.SetResult();
     }
 
-    /// <summary>A reader of the present stream; null when it is not this one, or its offset is not kept.</summary>
-    public BacklogReader? Open(string history, long offset)
+    /// <summary>Opens a reader; returns null if the replication id differs or the offset is not retained.</summary>
+    public BacklogReader? Open(string replicationId, long offset)
     {
         lock (_lock)
         {
-            if (history.Length == 0 || history != History || offset < First || offset > _end)
+            if (replicationId.Length == 0 || replicationId != ReplicationId || offset < First || offset > _end)
                 return null;
 
-            BacklogReader reader = new(this, history) { Offset = offset };
+            BacklogReader reader = new(this, replicationId) { Offset = offset };
             _readers.Add(reader);
             return reader;
         }
@@ -92,20 +92,22 @@ internal sealed class Backlog
             _readers.Remove(reader);
     }
 
-    /// <summary>Copies what follows a reader's offset; 0: nothing yet. False: that is not kept any more.</summary>
+    /// <summary>
+    /// Copies the bytes at a reader's offset, possibly none. Returns false if they are no longer retained.
+    /// </summary>
     public bool TryRead(BacklogReader reader, Span<byte> buffer, out int count)
     {
         lock (_lock)
         {
             count = 0;
-            if (reader.History != History || reader.Offset < First)
+            if (reader.ReplicationId != ReplicationId || reader.Offset < First)
                 return false;
 
             while (count < buffer.Length && reader.Offset < _end)
             {
-                (long piece, long at) = Math.DivRem(reader.Offset - First, PieceSize);
-                int length = (int)Math.Min(Math.Min(buffer.Length - count, PieceSize - at), _end - reader.Offset);
-                _pieces[(int)piece].AsSpan((int)at, length).CopyTo(buffer[count..]);
+                (long chunk, long at) = Math.DivRem(reader.Offset - First, ChunkSize);
+                int length = (int)Math.Min(Math.Min(buffer.Length - count, ChunkSize - at), _end - reader.Offset);
+                _chunks[(int)chunk].AsSpan((int)at, length).CopyTo(buffer[count..]);
                 count += length;
                 reader.Offset += length;
             }
@@ -114,40 +116,40 @@ internal sealed class Backlog
         }
     }
 
-    /// <summary>Completes when there is something behind an offset, or another stream.</summary>
-    public Task MoreAsync(BacklogReader reader)
+    /// <summary>Completes when a reader has more to read, or its stream was replaced.</summary>
+    public Task WaitForDataAsync(BacklogReader reader)
     {
         lock (_lock)
         {
-            if (reader.History != History || reader.Offset < _end)
+            if (reader.ReplicationId != ReplicationId || reader.Offset < _end)
                 return Task.CompletedTask;
 
-            TaskCompletionSource more = Volatile.Read(ref _more)
+            TaskCompletionSource more = Volatile.Read(ref _dataAvailable)
                 ?? new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            Volatile.Write(ref _more, more);
+            Volatile.Write(ref _dataAvailable, more);
             return more.Task;
         }
     }
 
-    private void Drop()
+    private void Trim()
     {
         long needed = _end - Size();
         foreach (BacklogReader reader in _readers)
         {
-            needed = Math.Min(needed, MostBehind() is > 0 and long most ? Math.Max(reader.Offset, _end - most)
+            needed = Math.Min(needed, MaxReaderLag() is > 0 and long most ? Math.Max(reader.Offset, _end - most)
                 : reader.Offset);
         }
 
-        int dropped = (int)Math.Clamp((needed - First) / PieceSize, 0, _pieces.Count);
-        _pieces.RemoveRange(0, dropped);
-        First += (long)dropped * PieceSize;
+        int dropped = (int)Math.Clamp((needed - First) / ChunkSize, 0, _chunks.Count);
+        _chunks.RemoveRange(0, dropped);
+        First += (long)dropped * ChunkSize;
     }
 }
 
-/// <summary>How far a replica has been fed.</summary>
-internal sealed class BacklogReader(Backlog backlog, string history) : IDisposable
+/// <summary>A replica's position in the backlog.</summary>
+internal sealed class BacklogReader(Backlog backlog, string replicationId) : IDisposable
 {
-    public string History => history;
+    public string ReplicationId => replicationId;
 
     public long Offset { get; set; }
 

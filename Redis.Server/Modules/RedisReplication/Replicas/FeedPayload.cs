@@ -19,6 +19,6 @@ internal static class FeedPayload
         return payload;
     }
 
-    public static (long Until, string History) Read(ReadOnlySpan<byte> payload) =>
+    public static (long Until, string ReplicationId) Read(ReadOnlySpan<byte> payload) =>
         (new ByteReader(payload, 1).Long(), Convert.ToHexStringLower(payload[HistoryAt..]));
 }

@@ -1,7 +1,7 @@
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>What a plain Redis, or redis-cli --rdb, says to become a replica. Any node takes replicas.</summary>
-/// <remarks>The protocol: https://redis.io/docs/latest/operate/oss_and_stack/management/replication/</remarks>
+/// <summary>REPLCONF, PSYNC and SYNC, with which a Redis or redis-cli --rdb becomes a replica of any node.</summary>
+/// <remarks>https://redis.io/docs/latest/operate/oss_and_stack/management/replication/</remarks>
 internal static class ReplicaCommands
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
@@ -37,8 +37,8 @@ internal static class ReplicaCommands
             }
             else if (args.Is(i, "capa"u8))
             {
-                replica.TakesNewHistory |= args.Is(i + 1, "psync2"u8);
-                replica.TakesMark |= args.Is(i + 1, "eof"u8);
+                replica.SupportsPsync2 |= args.Is(i + 1, "psync2"u8);
+                replica.SupportsEofMarker |= args.Is(i + 1, "eof"u8);
             }
             else if (args.Is(i, "rdb-filter-only"u8))
             {
@@ -52,20 +52,20 @@ internal static class ReplicaCommands
             }
             else if (args.Is(i, "ack"u8) || args.Is(i, "getack"u8))
             {
-                return; // without a reply, as by Redis
+                return; // Redis sends no reply either
             }
-            else if (args.Is(i, ClusterIdentity.Option))
+            else if (args.Is(i, LoopDetection.Option))
             {
-                if (ClusterIdentity.LeadsBack(value, client.Services.Host.Self.ClusterId,
-                    client.Services.Context.Following.Source))
+                if (LoopDetection.LeadsBack(value, client.Services.Host.Self.ClusterId,
+                    client.Services.Context.SourceState.Source))
                 {
-                    reply.Error(ClusterIdentity.Loop);
+                    reply.Error(LoopDetection.Loop);
                     return;
                 }
             }
             else if (args.Is(i, "rdb-only"u8))
             {
-                replica.IsOnlyFile = args.Is(i + 1, "1"u8);
+                replica.IsRdbOnly = args.Is(i + 1, "1"u8);
             }
             else if (!args.Is(i, "version"u8))
             {
@@ -85,10 +85,10 @@ internal static class ReplicaCommands
             reply.Error(Errors.NotInteger);
     }
 
-    private static void Begin(ClientConnection client, string? history, long offset, RespWriter reply)
+    private static void Begin(ClientConnection client, string? replicationId, long offset, RespWriter reply)
     {
         if (client.Services.Host.Admission.State == NodeState.Up)
-            client.BecomeReplica(new ReplicaFeeding(client, client.Services.Replicas, history, offset).RunAsync);
+            client.BecomeReplica(new ReplicaConnection(client, client.Services.Replicas, replicationId, offset).RunAsync);
         else
             reply.Error("NOMASTERLINK Can't SYNC while not connected with my master"u8);
     }

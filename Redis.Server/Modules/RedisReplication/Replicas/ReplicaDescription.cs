@@ -1,19 +1,19 @@
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>What a plain replica is doing.</summary>
+/// <summary>The phase of an external replica's connection.</summary>
 internal enum ReplicaState
 {
-    /// <summary>It waits for its copy, or for the node to catch up.</summary>
+    /// <summary>It waits for a snapshot, or for the node to catch up.</summary>
     Waiting,
 
-    /// <summary>The copy is on its way.</summary>
+    /// <summary>It is receiving the RDB file.</summary>
     Copying,
 
-    /// <summary>It gets commands as they happen.</summary>
+    /// <summary>It is receiving the command stream.</summary>
     Online,
 }
 
-/// <summary>What a copy of the data is to have (REPLCONF rdb-filter-only).</summary>
+/// <summary>What the RDB file of a full sync contains (REPLCONF rdb-filter-only).</summary>
 internal enum CopyContent
 {
     Everything,
@@ -21,43 +21,41 @@ internal enum CopyContent
     /// <summary>For redis-cli --functions-rdb.</summary>
     Functions,
 
-    /// <summary>For redis-cli --replica, which only shows the commands behind it.</summary>
+    /// <summary>For redis-cli --replica, which only prints the command stream.</summary>
     Nothing,
 }
 
-/// <summary>
-/// A plain replica, as it has introduced itself (REPLCONF) and as far as it says that it is. Any thread.
-/// </summary>
+/// <summary>What an external replica has announced with REPLCONF, and its progress. Any thread.</summary>
 internal sealed class ReplicaDescription
 {
-    /// <summary>The port that it listens at.</summary>
+    /// <summary>The port that it listens on.</summary>
     public int Port { get; set; }
 
-    /// <summary>Where it says that it is; empty: where it comes from.</summary>
+    /// <summary>The address that it announced; empty to use that of its connection.</summary>
     public string Host { get; set; } = "";
 
-    /// <summary>Whether it takes a new replication id when it goes on (capa psync2).</summary>
-    public bool TakesNewHistory { get; set; }
+    /// <summary>Whether it accepts a new replication id in a partial resync (capa psync2).</summary>
+    public bool SupportsPsync2 { get; set; }
 
-    /// <summary>Whether it takes a copy whose length is not announced (capa eof).</summary>
-    public bool TakesMark { get; set; }
+    /// <summary>Whether it accepts an RDB file that ends with a marker instead of having a length (capa eof).</summary>
+    public bool SupportsEofMarker { get; set; }
 
-    /// <summary>Whether it only wants a file, and goes then (rdb-only).</summary>
-    public bool IsOnlyFile { get; set; }
+    /// <summary>Whether it disconnects after the RDB file (rdb-only).</summary>
+    public bool IsRdbOnly { get; set; }
 
     public CopyContent Content { get; set; }
 
     public ReplicaState State { get; set; }
 
-    /// <summary>How far it has applied the feed.</summary>
+    /// <summary>The offset that it has acknowledged.</summary>
     public long Offset { get; set; }
 
-    /// <summary>Whether it says so.</summary>
-    public bool Acknowledges { get; set; }
+    /// <summary>Whether it has sent any acknowledgement.</summary>
+    public bool HasAcknowledged { get; set; }
 
-    /// <summary>How far it has the feed on disk; -1: it does not say so, as before Redis 7.2.</summary>
+    /// <summary>The offset that it has synced to disk; -1 if it does not report one, as before Redis 7.2.</summary>
     public long SyncedOffset { get; set; } = -1;
 
-    /// <summary>Whether it has said that it is so far.</summary>
-    public bool Has(long offset, bool isOnDisk) => Acknowledges && (isOnDisk ? SyncedOffset : Offset) >= offset;
+    /// <summary>Whether it has acknowledged an offset.</summary>
+    public bool Has(long offset, bool isOnDisk) => HasAcknowledged && (isOnDisk ? SyncedOffset : Offset) >= offset;
 }

@@ -6,110 +6,114 @@ using System.Text;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The commands for plain replicas, as a function of the log: every node has the same replication id and offsets, so
-/// that a replica goes on at any of them. There are none while no replica wants them. Application's turn only, but for
-/// the backlog.
+/// The replication stream for external replicas. It is a deterministic function of the log, so every node has the same
+/// replication id and offsets, and a replica can resume at any of them.
+///
+/// The feed runs on a lease, which a node with replicas renews through log entries, and costs nothing once that has
+/// expired. Apply thread only, except for the backlog.
 /// </summary>
 internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-replica-feed";
 
-    // Room for what a replica is told behind its copy, which counts as before the place of that.
+    // The <see cref="FullSyncSupplement"/> takes the offsets just before a snapshot's, which must therefore not start at 0.
     private const long FirstOffset = 1_000_000_000_000;
 
-    private readonly OffsetMarks _marks = new();
+    private readonly OffsetIndex _offsets = new();
     private readonly EffectStream _effects = context.EffectStream;
-    private bool _isOn;
-    private long _until;
+    private bool _isRunning;
+    private long _leaseEnd;
 
-    /// <summary>What has been said, as far as it is kept, with its replication id and offsets.</summary>
+    /// <summary>The retained part of the stream.</summary>
     public Backlog Backlog { get; } = new();
 
-    /// <summary>
-    /// The replication offset as of an entry of the log, as far as that is known. Application's turn.
-    /// </summary>
-    public long OffsetAt(long index) => _marks.At(index);
+    /// <summary>The replication offset after a recent log entry.</summary>
+    public long OffsetAt(long index) => _offsets.At(index);
 
-    /// <summary>A node has replicas (<see cref="FeedPayload"/>).</summary>
+    /// <summary>
+    /// Starts the feed or renews its lease (<see cref="FeedPayload"/>), and asks replicas to acknowledge.
+    /// </summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
-        (long until, string history) = FeedPayload.Read(payload);
-        if (!_isOn)
-            Begin(history, context.Version >= GroupVersion.FieldTimesOfReplicas ? FirstOffset : 0, until);
+        (long leaseEnd, string replicationId) = FeedPayload.Read(payload);
+        if (!_isRunning)
+            Begin(replicationId, context.Version >= GroupVersion.FieldTimesOfReplicas ? FirstOffset : 0, leaseEnd);
 
-        _until = Math.Max(_until, until);
-        _effects.Recorder!.AskOffset();
+        _leaseEnd = Math.Max(_leaseEnd, leaseEnd);
+        _effects.Recorder!.RequestAcknowledgement();
     }
 
-    /// <summary>All members understand more: what replicas were not told before, a new copy tells them.</summary>
-    public void Upgraded()
+    /// <summary>Forces a full resync once the group version lets replicas receive hash field expiries.</summary>
+    public void OnVersionRaised()
     {
         if (Backlog.End < FirstOffset && context.Version >= GroupVersion.FieldTimesOfReplicas)
-            Break();
+            ForceFullResync();
     }
 
-    /// <summary>All data was replaced by other data: replicas have to copy them.</summary>
-    public void Break()
+    /// <summary>
+    /// Switches to a new replication id, derived from the log, so that all replicas do a full resync.
+    /// </summary>
+    public void ForceFullResync()
     {
-        if (_isOn)
+        if (_isRunning)
         {
-            byte[] seed = [.. Encoding.ASCII.GetBytes(Backlog.History),
+            byte[] seed = [.. Encoding.ASCII.GetBytes(Backlog.ReplicationId),
                 .. BitConverter.GetBytes(BinaryPrimitives.ReverseEndianness(context.Entry.Index))];
             long offset = context.Version >= GroupVersion.FieldTimesOfReplicas ? Math.Max(Backlog.End, FirstOffset)
                 : Backlog.End;
-            Begin(Convert.ToHexStringLower(SHA256.HashData(seed).AsSpan(0, 20)), offset, _until);
+            Begin(Convert.ToHexStringLower(SHA256.HashData(seed).AsSpan(0, 20)), offset, _leaseEnd);
         }
     }
 
     public void Save(RdbExtras extras)
     {
-        if (_isOn)
+        if (_isRunning)
         {
-            string place = string.Create(CultureInfo.InvariantCulture, $"{Backlog.History} {Backlog.End} {_until}");
-            extras.Add(Field, Encoding.ASCII.GetBytes(place));
+            string position = string.Create(CultureInfo.InvariantCulture, $"{Backlog.ReplicationId} {Backlog.End} {_leaseEnd}");
+            extras.Add(Field, Encoding.ASCII.GetBytes(position));
         }
     }
 
     public void Restore(RdbExtras extras)
     {
-        if (Find(extras) is var (history, offset, until))
-            Begin(history, offset, until);
+        if (Find(extras) is var (replicationId, offset, leaseEnd))
+            Begin(replicationId, offset, leaseEnd);
         else
             End();
     }
 
-    /// <summary>Where a snapshot stands in the feed; null: there was none.</summary>
-    public static (string History, long Offset, long Until)? Find(RdbExtras extras)
+    /// <summary>The feed's state in a snapshot; null if the feed was not running.</summary>
+    public static (string ReplicationId, long Offset, long Until)? Find(RdbExtras extras)
     {
         if (extras.Find(Field) is not { } bytes)
             return null;
 
-        return Encoding.ASCII.GetString(bytes).Split(' ') is [var history, var offset, var until]
-            ? (history, long.Parse(offset, CultureInfo.InvariantCulture),
-                long.Parse(until, CultureInfo.InvariantCulture))
+        return Encoding.ASCII.GetString(bytes).Split(' ') is [var replicationId, var offset, var leaseEnd]
+            ? (replicationId, long.Parse(offset, CultureInfo.InvariantCulture),
+                long.Parse(leaseEnd, CultureInfo.InvariantCulture))
             : throw new FormatException("The snapshot does not say where it stands in the replicas' feed");
     }
 
-    private void Begin(string history, long offset, long until)
+    private void Begin(string replicationId, long offset, long leaseEnd)
     {
-        if (!_isOn)
+        if (!_isRunning)
         {
-            _isOn = true;
+            _isRunning = true;
             _effects.EntryBeginning += EndIfExpired;
             _effects.EntryApplied += Append;
         }
 
-        _until = until;
-        _marks.Clear();
+        _leaseEnd = leaseEnd;
+        _offsets.Clear();
         _effects.Recorder!.Clear();
-        Backlog.Begin(history, offset);
+        Backlog.Begin(replicationId, offset);
     }
 
     private void End()
     {
-        if (_isOn)
+        if (_isRunning)
         {
-            _isOn = false;
+            _isRunning = false;
             _effects.EntryBeginning -= EndIfExpired;
             _effects.EntryApplied -= Append;
             Backlog.Begin("", 0);
@@ -118,7 +122,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 
     private void EndIfExpired()
     {
-        if (context.Now > _until)
+        if (context.Now > _leaseEnd)
             End();
     }
 
@@ -134,6 +138,6 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
             Backlog.Append("*1\r\n$4\r\nEXEC\r\n"u8);
 
         Backlog.Publish();
-        _marks.Add(context.Entry.Index, Backlog.End);
+        _offsets.Add(context.Entry.Index, Backlog.End);
     }
 }

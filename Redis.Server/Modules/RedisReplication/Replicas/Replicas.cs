@@ -4,19 +4,21 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>The plain replicas of this node. While it has any, it has the leader go on with the feed.</summary>
+/// <summary>
+/// The external replicas of this node. While there are any, it has the leader renew the feed's lease.
+/// </summary>
 internal sealed class Replicas : IDisposable
 {
-    // A replica gives its master up after a minute without a sign of life.
-    private static readonly TimeSpan AskInterval = TimeSpan.FromSeconds(10);
+    // Each renewal also sends replicas a command. By default they disconnect after a minute without one.
+    private static readonly TimeSpan RenewalInterval = TimeSpan.FromSeconds(10);
 
-    // Within it replicas that were away go on where they were.
+    // How long the feed continues after the last renewal, so that replicas can reconnect with a partial resync.
     private static readonly TimeSpan Lease = TimeSpan.FromHours(1);
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan WaitTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
-    /// <summary>What a node without a leader answers.</summary>
+    /// <summary>The error of a node that knows no leader.</summary>
     public const string NoLeader = "NOMASTERLINK Can't SYNC while not connected with my master";
 
     private readonly Lock _lock = new();
@@ -25,10 +27,10 @@ internal sealed class Replicas : IDisposable
     private readonly NodeClient _nodeClient;
     private readonly ServerOptions _options;
     private readonly ILogger _logger;
-    private readonly ITimer _clock;
-    private ReplicaFeeding[] _all = [];
-    private long _copies;
-    private long _resumptions;
+    private readonly ITimer _timer;
+    private ReplicaConnection[] _all = [];
+    private long _fullSyncs;
+    private long _partialSyncs;
 
     public Replicas(ClientServices services)
     {
@@ -40,38 +42,37 @@ internal sealed class Replicas : IDisposable
         Snapshots = services.Host.Snapshots;
         Feed = services.Context.ReplicaFeed;
         Backlog.Size = () => options.Replication.BacklogSize;
-        Backlog.MostBehind = () => options.OutputBufferLimits.Replica.Hard;
-        _clock = Platform.Time.CreateTimer(_ => Look(), null, AskInterval, AskInterval);
+        Backlog.MaxReaderLag = () => options.OutputBufferLimits.Replica.Hard;
+        _timer = Platform.Time.CreateTimer(_ => OnTimer(), null, RenewalInterval, RenewalInterval);
     }
 
     public SnapshotManager Snapshots { get; }
 
-    /// <summary>What all members understand.</summary>
     public int GroupVersion => _self.GroupVersion;
 
     public ReplicaFeed Feed { get; }
 
     public Backlog Backlog => Feed.Backlog;
 
-    /// <summary>Whether files for redis-cli --rdb say when hash fields expire.</summary>
+    /// <summary>Whether files for redis-cli --rdb include hash field expiries.</summary>
     public bool FilesHaveFieldTimes => _options.Replication.FilesHaveFieldTimes;
 
-    /// <summary>Those that are connected. Any thread.</summary>
-    public IReadOnlyList<ReplicaFeeding> All => Volatile.Read(ref _all);
+    /// <summary>The connected replicas. Any thread.</summary>
+    public IReadOnlyList<ReplicaConnection> All => Volatile.Read(ref _all);
 
-    /// <summary>How often all data was copied since the start.</summary>
-    public long CopyCount => Volatile.Read(ref _copies);
+    /// <summary>Full syncs since startup.</summary>
+    public long FullSyncCount => Volatile.Read(ref _fullSyncs);
 
-    /// <summary>How often a replica went on where it was.</summary>
-    public long ResumptionCount => Volatile.Read(ref _resumptions);
+    /// <summary>Partial resyncs since startup.</summary>
+    public long PartialSyncCount => Volatile.Read(ref _partialSyncs);
 
-    public void Add(ReplicaFeeding replica)
+    public void Add(ReplicaConnection replica)
     {
         lock (_lock)
             Volatile.Write(ref _all, [.. _all, replica]);
     }
 
-    public void Remove(ReplicaFeeding replica)
+    public void Remove(ReplicaConnection replica)
     {
         lock (_lock)
             Volatile.Write(ref _all, [.. _all.Where(other => other != replica)]);
@@ -79,99 +80,97 @@ internal sealed class Replicas : IDisposable
         _logger.LogInformation("Replica {Address} has disconnected", replica.Client.Session.Address);
     }
 
-    /// <summary>A replica gets all data, as of an offset.</summary>
-    public void Copies(ReplicaFeeding replica, long offset)
+    public void OnFullSync(ReplicaConnection replica, long offset)
     {
-        Interlocked.Increment(ref _copies);
-        _logger.LogInformation("Replica {Address} receives all data, from offset {Offset} on",
+        Interlocked.Increment(ref _fullSyncs);
+        _logger.LogInformation("Replica {Address} starts a full sync at offset {Offset}",
             replica.Client.Session.Address, offset);
     }
 
-    /// <summary>A replica has come back and lacks only what is kept.</summary>
-    public void Resumed(ReplicaFeeding replica, long offset)
+    public void OnPartialSync(ReplicaConnection replica, long offset)
     {
-        Interlocked.Increment(ref _resumptions);
-        _logger.LogInformation("Replica {Address} continues from offset {Offset}", replica.Client.Session.Address,
+        Interlocked.Increment(ref _partialSyncs);
+        _logger.LogInformation("Replica {Address} resumes with a partial resync at offset {Offset}", replica.Client.Session.Address,
             offset);
     }
 
-    /// <summary>On the leader: a node of the cluster has replicas.</summary>
-    public void Propose()
+    /// <summary>Proposes a renewal of the feed's lease. Has no effect unless this node is the leader.</summary>
+    public void ProposeRenewal()
     {
         byte[] payload = FeedPayload.Build(RaftClock.Now + (long)Lease.TotalMilliseconds);
         _consensus.ProposePayload(payload, static _ => { });
     }
 
-    /// <summary>Completes when there is a feed. Answers null, or the error for who wants it.</summary>
-    public async Task<string?> BeginAsync(CancellationToken gone)
+    /// <summary>Waits until the feed is running. Returns null, or the error for the replica.</summary>
+    public async Task<string?> EnsureFeedAsync(CancellationToken cancellation)
     {
         if (GroupVersion < Engine.GroupVersion.Replication)
             return "ERR upgrade all nodes of the cluster before you connect a replica";
 
-        for (TimeSpan waited = default; waited < Patience; waited += PollInterval)
+        for (TimeSpan waited = default; waited < WaitTimeout; waited += PollInterval)
         {
-            if (Backlog.History.Length > 0)
+            if (Backlog.ReplicationId.Length > 0)
                 return null;
 
             if (waited.Ticks % TimeSpan.TicksPerSecond == 0)
-                await AskAsync().ConfigureAwait(false);
+                await RenewLeaseAsync().ConfigureAwait(false);
 
-            await Task.Delay(PollInterval, gone).ConfigureAwait(false);
+            await Task.Delay(PollInterval, cancellation).ConfigureAwait(false);
         }
 
         return NoLeader;
     }
 
     /// <summary>
-    /// Lets this node apply all that the cluster has committed by now; false if there is no leader who knows it.
+    /// Waits until this node has applied everything committed so far; false if no leader confirms that in time.
     /// </summary>
-    public async Task<bool> CatchUpAsync(CancellationToken gone)
+    public async Task<bool> CatchUpAsync(CancellationToken cancellation)
     {
-        for (long begun = Environment.TickCount64; Environment.TickCount64 - begun < Patience.TotalMilliseconds;)
+        for (long begun = Environment.TickCount64; Environment.TickCount64 - begun < WaitTimeout.TotalMilliseconds;)
         {
             TaskCompletionSource<bool> done = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            if (_consensus.CatchUp(done.SetResult) && await done.Task.WaitAsync(gone).ConfigureAwait(false))
+            if (_consensus.CatchUp(done.SetResult) && await done.Task.WaitAsync(cancellation).ConfigureAwait(false))
                 return true;
 
-            await Task.Delay(PollInterval, gone).ConfigureAwait(false);
+            await Task.Delay(PollInterval, cancellation).ConfigureAwait(false);
         }
 
         return false;
     }
 
-    /// <summary>A replica that comes from another node may be further than this one: lets it catch up.</summary>
-    public async Task ReachAsync(string history, long offset, CancellationToken gone)
+    /// <summary>Waits until this node reaches the offset of a replica that comes from a node further ahead.</summary>
+    public async Task WaitForOffsetAsync(string replicationId, long offset, CancellationToken cancellation)
     {
-        bool IsBehind() => Backlog.History == history && Backlog.End < offset;
-        for (TimeSpan waited = default; waited < Patience && IsBehind(); waited += PollInterval)
-            await Task.Delay(PollInterval, gone).ConfigureAwait(false);
+        bool IsBehind() => Backlog.ReplicationId == replicationId && Backlog.End < offset;
+        for (TimeSpan waited = default; waited < WaitTimeout && IsBehind(); waited += PollInterval)
+            await Task.Delay(PollInterval, cancellation).ConfigureAwait(false);
     }
 
-    public void Dispose() => _clock.Dispose();
+    public void Dispose() => _timer.Dispose();
 
-    private void Look()
+    private void OnTimer()
     {
-        IReadOnlyList<ReplicaFeeding> all = All;
-        if (all.Any(replica => !replica.WantsOnlyFile))
-            _ = AskAsync();
+        IReadOnlyList<ReplicaConnection> all = All;
+        if (all.Any(replica => !replica.WantsOnlyRdb))
+            _ = RenewLeaseAsync();
 
-        foreach (ReplicaFeeding replica in all)
+        foreach (ReplicaConnection replica in all)
         {
-            if (replica.Description.Acknowledges
-                && Environment.TickCount64 - replica.LastHeard > _options.Replication.Timeout.TotalMilliseconds)
+            if (replica.Description.HasAcknowledged
+                && Environment.TickCount64 - replica.LastReceivedAt > _options.Replication.Timeout.TotalMilliseconds)
             {
-                _logger.LogWarning("Replica {Address} has been silent for too long", replica.Client.Session.Address);
+                _logger.LogWarning("Replica {Address} timed out (repl-timeout)", replica.Client.Session.Address);
                 replica.Client.Kill();
             }
         }
     }
 
-    /// <summary>Has the leader go on with the feed. If it cannot, it is asked again.</summary>
-    private async Task AskAsync()
+    /// <summary>Asks the leader to renew the lease. Failures are ignored, because the callers retry.</summary>
+    private async Task RenewLeaseAsync()
     {
         if (_consensus.State.Role == RaftRole.Leader)
         {
-            Propose();
+            ProposeRenewal();
             return;
         }
 
@@ -184,7 +183,7 @@ internal sealed class Replicas : IDisposable
             }
             catch (IOException)
             {
-                // There will be another leader.
+                // The next attempt may find another leader.
             }
         }
     }

@@ -9,7 +9,7 @@ namespace Redis.Server.Modules.RedisReplication;
 internal sealed record FollowedSource(long Number, string Host, int Port)
 {
     /// <summary>The replication id of the applied data; empty before the first full sync.</summary>
-    public string History { get; init; } = "";
+    public string ReplicationId { get; init; } = "";
 
     /// <summary>The replication offset that has been applied.</summary>
     public long Offset { get; init; }

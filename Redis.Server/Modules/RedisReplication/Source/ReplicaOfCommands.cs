@@ -1,8 +1,6 @@
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>
-/// REPLICAOF and its old name: the cluster becomes a replica of a running Redis, or its own master again.
-/// </summary>
+/// <summary>REPLICAOF and SLAVEOF, which make the whole cluster a replica of a Redis, or a master again.</summary>
 internal static class ReplicaOfCommands
 {
     private const CommandFlags Flags =
@@ -16,10 +14,10 @@ internal static class ReplicaOfCommands
 
     private static void Run(CommandContext context, CommandArgs args)
     {
-        Following following = context.Following;
+        SourceState state = context.SourceState;
         if (args.Is(1, "no"u8) && args.Is(2, "one"u8))
         {
-            following.End();
+            state.End();
             context.Reply.Ok();
             return;
         }
@@ -35,14 +33,14 @@ internal static class ReplicaOfCommands
             return;
 
         string host = ByteText.Of(args[1]);
-        if (following.Source is { Refusal: "" } source && source.Port == port
+        if (state.Source is { Refusal: "" } source && source.Port == port
             && string.Equals(source.Host, host, StringComparison.OrdinalIgnoreCase))
         {
             context.Reply.SimpleString("OK Already connected to specified master"u8);
             return;
         }
 
-        following.Follow(host, (int)port);
+        state.Follow(host, (int)port);
         context.Reply.Ok();
     }
 }

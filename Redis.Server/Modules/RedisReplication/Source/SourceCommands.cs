@@ -2,20 +2,16 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>
-/// Runs the commands that came from the Redis that is followed, as it ran them. Application's turn only.
-/// </summary>
+/// <summary>Executes commands of the upstream Redis with the privileges of a master. Apply thread only.</summary>
 internal sealed class SourceCommands(CommandContext context)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 
-    /// <summary>What the command that runs replies, to nobody.</summary>
+    /// <summary>Receives the replies, which are only checked for errors.</summary>
     private RespWriter Reply { get; } = new();
 
-    /// <summary>
-    /// Runs the commands of an entry, up to one that fails: from there on the source is not followed.
-    /// </summary>
-    /// <returns>How far the source is followed after that.</returns>
+    /// <summary>Executes the commands of an entry. The first failure stops replication from this source.</summary>
+    /// <returns>The source with its new offset, and the failure if there was one.</returns>
     public FollowedSource Run(FollowedSource source, ReadOnlySpan<byte> commands)
     {
         RespWriter outer = context.Reply;
@@ -27,7 +23,7 @@ internal sealed class SourceCommands(CommandContext context)
             context.Options = options with { ProtoMaxBulkLen = Array.MaxLength, Databases = int.MaxValue };
         }
 
-        context.IsInTransaction = true; // nothing waits: it has been served where it came from
+        context.IsInTransaction = true; // blocking commands must not block: the source has served them
         context.Databases.KeepDueKeys();
         context.Replacement.IsApplyingUpstream = true;
         try
@@ -54,16 +50,16 @@ internal sealed class SourceCommands(CommandContext context)
             ReadOnlySpan<byte> rest = commands[done..];
             _parser.Parse(rest, out int length);
             CommandArgs args = _parser.Args(_parser.Frame(rest, length));
-            switch (SourceWords.Of(args))
+            switch (SourceCommandClassifier.Of(args))
             {
-                case SourceWord.Select:
+                case SourceCommandKind.Select:
                     database = Numbers.TryParseInteger(args[1], out long number) ? (int)number : database;
                     break;
-                case SourceWord.Run:
+                case SourceCommandKind.Run:
                     refusal = Run(args, database);
                     break;
-                case SourceWord.Newer:
-                    refusal = RunInOtherWords(args, database);
+                case SourceCommandKind.Newer:
+                    refusal = RunRewritten(args, database);
                     break;
             }
 
@@ -73,10 +69,10 @@ internal sealed class SourceCommands(CommandContext context)
         return source with { Offset = source.Offset + done, Database = database, Refusal = refusal ?? "" };
     }
 
-    private string? RunInOtherWords(CommandArgs args, int database)
+    private string? RunRewritten(CommandArgs args, int database)
     {
         using RespWriter words = new();
-        NewerWords.Translate(args, words);
+        NewerCommandRewriter.Translate(args, words);
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         ReadOnlySpan<byte> rest = words.Written;
         string? refusal = null;
@@ -92,7 +88,7 @@ internal sealed class SourceCommands(CommandContext context)
 
     private string? Run(CommandArgs args, int database)
     {
-        if (SourceWords.WhyNot(context, args, database, out Command? row) is { } reason)
+        if (SourceCommandClassifier.Resolve(context, args, database, out Command? row) is { } reason)
             return reason;
 
         Command command = row!;
@@ -111,7 +107,7 @@ internal sealed class SourceCommands(CommandContext context)
 
         context.CallMeter?.Ran(command, args, started, Reply.Written);
 
-        // What failed halfway through a script has failed in the same place there.
+        // A script that fails partway has failed at the same point on the source.
         return Reply.ErrorCount == 0 || command is ScriptCommand
             ? null
             : $"'{command.FullName}' of the source failed here: {ByteText.Of(Reply.Written[1..].TrimEnd("\r\n"u8))}";

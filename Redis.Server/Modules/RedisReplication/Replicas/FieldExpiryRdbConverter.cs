@@ -4,11 +4,12 @@ using Raft.Storage;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// A snapshot as Redis 7.4 and later write it: hashes say themselves when their fields expire. For redis-cli --rdb.
+/// Converts a snapshot to the RDB format of Redis 7.4 and later, which encodes field expiries in the hashes themselves.
+/// For redis-cli --rdb.
 /// </summary>
-internal sealed class CopyWithFieldTimes : IKeyLoader, IRdbChunks
+internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunks
 {
-    private const int PieceSize = 256 * 1024;
+    private const int ChunkSize = 256 * 1024;
 
     private readonly Action<ReadOnlyMemory<byte>> _send;
     private readonly RdbOutput _output;
@@ -16,19 +17,19 @@ internal sealed class CopyWithFieldTimes : IKeyLoader, IRdbChunks
     private int _database = -1;
     private ulong _checksum;
 
-    private CopyWithFieldTimes(Action<ReadOnlyMemory<byte>> send)
+    private FieldExpiryRdbConverter(Action<ReadOnlyMemory<byte>> send)
     {
         _send = send;
-        _output = new RdbOutput(compress: true, this, PieceSize);
+        _output = new RdbOutput(compress: true, this, ChunkSize);
     }
 
-    /// <summary>Reads a snapshot and sends the copy. Takes as long as that.</summary>
+    /// <summary>Parses a snapshot and sends the converted file. Blocks until it is done.</summary>
     public static void Send(Stream snapshot, Action<ReadOnlyMemory<byte>> send, CancellationToken stop)
     {
         snapshot.Position = 0;
         RdbReader start = new(snapshot, new DataOptions());
         start.ReadStart();
-        CopyWithFieldTimes copy = new(send);
+        FieldExpiryRdbConverter copy = new(send);
         RdbFile.WriteHeader(copy._output, start.Extras);
         snapshot.Position = 0;
         new RdbReader(snapshot, new DataOptions()) { Loader = () => copy, KeepsKeys = false }

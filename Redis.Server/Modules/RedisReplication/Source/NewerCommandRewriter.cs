@@ -3,10 +3,10 @@ using System.Text;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Writes that newer servers have: MSETEX, and SET with IFEQ, IFNE and the like (Valkey 8.1, Redis 8.4). Here they are
-/// said as plain SET: their conditions were met where they come from.
+/// Rewrites MSETEX, and SET with conditions such as IFEQ (Valkey 8.1, Redis 8.4), as plain SET. The source replicates
+/// them only if their condition held.
 /// </summary>
-internal static class NewerWords
+internal static class NewerCommandRewriter
 {
     public static bool Has(CommandArgs args) => args.Is(0, "set"u8) ? HasCondition(args)
         : args.Is(0, "msetex"u8) && args.Count > 3 && KeysOf(args) > 0;
@@ -18,7 +18,7 @@ internal static class NewerWords
         for (int i = end; i < args.Count; i++)
         {
             if (IsCondition(args[i]))
-                i++; // with its operand
+                i++; // skip its operand
             else if (!args.Is(i, "nx"u8) && !args.Is(i, "xx"u8))
                 options.Add(i);
         }
@@ -34,7 +34,7 @@ internal static class NewerWords
         }
     }
 
-    /// <summary>How many keys MSETEX sets; 0: it is not well-formed.</summary>
+    /// <summary>The number of keys of an MSETEX; 0 if it is malformed.</summary>
     private static int KeysOf(CommandArgs args) =>
         Numbers.TryParseInteger(args[1], out long keys) && keys > 0 && keys <= (args.Count - 2) / 2 ? (int)keys : 0;
 

@@ -1,35 +1,35 @@
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The commands that a replica gets after its copy: when fields of hashes expire, and the newer state of streams. Redis
-/// 7.0, Redis 8.8 and Valkey 9 have no common file format for these.
+/// The commands sent after the RDB file of a full sync: hash field expiries and the newer state of streams. Redis 7.0,
+/// Redis 8.8 and Valkey 9 have no common RDB encoding for these.
 /// </summary>
-internal sealed class CopySupplement : IKeyLoader
+internal sealed class FullSyncSupplement : IKeyLoader
 {
-    private const int PieceSize = 256 * 1024;
+    private const int ChunkSize = 256 * 1024;
 
     private readonly Action<ReadOnlyMemory<byte>> _send;
     private readonly RespWriter _commands = new();
     private int _database;
 
-    private CopySupplement(Action<ReadOnlyMemory<byte>> send) => _send = send;
+    private FullSyncSupplement(Action<ReadOnlyMemory<byte>> send) => _send = send;
 
-    /// <summary>Whether a snapshot may have anything of the kind. Much quicker than reading it.</summary>
+    /// <summary>Whether a snapshot may contain such state. Much faster than parsing it.</summary>
     public static bool IsNeeded(Stream snapshot) =>
         FieldTimes.AreIn(snapshot) || RdbFile.Mentions(snapshot, RdbFile.StreamSupplementField);
 
-    /// <summary>Reads a snapshot, and sends what it says in commands. Takes as long as that.</summary>
-    /// <returns>How many bytes that were.</returns>
+    /// <summary>Parses a snapshot and sends the commands. Blocks until it is done.</summary>
+    /// <returns>The number of bytes sent.</returns>
     public static long Send(Stream snapshot, Action<ReadOnlyMemory<byte>> send, CancellationToken stop)
     {
         long sent = 0;
-        CopySupplement feed = new(bytes =>
+        FullSyncSupplement supplement = new(bytes =>
         {
             sent += bytes.Length;
             send(bytes);
         });
         snapshot.Position = 0;
-        new RdbReader(snapshot, new DataOptions()) { Loader = () => feed, KeepsKeys = false }
+        new RdbReader(snapshot, new DataOptions()) { Loader = () => supplement, KeepsKeys = false }
             .Load(new Databases(), stop);
         return sent;
     }
@@ -48,14 +48,14 @@ internal sealed class CopySupplement : IKeyLoader
             StreamStateCommands.Write(_commands, key, stream);
         }
 
-        if (_commands.Length >= PieceSize)
-            Pass();
+        if (_commands.Length >= ChunkSize)
+            Flush();
     }
 
     public void Finish()
     {
-        Select(0); // where the feed goes on
-        Pass();
+        Select(0); // the feed assumes database 0
+        Flush();
     }
 
     public void Dispose() => _commands.Dispose();
@@ -71,7 +71,7 @@ internal sealed class CopySupplement : IKeyLoader
         _commands.BulkInteger(database);
     }
 
-    private void Pass()
+    private void Flush()
     {
         if (_commands.Length > 0)
             _send(_commands.Written.ToArray());

@@ -5,8 +5,10 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>Where this node leads and the cluster follows a Redis: keeps the connection to it.</summary>
-internal sealed class SourceFollower : IDisposable
+/// <summary>
+/// Maintains the link to the upstream Redis while this node is the leader, and reconnects after failures.
+/// </summary>
+internal sealed class SourceConnector : IDisposable
 {
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
@@ -21,7 +23,7 @@ internal sealed class SourceFollower : IDisposable
     private long _followed;
     private volatile SourceLink? _link;
 
-    public SourceFollower(
+    public SourceConnector(
         IConsensus consensus, NodeIdentity self, CommandContext context, ServerOptions options, TransportDialer dial,
         ILogger logger)
     {
@@ -31,33 +33,33 @@ internal sealed class SourceFollower : IDisposable
         _options = options;
         _dial = dial;
         _logger = logger;
-        context.Following.Changed += SourceChanged;
+        context.SourceState.Changed += OnSourceChanged;
     }
 
-    /// <summary>The connection, or null. Any thread.</summary>
+    /// <summary>The current link, or null. Any thread.</summary>
     public SourceLink? Link => _link;
 
-    /// <summary>Keys read so far of the copy in progress. Any thread.</summary>
+    /// <summary>Keys loaded so far by the full sync in progress. Any thread.</summary>
     public long CopiedKeys => _context.Replacement.Copy?.Keys ?? 0;
 
-    /// <summary>When the last connection ended (<see cref="Environment.TickCount64"/>). Any thread.</summary>
-    public long EndedAt { get; private set; } = Environment.TickCount64;
+    /// <summary>When the last link closed (<see cref="Environment.TickCount64"/>). Any thread.</summary>
+    public long DisconnectedAt { get; private set; } = Environment.TickCount64;
 
     public void Dispose() => Stop();
 
-    private void SourceChanged()
+    private void OnSourceChanged()
     {
-        if (_context.Following.Source is { Refusal.Length: > 0 } source)
+        if (_context.SourceState.Source is { Refusal.Length: > 0 } source)
             _logger.LogError("{Host}:{Port} cannot be followed: {Reason}", source.Host, source.Port, source.Refusal);
 
         Reconcile();
     }
 
-    /// <summary>Begins or ends following where there is reason to. Any thread, at any time.</summary>
+    /// <summary>Starts or stops the link to match the current role and source. Idempotent and thread-safe.</summary>
     public void Reconcile()
     {
         long wanted = _consensus.State.Role == RaftRole.Leader
-            && _context.Following.Source is { Refusal: "" } source ? source.Number : 0;
+            && _context.SourceState.Source is { Refusal: "" } source ? source.Number : 0;
         lock (_lock)
         {
             if (wanted == _followed)
@@ -86,31 +88,32 @@ internal sealed class SourceFollower : IDisposable
         {
             string reason = await TryFollowAsync(number, stop).ConfigureAwait(false);
             if (reason != before && !stop.IsCancellationRequested)
-                _logger.LogWarning("No connection to the Redis that the cluster follows: {Reason}", reason);
+                _logger.LogWarning("No connection to the upstream Redis: {Reason}", reason);
 
             before = reason;
             await Task.Delay(RetryInterval, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
-    /// <summary>Follows until something is in the way, and answers what.</summary>
+    /// <summary>Replicates until the link fails, and returns the reason.</summary>
     private async Task<string> TryFollowAsync(long number, CancellationToken stop)
     {
-        SourceIntake intake = new(_consensus, number);
+        SourceProposer proposer = new(_consensus, number);
         try
         {
-            // Everything that came before, also by way of another leader, is applied first: it tells where to go on.
-            if (!await AppliedAsync().ConfigureAwait(false) || _context.Following.Source is not { Refusal: "" } source
+            // Apply all earlier entries first, including those of previous leaders: they determine the offset to resume
+            // at.
+            if (!await AppliedAsync().ConfigureAwait(false) || _context.SourceState.Source is not { Refusal: "" } source
                 || source.Number != number)
             {
-                return "this node does not lead";
+                return "this node is not the leader";
             }
 
             if (_context.Replacement.Copy is not null)
-                await intake.AddAsync(SourceStep.CopyBreaksOff, 0, default).ConfigureAwait(false);
+                await proposer.AddAsync(SourceStep.CopyBreaksOff, 0, default).ConfigureAwait(false);
 
             Transport transport = await _dial($"{source.Host}:{source.Port}", stop).ConfigureAwait(false);
-            using SourceLink link = new(source, _self.ClusterId, _context, intake, transport, _options, _logger);
+            using SourceLink link = new(source, _self.ClusterId, _context, proposer, transport, _options, _logger);
             using CancellationTokenRegistration closing = stop.Register(transport.Shutdown);
             _link = link;
             await link.RunAsync().ConfigureAwait(false);
@@ -124,8 +127,8 @@ internal sealed class SourceFollower : IDisposable
         finally
         {
             _link = null;
-            EndedAt = Environment.TickCount64;
-            await intake.SettledAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            DisconnectedAt = Environment.TickCount64;
+            await proposer.SettledAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

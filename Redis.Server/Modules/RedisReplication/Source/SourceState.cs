@@ -4,10 +4,11 @@ using System.Text;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The cluster as a replica of a Redis: which one, how far, and its data as they come, all by entries of the log. So
-/// every node knows where to go on, and nothing is applied twice. Application's turn, but for the properties.
+/// The replicated state of the cluster as a replica of an upstream Redis. The choice of source, its RDB file and its
+/// commands all arrive as log entries. Every node therefore knows the applied offset, and a new leader resumes from
+/// there without applying anything twice. Apply thread only, unless a member says otherwise.
 /// </summary>
-internal sealed class Following(CommandContext context) : ISnapshotPart
+internal sealed class SourceState(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-source";
 
@@ -15,7 +16,7 @@ internal sealed class Following(CommandContext context) : ISnapshotPart
     private readonly DataReplacement _replacement = context.Replacement;
     private volatile FollowedSource? _source;
 
-    /// <summary>What is followed; null: nothing, the cluster's clients write. Any thread.</summary>
+    /// <summary>The upstream Redis; null if there is none, and clients may write. Any thread.</summary>
     public FollowedSource? Source
     {
         get => _source;
@@ -29,7 +30,7 @@ internal sealed class Following(CommandContext context) : ISnapshotPart
         }
     }
 
-    /// <summary>Told that another server is followed, or none, or one no further. Application's turn.</summary>
+    /// <summary>Raised when the source is set, replaced or removed, or replication from it has failed.</summary>
     public event Action? Changed;
 
     /// <summary>REPLICAOF host port.</summary>
@@ -40,14 +41,14 @@ internal sealed class Following(CommandContext context) : ISnapshotPart
         Source = new FollowedSource(context.Entry.Index, host, port);
     }
 
-    /// <summary>REPLICAOF NO ONE: the data are the cluster's own from here on.</summary>
+    /// <summary>REPLICAOF NO ONE: keeps the data and makes it writable.</summary>
     public void End()
     {
         _replacement.DropCopy();
         Source = null;
     }
 
-    /// <summary>Whether applying the step takes microseconds.</summary>
+    /// <summary>Whether a step is cheap enough for a network thread to apply.</summary>
     public bool IsQuick(ReadOnlySpan<byte> payload) => SourcePayload.StepOf(payload) switch
     {
         SourceStep.CopyPiece => _replacement.Copy is not { IsFull: true },
@@ -61,7 +62,7 @@ internal sealed class Following(CommandContext context) : ISnapshotPart
     {
         (long number, long offset) = SourcePayload.PlaceOf(payload);
         if (_source is not { Refusal: "" } source || source.Number != number)
-            return; // it was on its way when the source was given up
+            return; // the entry was proposed for a source that has since been abandoned
 
         ReadOnlySpan<byte> bytes = payload[SourcePayload.HeaderSize..];
         switch (SourcePayload.StepOf(payload))
@@ -79,14 +80,14 @@ internal sealed class Following(CommandContext context) : ISnapshotPart
                 string? refusal = _replacement.Adopt(copy);
                 _replacement.DropCopy();
                 Source = refusal is null
-                    ? source with { History = Encoding.ASCII.GetString(bytes), Offset = offset, Database = 0 }
+                    ? source with { ReplicationId = Encoding.ASCII.GetString(bytes), Offset = offset, Database = 0 }
                     : source with { Refusal = refusal };
                 break;
             case SourceStep.Commands when offset == source.Offset:
                 Source = _commands.Run(source, bytes);
                 break;
             case SourceStep.Renamed:
-                Source = source with { History = Encoding.ASCII.GetString(bytes) };
+                Source = source with { ReplicationId = Encoding.ASCII.GetString(bytes) };
                 break;
             case SourceStep.LeadsBack:
                 End();
@@ -104,7 +105,7 @@ internal sealed class Following(CommandContext context) : ISnapshotPart
         {
             string numbers = string.Create(
                 CultureInfo.InvariantCulture,
-                $"{source.Number} {source.Port} {source.Offset} {source.Database} {source.History}");
+                $"{source.Number} {source.Port} {source.Offset} {source.Database} {source.ReplicationId}");
             extras.Add(Field, ByteText.Bytes($"{numbers}\n{source.Host}\n{source.Refusal}"));
         }
     }
@@ -118,12 +119,12 @@ internal sealed class Following(CommandContext context) : ISnapshotPart
     private static FollowedSource Read(string text)
     {
         return text.Split('\n', 3) is [var numbers, var host, var refusal]
-            && numbers.Split(' ') is [var number, var port, var offset, var database, var history]
+            && numbers.Split(' ') is [var number, var port, var offset, var database, var replicationId]
             ? new FollowedSource(Parse(number), host, (int)Parse(port))
             {
                 Offset = Parse(offset),
                 Database = (int)Parse(database),
-                History = history,
+                ReplicationId = replicationId,
                 Refusal = refusal,
             }
             : throw new FormatException($"'{text}' does not say what the cluster follows");

@@ -1,17 +1,17 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Bytes that one thread adds in pieces and another reads as a stream.</summary>
-internal sealed class PieceStream : Stream
+/// <summary>A blocking stream over chunks that another thread adds.</summary>
+internal sealed class ChunkStream : Stream
 {
     private readonly object _gate = new();
-    private readonly Queue<byte[]> _pieces = new();
-    private byte[] _piece = [];
+    private readonly Queue<byte[]> _chunks = new();
+    private byte[] _chunk = [];
     private int _position;
-    private long _waiting;
+    private long _queuedBytes;
     private bool _hasEnded;
 
-    /// <summary>Bytes that nobody has read. Any thread.</summary>
-    public long Waiting => Volatile.Read(ref _waiting);
+    /// <summary>Bytes that are queued and not yet read. Any thread.</summary>
+    public long QueuedBytes => Volatile.Read(ref _queuedBytes);
 
     public override bool CanRead => true;
 
@@ -27,27 +27,24 @@ internal sealed class PieceStream : Stream
         set => throw new NotSupportedException();
     }
 
-    /// <summary>
-    /// Adds a piece, which belongs to the stream from now on, once no more than <paramref name="most"/> bytes wait
-    /// before it.
-    /// </summary>
-    public void Add(byte[] piece, long most)
+    /// <summary>Takes ownership of a chunk. Blocks while more than <paramref name="maxQueuedBytes"/> bytes are queued.</summary>
+    public void Add(byte[] chunk, long maxQueuedBytes)
     {
         lock (_gate)
         {
-            while (_waiting > most && !_hasEnded)
+            while (_queuedBytes > maxQueuedBytes && !_hasEnded)
                 Monitor.Wait(_gate);
 
             if (!_hasEnded)
             {
-                _pieces.Enqueue(piece);
-                _waiting += piece.Length;
+                _chunks.Enqueue(chunk);
+                _queuedBytes += chunk.Length;
                 Monitor.PulseAll(_gate);
             }
         }
     }
 
-    /// <summary>Nothing more comes.</summary>
+    /// <summary>Marks the end of the stream.</summary>
     public void End()
     {
         lock (_gate)
@@ -57,13 +54,13 @@ internal sealed class PieceStream : Stream
         }
     }
 
-    /// <summary>Nobody reads any more.</summary>
+    /// <summary>Discards all queued and future chunks, and releases both threads.</summary>
     public void Abandon()
     {
         lock (_gate)
         {
-            _pieces.Clear();
-            _waiting = 0;
+            _chunks.Clear();
+            _queuedBytes = 0;
             _hasEnded = true;
             Monitor.PulseAll(_gate);
         }
@@ -71,14 +68,14 @@ internal sealed class PieceStream : Stream
 
     public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
 
-    /// <summary>Waits for the next bytes; 0: there are no more.</summary>
+    /// <summary>Blocks until data is available; returns 0 at the end of the stream.</summary>
     public override int Read(Span<byte> buffer)
     {
-        if (_position == _piece.Length && !TryTake())
+        if (_position == _chunk.Length && !TryTake())
             return 0;
 
-        int count = Math.Min(buffer.Length, _piece.Length - _position);
-        _piece.AsSpan(_position, count).CopyTo(buffer);
+        int count = Math.Min(buffer.Length, _chunk.Length - _position);
+        _chunk.AsSpan(_position, count).CopyTo(buffer);
         _position += count;
         return count;
     }
@@ -97,15 +94,15 @@ internal sealed class PieceStream : Stream
     {
         lock (_gate)
         {
-            while (_pieces.Count == 0 && !_hasEnded)
+            while (_chunks.Count == 0 && !_hasEnded)
                 Monitor.Wait(_gate);
 
-            if (!_pieces.TryDequeue(out byte[]? piece))
+            if (!_chunks.TryDequeue(out byte[]? chunk))
                 return false;
 
-            _piece = piece;
+            _chunk = chunk;
             _position = 0;
-            _waiting -= piece.Length;
+            _queuedBytes -= chunk.Length;
             Monitor.PulseAll(_gate);
             return true;
         }

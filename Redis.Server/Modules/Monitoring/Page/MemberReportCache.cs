@@ -1,0 +1,116 @@
+using System.Text.Json;
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server.Modules.Monitoring;
+
+/// <summary>
+/// Collects the members' reports on demand, at most once a second however many browsers poll. It keeps the last report
+/// of a member that stops responding.
+/// </summary>
+internal sealed class MemberReportCache(ClientServices services, Func<IReadOnlyList<SlowLogEntry>, NodeReport> ownReport)
+{
+    /// <summary>The status of a member to which this node has no connection.</summary>
+    public const string Unreachable = "does not answer";
+
+    private const string Busy = "is busy: no answer in time";
+    private const string OldRelease = "runs an earlier release, which sends no report";
+
+    private static readonly IReadOnlyList<string> ReportRequest = ["RAFT.NODE", "REPORT"];
+    private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(2);
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<int, (NodeReport Report, long At, double ClockAhead)> _latest = [];
+    private Task<ClusterReport>? _collection;
+    private long _collectedAt;
+
+    private NodeIdentity Self => services.Host.Self;
+
+    /// <summary>Returns a report that is at most a second old, or the one being collected.</summary>
+    public Task<ClusterReport> ReportAsync()
+    {
+        lock (_lock)
+        {
+            bool isFresh = Environment.TickCount64 - _collectedAt < MaxAge.TotalMilliseconds;
+            if (_collection is null || (_collection.IsCompleted && !isFresh))
+            {
+                _collectedAt = Environment.TickCount64;
+                _collection = CollectAsync();
+            }
+
+            return _collection;
+        }
+    }
+
+    private async Task<ClusterReport> CollectAsync()
+    {
+        GroupView group = services.Host.Group;
+        IReadOnlyList<Raft.Core.Member> members = group.LeaderFirst.Count > 0 ? group.LeaderFirst
+            : [new Raft.Core.Member(Self.NodeId, IsVoter: false, $"port {services.Options.AdvertisedPort}")];
+        MemberReport[] reports = await Task.WhenAll(members.OrderBy(member => member.Id).Select(MemberReportAsync))
+            .ConfigureAwait(false);
+        return ClusterReport.Of(Self.NodeId, Self.ClusterId, reports, Self.ClusterId.Length == 0 ? []
+            : ClusterReport.GroupsOf(services.Topology, Self.ClusterId, [.. members.Select(member => member.Address)]));
+    }
+
+    private async Task<MemberReport> MemberReportAsync(Raft.Core.Member member)
+    {
+        long started = Environment.TickCount64;
+        (NodeReport? report, string trouble) = member.Id == Self.NodeId
+            ? await LocalReportAsync().ConfigureAwait(false) : await RemoteReportAsync(member).ConfigureAwait(false);
+        long now = Environment.TickCount64;
+        lock (_lock)
+        {
+            if (report is not null)
+            {
+                double halfway = RaftClock.Now + services.Options.Raft.Failures.ClockOffset - ((now - started) / 2.0);
+                _latest[member.Id] = (report, now, (report.Time - halfway) / 1000);
+            }
+
+            bool isKnown = _latest.TryGetValue(member.Id, out (NodeReport Report, long At, double ClockAhead) latest);
+            string role = member.IsVoter ? "voter" : member.Role == MemberRole.Learner ? "learner" : "joining";
+            return new MemberReport(member.Id, member.Address, role, trouble, isKnown ? (now - latest.At) / 1000.0 : 0,
+                latest.ClockAhead, isKnown ? latest.Report : null, null);
+        }
+    }
+
+    /// <summary>This node's report. The slow log is omitted if the apply thread is busy for too long.</summary>
+    private async Task<(NodeReport? Report, string Trouble)> LocalReportAsync()
+    {
+        TaskCompletionSource<SlowLogEntry[]> slow = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        services.Host.Application.Post(() => slow.SetResult([.. services.Meter.SlowLog.Entries]));
+        Task first = await Task.WhenAny(slow.Task, Task.Delay(RequestTimeout)).ConfigureAwait(false);
+        return (ownReport(first == slow.Task ? await slow.Task.ConfigureAwait(false) : []), "");
+    }
+
+    private async Task<(NodeReport? Report, string Trouble)> RemoteReportAsync(Raft.Core.Member member)
+    {
+        if (services.Host.Mesh.LinkTo(member.Id) is not { IsConnected: true } link)
+            return (null, Unreachable);
+
+        if (link.Version < GroupVersion.Reports)
+            return (null, OldRelease);
+
+        using CancellationTokenSource timeout = new(RequestTimeout);
+        try
+        {
+            RespReply reply = await services.Host.NodeClient.AskAsync(member.Address, ReportRequest, timeout.Token)
+                .ConfigureAwait(false);
+            if (reply.IsError)
+                return (null, $"replied with an error: {reply.Text}");
+
+            NodeReport report = JsonSerializer.Deserialize(reply.Text, ReportJson.Default.NodeReport)!;
+            return report.Id == member.Id && report.Cluster == Self.ClusterId
+                ? (report, "") : (null, "a different node responds at its address");
+        }
+        catch (IOException)
+        {
+            return (null, timeout.IsCancellationRequested ? Busy : Unreachable);
+        }
+        catch (JsonException exception)
+        {
+            return (null, $"sent an unreadable report: {exception.Message}");
+        }
+    }
+}

@@ -1,0 +1,27 @@
+using System.Globalization;
+
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>
+/// The replication id for a full sync with a <see cref="FullSyncSupplement"/>. It embeds the offset at which the supplement
+/// ends. Before that offset the replica's stream differs from the feed, so a replica that disconnects there must not
+/// get a partial resync.
+/// </summary>
+internal static class DerivedReplicationId
+{
+    private const int CommonLength = 26;
+
+    public static string Of(string replicationId, long end) =>
+        string.Create(CultureInfo.InvariantCulture, $"{replicationId.AsSpan(0, CommonLength)}{end:x14}");
+
+    /// <summary>Whether both ids are, or derive from, the same feed id.</summary>
+    public static bool AreSame(string a, string b) => a.Length > CommonLength && b.Length > CommonLength
+        && a.AsSpan(0, CommonLength).SequenceEqual(b.AsSpan(0, CommonLength));
+
+    /// <summary>Maps a replica's id to the feed's id if the replica has received its whole supplement.</summary>
+    public static string Resolve(string known, long offset, string replicationId) =>
+        AreSame(known, replicationId)
+            && long.TryParse(known.AsSpan(CommonLength), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture,
+                out long end)
+            && offset >= end ? replicationId : known;
+}

@@ -1,0 +1,29 @@
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>Maps the most recent log indexes to replication offsets.</summary>
+internal sealed class OffsetIndex
+{
+    private const int Capacity = 4096;
+
+    private readonly (long Index, long Offset)[] _offsets = new (long, long)[Capacity];
+    private long _count;
+
+    public void Clear() => _count = 0;
+
+    /// <summary>Records the offset after an entry.</summary>
+    public void Add(long index, long offset) => _offsets[_count++ % Capacity] = (index, offset);
+
+    /// <summary>The offset after an entry; for an entry that is too old, the oldest known offset.</summary>
+    public long At(long index)
+    {
+        long from = Math.Max(0, _count - Capacity);
+        long to = _count;
+        while (to - from > 1)
+        {
+            long middle = (from + to) / 2;
+            (from, to) = _offsets[middle % Capacity].Index <= index ? (middle, to) : (from, middle);
+        }
+
+        return _count == 0 ? 0 : _offsets[from % Capacity].Offset;
+    }
+}

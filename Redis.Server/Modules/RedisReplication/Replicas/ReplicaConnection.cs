@@ -1,0 +1,279 @@
+using System.Globalization;
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using System.Text;
+using Raft.Storage;
+
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>
+/// Serves one external replica after SYNC or PSYNC: a snapshot, unless the backlog allows a partial resync, and then
+/// the command stream.
+/// </summary>
+/// <param name="client">The replica's connection.</param>
+/// <param name="replicas">The node's replicas and their feed.</param>
+/// <param name="replicationId">The replication id that it sent; null for SYNC, whose reply has none either.</param>
+/// <param name="offset">The offset that it has reached under that id.</param>
+internal sealed class ReplicaConnection(ClientConnection client, Replicas replicas, string? replicationId, long offset)
+{
+    private const int ChunkSize = 256 * 1024;
+
+    private static readonly TimeSpan KeepaliveInterval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan CloseDelay = TimeSpan.FromSeconds(10);
+    private static readonly byte[] Keepalive = [(byte)'\n'];
+
+    private readonly ReplicaDescription _description = client.Session.Replica;
+
+    public ClientConnection Client => client;
+
+    public ReplicaDescription Description => _description;
+
+    /// <summary>The host that the replica announced, or that of its connection.</summary>
+    public string Host => _description.Host.Length > 0 ? _description.Host
+        : HostPort.TryParse(client.Session.Address, out string host, out _) ? host
+        : client.Session.Address;
+
+    /// <summary>When its last message arrived (<see cref="Environment.TickCount64"/>).</summary>
+    public long LastReceivedAt { get; private set; } = Environment.TickCount64;
+
+    /// <summary>Whether it wants only an RDB file (SYNC after REPLCONF rdb-only).</summary>
+    public bool WantsOnlyRdb => _description.IsRdbOnly && replicationId is null;
+
+    /// <summary>Serves the replica until either side closes the connection.</summary>
+    public async Task RunAsync(Transport transport)
+    {
+        await client.Output.EmptiedAsync().ConfigureAwait(false);
+        using CancellationTokenSource cancellation = new();
+        Task listening = ListenAsync(transport, cancellation);
+        replicas.Add(this);
+        try
+        {
+            if (WantsOnlyRdb)
+                await SendRdbOnlyAsync(transport, cancellation.Token).ConfigureAwait(false);
+            else
+                await FeedAsync(transport, cancellation.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException)
+        {
+            // The replica has disconnected.
+        }
+        finally
+        {
+            replicas.Remove(this);
+            transport.Shutdown();
+            await listening.ConfigureAwait(false);
+        }
+    }
+
+    private static ValueTask SendAsync(Transport transport, string line) =>
+        transport.SendAsync(Encoding.ASCII.GetBytes(line));
+
+    private async Task FeedAsync(Transport transport, CancellationToken cancellation)
+    {
+        if (await replicas.EnsureFeedAsync(cancellation).ConfigureAwait(false) is { } refusal)
+        {
+            await SendAsync(transport, $"-{refusal}\r\n").ConfigureAwait(false);
+            return;
+        }
+
+        Backlog backlog = replicas.Backlog;
+        string? resolvedId = replicationId is null ? null : DerivedReplicationId.Resolve(replicationId, offset, backlog.ReplicationId);
+        if (resolvedId is not null)
+            await replicas.WaitForOffsetAsync(resolvedId, offset, cancellation).ConfigureAwait(false);
+
+        BacklogReader? known = resolvedId is null ? null : backlog.Open(resolvedId, offset);
+        using (BacklogReader reader = known ?? backlog.Open(backlog.ReplicationId, backlog.End)
+            ?? throw new IOException("the feed has ended"))
+        {
+            if (known is null)
+            {
+                await FullSyncAsync(transport, reader, cancellation).ConfigureAwait(false);
+            }
+            else
+            {
+                replicas.OnPartialSync(this, offset);
+                await SendAsync(transport, _description.SupportsPsync2 ? $"+CONTINUE {resolvedId}\r\n" : "+CONTINUE\r\n")
+                    .ConfigureAwait(false);
+            }
+
+            _description.State = ReplicaState.Online;
+            byte[] buffer = new byte[ChunkSize];
+            while (backlog.TryRead(reader, buffer, out int count))
+            {
+                if (count > 0)
+                    await transport.SendAsync(buffer.AsMemory(0, count)).ConfigureAwait(false);
+                else
+                    await backlog.WaitForDataAsync(reader).WaitAsync(cancellation).ConfigureAwait(false);
+            }
+        }
+    }
+
+    /// <summary>Sends a file that contains every write acknowledged before the request.</summary>
+    private async Task SendRdbOnlyAsync(Transport transport, CancellationToken cancellation)
+    {
+        if (!await WaitAsync(replicas.CatchUpAsync(cancellation), transport, cancellation).ConfigureAwait(false))
+        {
+            await SendAsync(transport, $"-{Replicas.NoLeader}\r\n").ConfigureAwait(false);
+            return;
+        }
+
+        using Stream snapshot = await TakeSnapshotAsync(transport, cancellation).ConfigureAwait(false);
+        _description.State = ReplicaState.Copying;
+        if (_description.Content != CopyContent.Everything)
+        {
+            RdbReader start = new(snapshot, new DataOptions());
+            start.ReadStart();
+            await SendFileAsync(transport, WithoutKeys(start.Extras), cancellation).ConfigureAwait(false);
+        }
+        else if (_description.SupportsEofMarker && replicas.FilesHaveFieldTimes && await WaitAsync(
+            Task.Run(() => FieldTimes.AreIn(snapshot), cancellation), transport, cancellation).ConfigureAwait(false))
+        {
+            await SendWithFieldTimesAsync(transport, snapshot, cancellation).ConfigureAwait(false);
+        }
+        else
+        {
+            await SendFileAsync(transport, snapshot, cancellation).ConfigureAwait(false);
+        }
+
+        await Task.Delay(CloseDelay, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>Takes a new snapshot and opens it.</summary>
+    private async Task<Stream> TakeSnapshotAsync(Transport transport, CancellationToken cancellation)
+    {
+        Task<string?> taking = replicas.Snapshots.TakeAsync(keepsTail: true, waits: true);
+        if (await WaitAsync(taking, transport, cancellation).ConfigureAwait(false) is { } failure)
+        {
+            await SendAsync(transport, $"-ERR there is no snapshot to copy: {failure}\r\n").ConfigureAwait(false);
+            throw new IOException(failure);
+        }
+
+        return replicas.Snapshots.OpenLatest();
+    }
+
+    /// <summary>
+    /// Performs a full sync. The reader is opened first, so it retains the commands that follow the snapshot.
+    /// </summary>
+    private async Task FullSyncAsync(Transport transport, BacklogReader reader, CancellationToken cancellation)
+    {
+        using Stream snapshot = await TakeSnapshotAsync(transport, cancellation).ConfigureAwait(false);
+        RdbReader start = new(snapshot, new DataOptions());
+        start.ReadStart();
+        if (ReplicaFeed.Find(start.Extras) is not { } position || position.ReplicationId != reader.ReplicationId
+            || position.Offset < reader.Offset)
+        {
+            throw new IOException("the data was replaced meanwhile"); // the replica retries
+        }
+
+        replicas.OnFullSync(this, position.Offset);
+        reader.Offset = position.Offset;
+        _description.State = ReplicaState.Copying;
+        bool hasKeys = _description.Content == CopyContent.Everything;
+        bool hasSupplement = hasKeys && !_description.IsRdbOnly
+            && replicas.GroupVersion >= GroupVersion.FieldTimesOfReplicas
+            && await WaitAsync(Task.Run(() => FullSyncSupplement.IsNeeded(snapshot), cancellation), transport, cancellation)
+                .ConfigureAwait(false);
+        if (replicationId is not null)
+        {
+            // The supplement counts as part of the stream, so the announced offset is lower by its length.
+            long supplementLength = hasSupplement
+                ? await WaitAsync(Task.Run(() => FullSyncSupplement.Send(snapshot, static _ => { }, cancellation), cancellation), transport,
+                    cancellation).ConfigureAwait(false)
+                : 0;
+            string known = supplementLength > 0 ? DerivedReplicationId.Of(position.ReplicationId, position.Offset) : position.ReplicationId;
+            await SendAsync(transport,
+                string.Create(CultureInfo.InvariantCulture, $"+FULLRESYNC {known} {position.Offset - supplementLength}\r\n"))
+                .ConfigureAwait(false);
+        }
+
+        using Stream file = hasKeys ? snapshot : WithoutKeys(start.Extras);
+        await SendFileAsync(transport, file, cancellation).ConfigureAwait(false);
+        if (hasSupplement)
+            await Task.Run(() => FullSyncSupplement.Send(snapshot, BlockingSend(transport), cancellation), cancellation).ConfigureAwait(false);
+    }
+
+    private static async Task SendFileAsync(Transport transport, Stream file, CancellationToken cancellation)
+    {
+        await SendAsync(transport, string.Create(CultureInfo.InvariantCulture, $"${file.Length}\r\n"))
+            .ConfigureAwait(false);
+        file.Position = 0;
+        byte[] buffer = new byte[ChunkSize];
+        while (await file.ReadAsync(buffer, cancellation).ConfigureAwait(false) is > 0 and int count)
+            await transport.SendAsync(buffer.AsMemory(0, count)).ConfigureAwait(false);
+    }
+
+    /// <summary>The converted file's length is not known in advance, so it ends with a random marker.</summary>
+    private static async Task SendWithFieldTimesAsync(Transport transport, Stream snapshot, CancellationToken cancellation)
+    {
+        string marker = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(20));
+        await SendAsync(transport, $"$EOF:{marker}\r\n").ConfigureAwait(false);
+        await Task.Run(() => FieldExpiryRdbConverter.Send(snapshot, BlockingSend(transport), cancellation), cancellation).ConfigureAwait(false);
+        await SendAsync(transport, marker).ConfigureAwait(false);
+    }
+
+    /// <summary>A blocking send, for the parsers that run on a pool thread.</summary>
+    private static Action<ReadOnlyMemory<byte>> BlockingSend(Transport transport) =>
+        bytes => transport.SendAsync(bytes).AsTask().GetAwaiter().GetResult();
+
+    /// <summary>Awaits a slow operation, and sends newlines meanwhile so that the replica does not time out.</summary>
+    private static async Task<T> WaitAsync<T>(Task<T> work, Transport transport, CancellationToken cancellation)
+    {
+        while (await Task.WhenAny(work, Task.Delay(KeepaliveInterval, cancellation)).ConfigureAwait(false) != work)
+        {
+            cancellation.ThrowIfCancellationRequested();
+            await transport.SendAsync(Keepalive).ConfigureAwait(false);
+        }
+
+        return await work.ConfigureAwait(false);
+    }
+
+    private MemoryStream WithoutKeys(RdbExtras all)
+    {
+        RdbExtras kept = [];
+        if (_description.Content == CopyContent.Functions)
+            kept.Functions.AddRange(all.Functions);
+        using RdbOutput output = new(compress: true);
+        RdbFile.WriteHeader(output, kept, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), usedMemory: 0);
+        output.Byte((byte)RdbOpcode.Eof);
+        output.Checksum();
+        return new MemoryStream(output.Written.ToArray());
+    }
+
+    /// <summary>Receives acknowledgements, and signals when the replica disconnects.</summary>
+    private async Task ListenAsync(Transport transport, CancellationTokenSource cancellation)
+    {
+        try
+        {
+            ReplicationInput input = new(transport);
+            RequestParser parser = new();
+            while (true)
+            {
+                while (parser.Parse(input.Unread.Span, out int length) == ParseStatus.Complete)
+                {
+                    OnMessage(parser.Args(parser.Frame(input.Unread.Span, length)));
+                    input.Take(length);
+                }
+
+                await input.ReceiveAsync().ConfigureAwait(false);
+                LastReceivedAt = input.LastReceivedAt;
+            }
+        }
+        catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
+        {
+            await cancellation.CancelAsync().ConfigureAwait(false);
+        }
+    }
+
+    private void OnMessage(CommandArgs args)
+    {
+        if (args.Count >= 3 && args.Is(0, "replconf"u8) && args.Is(1, "ack"u8)
+            && Numbers.TryParseInteger(args[2], out long applied))
+        {
+            if (args.Count >= 5 && args.Is(3, "fack"u8) && Numbers.TryParseInteger(args[4], out long synced))
+                _description.SyncedOffset = synced;
+
+            _description.Offset = applied;
+            _description.HasAcknowledged = true;
+        }
+    }
+}

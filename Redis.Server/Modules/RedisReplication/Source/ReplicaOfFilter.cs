@@ -1,0 +1,86 @@
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>
+/// Screens REPLICAOF requests. Sentinels that monitor a Redis regard a cluster that has replicated from it as one of
+/// its replicas. They may promote the cluster, but must not point it at another master, which would replace its data.
+/// Runs on network threads.
+/// </summary>
+internal sealed class ReplicaOfFilter(
+    IConsensus consensus, NodeIdentity identity, NodeClient nodes, ServerOptions options, ILogger logger)
+{
+    // Sentinels retry every ten seconds, so the warning is logged once an hour.
+    private const long WarningInterval = 3600_000;
+
+    // Sentinel names its connections sentinel-ID-PURPOSE.
+    private const string SentinelNamePrefix = "sentinel-";
+
+    private long _warnedAt = -WarningInterval;
+
+    /// <summary>Returns the error for a refused REPLICAOF; null for an accepted one and for other commands.</summary>
+    public byte[]? Refusal(ClientConnection client, Command command, CommandArgs args)
+    {
+        if (!command.Has(CommandFlags.Logged) || !ReplicaOfCommands.Rows.Contains(command) || args.Count != 3)
+            return null;
+
+        bool isSentinel = client.Session.Name.StartsWith(SentinelNamePrefix, StringComparison.Ordinal);
+        if (args.Is(1, "no"u8) && args.Is(2, "one"u8))
+        {
+            if (isSentinel)
+                RequestLeadership();
+
+            return null;
+        }
+
+        string master = $"{ByteText.Of(args[1])}:{ByteText.Of(args[2])}";
+        return isSentinel ? RefuseSentinel(client, master)
+            : IsMember(master) ? ByteText.Bytes($"-ERR {master} is a member of this cluster\r\n")
+            : null;
+    }
+
+    private byte[] RefuseSentinel(ClientConnection client, string master)
+    {
+        long now = Platform.TickCount;
+        if (now - Interlocked.Read(ref _warnedAt) >= WarningInterval)
+        {
+            Interlocked.Exchange(ref _warnedAt, now);
+            logger.LogWarning(
+                "The Sentinel at {Address} takes this cluster for a replica of {Wanted}, and was refused: remove that master from the Sentinels (SENTINEL REMOVE)",
+                client.Session.Address, master);
+        }
+
+        return "-ERR only an operator can make this cluster follow another Redis, not a Sentinel\r\n"u8.ToArray();
+    }
+
+    /// <summary>A Sentinel has chosen this node as the master, so leadership is transferred to it.</summary>
+    private void RequestLeadership()
+    {
+        GroupView group = GroupView.Of(consensus, identity);
+        if (group.Leader is { } leader && leader.Id != group.Self)
+            _ = RequestTransferAsync(leader.Address, group.Self);
+    }
+
+    private async Task RequestTransferAsync(string leader, int self)
+    {
+        using CancellationTokenSource timeout = Platform.NewTimeout(options.Raft.ProxyResponseTimeout);
+        try
+        {
+            await nodes.AskAsync(leader, ["RAFT.TRANSFER_LEADER", $"{self}"], timeout.Token)
+                .ConfigureAwait(false);
+        }
+        catch (IOException)
+        {
+            // The Sentinel will see that this node is not a master, and choose again.
+        }
+    }
+
+    /// <summary>
+    /// Whether an address is obviously a member's. <see cref="LoopDetection"/> detects other loops on connecting.
+    /// </summary>
+    private bool IsMember(string address) =>
+        GroupView.Of(consensus, identity).LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
+        || (HostPort.TryParse(address, out string host, out int port) && OwnAddresses.IsLoopback(host)
+            && (port == options.Port || port == options.Tls.Port));
+}

@@ -1,0 +1,55 @@
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>The role of a command in a replication stream or append-only file.</summary>
+internal enum SourceCommandKind
+{
+    /// <summary>An ordinary command to execute.</summary>
+    Run,
+
+    /// <summary>SELECT, which sets the database of the commands after it.</summary>
+    Select,
+
+    /// <summary>MULTI.</summary>
+    Multi,
+
+    /// <summary>EXEC.</summary>
+    Exec,
+
+    /// <summary>REPLCONF GETACK, which requests an acknowledgement.</summary>
+    GetAck,
+
+    /// <summary>A keepalive, or a timestamp annotation in an append-only file.</summary>
+    Ignored,
+
+    /// <summary>A command of a newer server that must be rewritten (<see cref="NewerCommandRewriter"/>).</summary>
+    Newer,
+}
+
+/// <summary>Classifies the commands of a replication stream.</summary>
+internal static class SourceCommandClassifier
+{
+    public static SourceCommandKind Of(CommandArgs args) =>
+        args.Count == 0 || args.Is(0, "ping"u8) || args[0] is [(byte)'#', ..] ? SourceCommandKind.Ignored
+        : args.Is(0, "select"u8) ? SourceCommandKind.Select
+        : args.Is(0, "multi"u8) ? SourceCommandKind.Multi
+        : args.Is(0, "exec"u8) ? SourceCommandKind.Exec
+        : args.Is(0, "replconf"u8) ? SourceCommandKind.GetAck
+        : NewerCommandRewriter.Has(args) ? SourceCommandKind.Newer
+        : SourceCommandKind.Run;
+
+    /// <summary>Finds the command's row. Returns why this server cannot execute it, or null.</summary>
+    public static string? Resolve(CommandContext context, CommandArgs args, int database, out Command? command)
+    {
+        command = context.Table.Named(args);
+        if (command?.Handler is null || command.Since > context.Version || !command.Accepts(args.Count))
+        {
+            string name = RdbReader.Printable(args[0].ToArray());
+            return $"the source ran '{name}', which this server does not have in that form";
+        }
+
+        return database < context.Options.Databases || context.Version >= GroupVersion.SourceDecides
+            ? null
+            : $"the source uses database {database}, and this server has {context.Options.Databases} databases: "
+                + "see the option databases";
+    }
+}

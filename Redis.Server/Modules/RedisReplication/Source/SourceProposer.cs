@@ -1,0 +1,86 @@
+using Raft.Core;
+
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>
+/// Proposes the steps of one source in order, with backpressure on the bytes that are not yet applied.
+/// </summary>
+internal sealed class SourceProposer(IConsensus consensus, long source)
+{
+    private const long MaxPendingBytes = 8 * 1024 * 1024;
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(5);
+
+    private readonly Lock _lock = new();
+    private long _pendingBytes;
+    private bool _hasFailed;
+    private TaskCompletionSource? _capacity;
+    private long _threshold;
+
+    /// <summary>Waits for capacity, then proposes a step.</summary>
+    /// <param name="step">The kind of step.</param>
+    /// <param name="offset">The replication offset before the step.</param>
+    /// <param name="bytes">Its data.</param>
+    /// <param name="applied">Called on the apply thread when its outcome is known.</param>
+    /// <exception cref="IOException">This node is no longer the leader.</exception>
+    public async ValueTask AddAsync(SourceStep step, long offset, ReadOnlyMemory<byte> bytes, Action? applied = null)
+    {
+        await WaitUntilPendingAsync(MaxPendingBytes).ConfigureAwait(false);
+        byte[] payload = SourcePayload.Build(step, source, offset, bytes.Span);
+        AddPending(payload.Length);
+        while (!consensus.ProposePayload(payload, fate => OnOutcome(fate, payload.Length, applied)))
+        {
+            if (consensus.State.Role != Raft.Core.RaftRole.Leader)
+            {
+                AddPending(-payload.Length);
+                throw NotLeaderError();
+            }
+
+            await Task.Delay(RetryDelay).ConfigureAwait(false); // the leader is overloaded or transferring leadership
+        }
+    }
+
+    /// <summary>Completes when the outcome of every step is known.</summary>
+    /// <exception cref="IOException">A step may not have been applied.</exception>
+    public Task SettledAsync() => WaitUntilPendingAsync(0);
+
+    private static IOException NotLeaderError() => new("this node is no longer the leader");
+
+    private async Task WaitUntilPendingAsync(long maxBytes)
+    {
+        Task capacity;
+        lock (_lock)
+        {
+            if (_pendingBytes > maxBytes)
+            {
+                _threshold = maxBytes;
+                _capacity = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            }
+
+            capacity = _capacity?.Task ?? Task.CompletedTask;
+        }
+
+        await capacity.ConfigureAwait(false);
+        if (_hasFailed)
+            throw NotLeaderError();
+    }
+
+    private void OnOutcome(ProposalFate fate, int length, Action? applied)
+    {
+        _hasFailed |= fate != ProposalFate.Committed;
+        AddPending(-length);
+        applied?.Invoke();
+    }
+
+    private void AddPending(int bytes)
+    {
+        lock (_lock)
+        {
+            _pendingBytes += bytes;
+            if (_capacity is not null && _pendingBytes <= _threshold)
+            {
+                _capacity.SetResult();
+                _capacity = null;
+            }
+        }
+    }
+}
