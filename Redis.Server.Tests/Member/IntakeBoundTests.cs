@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Member;
 
@@ -9,19 +10,50 @@ internal sealed class IntakeBoundTests
     [Test]
     public void ClientsAreHeldBack_FromTheBoundToHalfOfIt()
     {
-        IntakeBound bound = new();
-        bound.Look(256 * Megabyte);
+        IntakeBound bound = new(() => TimeSpan.FromSeconds(10), new SteppedTime());
+        bound.Update(256 * Megabyte);
         Assert.That((bound.RoomAsync().IsCompleted, bound.HeldBack), Is.EqualTo((true, 0)));
-        bound.Look(256 * Megabyte + 1);
+        bound.Update(256 * Megabyte + 1);
         Task room = bound.RoomAsync();
         Assert.That((room.IsCompleted, bound.HeldBack), Is.EqualTo((false, 1)));
-        bound.Look(128 * Megabyte + 1);
+        bound.Update(128 * Megabyte + 1);
         Assert.That(room.IsCompleted, Is.False, "or they would come and go all the time");
-        bound.Look(128 * Megabyte);
+        bound.Update(128 * Megabyte);
         Assert.That((room.IsCompleted, bound.RoomAsync().IsCompleted), Is.EqualTo((true, true)));
-        bound.Look(300 * Megabyte);
+        bound.Update(300 * Megabyte);
         Assert.That((bound.RoomAsync().IsCompleted, bound.HeldBack), Is.EqualTo((false, 2)));
-        bound.Look(0);
+        bound.Update(0);
         Assert.That(bound.RoomAsync().IsCompleted, "also when the server is taken out of service");
+    }
+
+    [Test]
+    public void ABacklogThatDoesNotShrink_HoldsClientsBackOnlyUntilTheTimeout()
+    {
+        SteppedTime time = new();
+        IntakeBound bound = new(() => TimeSpan.FromSeconds(10), time);
+        bound.Update(300 * Megabyte);
+        Task room = bound.RoomAsync();
+
+        time.Seconds = 9;
+        bound.Update(290 * Megabyte);
+        time.Seconds = 18;
+        bound.Update(290 * Megabyte);
+        Assert.That((room.IsCompleted, bound.IsOverdue), Is.EqualTo((false, false)), "it shrank nine seconds ago");
+
+        time.Seconds = 20;
+        bound.Update(290 * Megabyte);
+        Assert.That((room.IsCompleted, bound.RoomAsync().IsCompleted, bound.IsOverdue), Is.EqualTo((true, true, true)));
+
+        bound.Update(100 * Megabyte);
+        Assert.That(bound.IsOverdue, Is.False);
+    }
+
+    private sealed class SteppedTime : TimeProvider
+    {
+        public long Seconds { get; set; }
+
+        public override long TimestampFrequency => 1;
+
+        public override long GetTimestamp() => Seconds;
     }
 }

@@ -5,6 +5,7 @@ using Redis.Server.Engine.Scripting;
 using Redis.Server.Frontend;
 using Redis.Server.Modules.RedisReplication;
 using Redis.Server.Protocol;
+using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Member;
 
@@ -99,20 +100,24 @@ internal sealed class NodeFaultTests
     [Test]
     public void A_node_that_fails_does_nothing_more()
     {
-        CommandContext context = new() { Databases = new Databases(), Table = new CommandTable(ReplicatedCommands.Rows) };
-        CommandRunner runner = new(context);
-        FailingNode node = new();
-        using Application application =
-            new(runner, new CommandMeter(new ServerOptions(ModuleList.All)),
-                new UserDirectory(context.Table, new ServerOptions(ModuleList.All).Security), () => 0, node);
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
         int runs = 0;
-        application.Post(() =>
+        void FailAndGoOn()
         {
-            runs++;
-            throw new OutOfMemoryException();
+            Application application = cluster[1].Server.Host.Application;
+            application.Post(() =>
+            {
+                runs++;
+                throw new OutOfMemoryException();
+            });
+            application.Post(() => runs++);
+        }
+
+        Assert.Throws<SimulationException>(() =>
+        {
+            cluster[1].Post(FailAndGoOn);
+            cluster.RunFor(100);
         });
-        application.Post(() => runs++);
-        Assert.That(node.Failures, Is.EqualTo(1));
         Assert.That(runs, Is.EqualTo(1));
     }
 
@@ -136,48 +141,5 @@ internal sealed class NodeFaultTests
         }
 
         public IReadOnlyList<byte[]> CommandWords() => [];
-    }
-
-    private sealed class FailingNode : IApplicationHost
-    {
-        public int Failures { get; private set; }
-
-        public bool Leads => false;
-
-        public long BusyThreshold => long.MaxValue;
-
-        public long Milliseconds => Environment.TickCount64;
-
-        public void Fail(Exception exception) => Failures++;
-
-        public bool Propose(byte[] payload, Action<ProposalFate> done) => false;
-
-        public bool ProposeAnywhere(byte[] payload, Action<ProposalFate> done) => false;
-
-        public void Resume(RequestStream stream, byte[] payload)
-        {
-        }
-
-        public void ProposeAgain(RequestStream stream, byte[] payload)
-        {
-        }
-
-        public bool TryPromote(RequestStream stream, byte[] payload) => false;
-
-        public void Progressed()
-        {
-        }
-
-        public void ConfigurationApplied(ClusterConfiguration configuration)
-        {
-        }
-
-        public void LiftBound(bool isLifted)
-        {
-        }
-
-        public bool TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> asked) => false;
-
-        public bool TryHoldReply(RequestStream stream, RespWriter reply) => false;
     }
 }

@@ -95,11 +95,11 @@ internal sealed class DelayedRequestTests
     public void AFullGroup_LeavesARequestWithATokenFromAnotherGroupToItsLog()
     {
         StrangersRequests full = new(_cluster[1].Server.Context.Table, static () => true);
-        StagedRequest once = full.Judge(new(RequestKind.Write, null, Frame("RAFT.ONCE", "token", "INCR", "n")));
+        ReadOnlyMemory<byte> once = Frame("RAFT.ONCE", "token", "INCR", "n"), plain = Frame("INCR", "n");
 
-        Assert.That(once.Kind, Is.EqualTo(RequestKind.Write));
-        Assert.That(new Envelope(once.Bytes.Span).Limits.IsOutOfMemory);
-        Assert.That(full.Judge(new(RequestKind.Write, null, Frame("INCR", "n"))).Kind, Is.EqualTo(RequestKind.Reply));
+        Assert.That(full.TryAdmit(ref once));
+        Assert.That(new Envelope(once.Span).Limits.IsOutOfMemory);
+        Assert.That(full.TryAdmit(ref plain), Is.False);
     }
 
     [Test]

@@ -50,7 +50,7 @@ public sealed class SimulatorFindingTests
 
     [TestCase("ACL SETUSER worker -set")]
     [TestCase("ACL DELUSER worker")]
-    public void ARevocationHoldsAtANodeThatForwardsWhileItLoadsASnapshot(string revocation)
+    public void ARevocationHoldsForAWriteThatWaitsWhileItsNodeLoadsASnapshot(string revocation)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
         cluster[1].Call("ACL SETUSER worker on >pw ~* +@all");
@@ -63,12 +63,14 @@ public sealed class SimulatorFindingTests
         cluster.Network.Reset(1, 3);
         cluster.Network.Heal();
         cluster.RunUntil(() => cluster[3].IsInstallingSnapshot);
-        Assert.That(worker.Call("SET k allowed"), Is.EqualTo("OK"));
-
         cluster[1].Call(revocation);
+        worker.Send("SET k revoked");
+        cluster.RunFor(500);
+        cluster[3].StallSnapshotLoading(false);
+        cluster.RunFor(2000);
 
-        Assert.That(worker.Call("SET k revoked"), Does.StartWith("-NOPERM"));
-        Assert.That(cluster[1].Call("GET k"), Is.EqualTo("allowed"));
+        Assert.That(worker.IsClosed || worker.Read().StartsWith("-NOPERM", StringComparison.Ordinal));
+        Assert.That(cluster[1].Call("GET k"), Is.EqualTo("nil"));
     }
 
     /// <summary>A leader with little disk space looks for commands in them. In term 10 they contain a line feed.</summary>

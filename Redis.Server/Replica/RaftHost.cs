@@ -42,7 +42,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         _time = new ClusterClock(() => Clocks.Agreed, time.Milliseconds);
         CommandRunner engine = new(context, Meter, exception => _logger.LogCritical(
             exception, "Entry {Entry} failed because of a bug. Please report the following", context.Entry));
-        Application = new Application(engine, Meter, users, ReadTime, this);
+        Application = new Application(engine, Meter, users, this);
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
         Pause = new ElectionPause(options.Raft);
@@ -78,7 +78,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options),
             new RespMembershipProtocol(NodeClient, Self.ForPeers), MembershipHost.OptionsFrom(options.Raft), _logger);
         _orphans = new OrphanedWaits(Application, Consensus, Self, context, options.Raft, time);
-        Application.LateReplies.Orphans = _orphans;
+        Application.Blocked.Reconciler = _orphans;
         LogEvents = new LogEvents(Consensus, Application, Meter, Fail, options, _logger);
         ClusterFounding founding = new(
             Consensus, Application, _upgrade, SharedOptions, () => Router?.OnFoundedAsync() ?? Task.CompletedTask,
@@ -309,8 +309,6 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     bool IConsensusHost.KnowsNames => GroupVersion >= Engine.GroupVersion.Names;
 
-    bool IConsensusHost.IsFollowerProxy => _options.Raft.FollowerProxy;
-
     DiskRoom IConsensusHost.Disk => Replica.Disk;
 
     /// <summary>The periodic interval, or less if a key expires or a blocked command times out earlier.</summary>
@@ -319,30 +317,13 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     void IConsensusHost.OnLogFailed(Exception exception) => LogEvents.OnFailed(exception);
 
-    bool IApplicationHost.Leads => Consensus.State.Role == RaftRole.Leader;
+    IConsensus IRequestHost.Consensus => Consensus;
 
-    long IApplicationHost.BusyThreshold => (long)_options.Data.BusyReplyThreshold.TotalMilliseconds;
-
-    bool IApplicationHost.Propose(byte[] payload, Action<ProposalFate> done) => Consensus.ProposePayload(payload, done);
-
-    bool IApplicationHost.ProposeAnywhere(byte[] payload, Action<ProposalFate> done) =>
-        Consensus.ProposeAnywhere(payload, done);
-
-    void IApplicationHost.Resume(RequestStream stream, byte[] payload) => Consensus.Resume(stream, payload);
-
-    void IApplicationHost.ProposeAgain(RequestStream stream, byte[] payload) => Consensus.ProposeAgain(stream, payload);
-
-    bool IApplicationHost.TryPromote(RequestStream stream, byte[] payload) => Consensus.TryPromote(stream, payload);
+    long IRequestHost.BusyThreshold => (long)_options.Data.BusyReplyThreshold.TotalMilliseconds;
 
     void IApplicationHost.Progressed() => Consensus.Progressed();
 
-    bool IApplicationHost.TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> asked) =>
-        Router?.TryRedirect(stream, refusal, asked) == true;
-
-    bool IApplicationHost.TryHoldReply(RequestStream stream, RespWriter reply) =>
-        Router?.TryHoldReply(stream, reply) == true;
-
-    void IApplicationHost.LiftBound(bool isLifted) => Consensus.Step(server =>
+    void IRequestHost.LiftBound(bool isLifted) => Consensus.Step(server =>
         server.Options = isLifted ? server.Options with { MaxUnappliedBytes = long.MaxValue } : _coreOptions.Current);
 
     void IApplicationHost.ConfigurationApplied(ClusterConfiguration configuration)

@@ -11,7 +11,6 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
 {
     private readonly RaftDriver<Proposer> _driver;
     private readonly RaftSteps _steps;
-    private readonly PayloadPacker _packer;
     private readonly IConsensusHost _host;
     private readonly Application _application;
     private readonly Admission _admission;
@@ -20,8 +19,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     private readonly RaftSection _options;
     private readonly RaftTracing _tracing;
     private readonly ElectionPause _pause;
-    private readonly ClientRequests _requests;
-    private readonly ReadRequests _reads;
+    private readonly RequestSubmitter _submitter;
     private readonly WriteAdmission _writeAdmission;
     private int _ticking;
     private volatile bool _hasNeverCaughtUp;
@@ -44,11 +42,10 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         Replica = new RaftReplica<Proposer>(
             settings, this, new ForwardingRules(watchCheck, writeAdmission), application, snapshots, mesh);
         _driver = Replica.Driver;
-        _packer = Replica.Packer;
         _steps = _driver.Steps;
-        _reads = new ReadRequests(_driver, application, admission, host, options);
-        _requests = new ClientRequests(_driver, _reads, new RequestPacker(_packer), application, pause, counters,
-            admission, redirection, watchCheck, writeAdmission, Intake, host, _tracing);
+        Intake = new IntakeBound(() => options.ProxyResponseTimeout, Platform.Time);
+        _submitter = new RequestSubmitter(Replica, application, pause, counters, admission, redirection, watchCheck,
+            writeAdmission, Intake, host, options, _tracing);
     }
 
     public RaftReplica<Proposer> Replica { get; }
@@ -63,10 +60,11 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     public event Action<RaftChange>? StateChanged;
 
     /// <summary>Whether this node leads, and has applied all that earlier leaders have committed.</summary>
-    public bool IsCurrent => Read((server, _) => server.Role == RaftRole.Leader && _reads.IsUpToItself(server), false);
+    public bool IsCurrent =>
+        Read((server, _) => server.Role == RaftRole.Leader && _submitter.HasAppliedRecoveredLog(server), false);
 
     /// <summary>Whether more requests may be taken from clients.</summary>
-    public IntakeBound Intake { get; } = new();
+    public IntakeBound Intake { get; }
 
     public DriverCounters Counters => _driver.Counters;
 
@@ -91,7 +89,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     /// <summary>Puts a server in place; from here on steps happen.</summary>
     public void Start(RaftOptions options, RaftSnapshot? snapshot)
     {
-        _reads.Begin(Replica.OpenLog());
+        _submitter.RecoveredIndex = Replica.OpenLog().Last.Index;
         _pause.BeginCatchUp();
         Replica.Start(options, snapshot);
         CatchUpAfterStart();
@@ -103,52 +101,13 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         lock (_steps.Lock)
         {
             Replica.Stop();
-            Intake.Look(0);
+            Intake.Update(0);
         }
 
         _application.Signal();
     }
 
-    /// <summary>
-    /// Takes a client's requests: writes into the log, reads into the next confirmation, the rest in their turn.
-    /// </summary>
-    public void Submit(RequestStream stream, Span<StagedRequest> staged)
-    {
-        bool hasRead = false;
-        bool hasWrite = false;
-        foreach (ref StagedRequest request in staged)
-        {
-            hasRead |= request.Kind == RequestKind.Read;
-            hasWrite |= request.Kind == RequestKind.Write;
-            if (request.Kind is RequestKind.Read or RequestKind.Write)
-                AddHeader(ref request, stream.UserHeader);
-
-            RequestPacker.CopyIfLarge(ref request);
-        }
-
-        bool isPutOff = SocketLoop.TryDefer(_driver);
-        lock (_steps.Lock)
-        {
-            try
-            {
-                bool takesData = _requests.Submit(stream, staged, hasRead, hasWrite, isPutOff);
-                if (takesData && isPutOff)
-                    _driver.OweReplication();
-
-                if (takesData)
-                    _steps.End(_steps.Server!);
-                else
-                    _packer.Settle();
-            }
-            catch (Exception exception)
-            {
-                _steps.Fail(exception);
-            }
-        }
-
-        if (!isPutOff)
-            _driver.DeliverNow();
-    }
+    public void Submit(RequestStream stream) => _submitter.Submit(stream);
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
         Replica.Receive(from, frame, scratch);
@@ -199,51 +158,11 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => _host.KnowsNames
         ? _driver.Forward(payload, new Proposer(null, 0, done), needsLeader: false) : ProposePayload(payload, done);
 
-    /// <summary>
-    /// Proposes another entry for the request whose turn it is: its command goes on waiting. On the application's turn.
-    /// </summary>
-    /// <remarks>
-    /// This node was taken for dead, so it may have been paused, with the end of the client's connection still unread.
-    /// A round trip to the leader comes first, during which the network thread finds that out.
-    /// </remarks>
-    public void Resume(RequestStream stream, byte[] payload)
-    {
-        Proposer waiter = new(stream, stream.Taken + 1, null, stream.LastUnderWay.Command);
-        _driver.CatchUp(new Proposer(null, 0, OnCaughtUp, IsPatient: true), needsLeader: false);
-
-        void OnCaughtUp(ProposalFate fate)
-        {
-            if (fate == ProposalFate.Committed && !stream.IsGone)
-            {
-                _driver.Forward(payload, waiter, needsLeader: false);
-                return;
-            }
-
-            ((IDriverHost<Proposer>)this).Refuse(
-                waiter, stream.IsGone ? ProposalRefusal.Withdrawn : ProposalRefusal.Unspecified);
-            _application.Signal();
-        }
-    }
-
-    /// <inheritdoc cref="IApplicationHost.TryPromote"/>
-    public bool TryPromote(RequestStream stream, byte[] payload)
-    {
-        if (!_host.KnowsNames)
-            return false;
-
-        if (!_host.AnswersClients && RefusalUnlessLeader() is { } refusal)
-            _application.Add(Work.Resolve(stream, stream.Taken + 1, refusal));
-        else
-            ProposeAgain(stream, payload);
-
-        return true;
-    }
-
-    /// <inheritdoc cref="IApplicationHost.ProposeAgain"/>
     public void ProposeAgain(RequestStream stream, byte[] payload)
     {
-        stream.TryPeek(out InFlightRequest head);
-        _driver.Forward(payload, new Proposer(stream, stream.Taken + 1, null, head.Command), needsLeader: false);
+        ClientRequest request = stream.Head!;
+        request.Assert(request.State == RequestState.Proposed, "only a proposed request waits for an entry");
+        _driver.Forward(payload, new Proposer(stream, request.Number), needsLeader: false);
     }
 
     /// <summary>
@@ -252,6 +171,9 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     /// </summary>
     public bool CatchUp(Action<bool> done) =>
         _driver.CatchUp(new Proposer(null, 0, fate => done(fate == ProposalFate.Committed)), needsLeader: true);
+
+    public void CatchUpWithNextLeader(Action<bool> done) => _driver.CatchUp(
+        new Proposer(null, 0, fate => done(fate == ProposalFate.Committed), IsPatient: true), needsLeader: false);
 
     public void Dispose() => Stop();
 
@@ -304,7 +226,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
 
     /// <summary>A blocking command whose client has left would take an element that was pushed after that.</summary>
     bool IDriverHost<Proposer>.IsWithdrawn(in Proposer waiter) =>
-        waiter.Stream is { IsGone: true, LastUnderWay.MayWait: true } stream && waiter.Number == stream.Added;
+        waiter is { Stream.IsGone: true, Request.MayBlock: true };
 
     void IDriverHost<Proposer>.Apply(in LogEntry entry, EntryName name, in Proposer waiter) =>
         _application.Add(Work.Apply(
@@ -312,7 +234,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
 
     void IDriverHost<Proposer>.Confirm(in Proposer reader, long readId) => _application.Add(
         reader.Stream is { } stream
-            ? Work.ReleaseReads(stream, readId) : Work.Run(Call(reader.Done!, ProposalFate.Committed)));
+            ? Work.ConfirmReads(stream, reader.Number) : Work.Run(Call(reader.Done!, ProposalFate.Committed)));
 
     void IDriverHost<Proposer>.Refuse(in Proposer waiter, ProposalRefusal reason)
     {
@@ -323,11 +245,10 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
 
             _application.Add(Work.Resolve(stream, waiter.Number, reason switch
             {
-                ProposalRefusal.Aborted => WatchCheck.Aborted(stream),
+                ProposalRefusal.Aborted or ProposalRefusal.Withdrawn => stream.NullReply,
                 ProposalRefusal.TooLarge => Admission.Refusal(ProposeResult.TooLarge),
                 ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory =>
-                    _writeAdmission.ReplyTo(waiter.Command, reason),
-                ProposalRefusal.Withdrawn => LateReplies.NullReply(stream),
+                    _writeAdmission.ReplyTo(waiter.Request!.Command, reason),
                 _ => Admission.NoLeader,
             }));
         }
@@ -370,7 +291,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     }
 
     void IDriverHost<Proposer>.Taken(RaftServer server) =>
-        Intake.Look(server.WaitingBytes + _driver.Forwarding.Bytes);
+        Intake.Update(server.WaitingBytes + _driver.Forwarding.Bytes);
 
     void IReplicaHost.OnLogFailed(Exception exception) => _host.OnLogFailed(exception);
 
@@ -380,17 +301,15 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     /// Clients wait until this node has applied what is committed, because until then it takes its group for one of an
     /// earlier release. If no leader is found in time, they wait again when there is one.
     /// </summary>
-    private void CatchUpAfterStart() => _driver.CatchUp(
-        new Proposer(null, 0, fate =>
-        {
-            _hasNeverCaughtUp = fate != ProposalFate.Committed;
-            _awaitsGroupVersion = !_hasNeverCaughtUp;
-            if (_hasNeverCaughtUp)
-                _pause.EndCatchUp();
-            else
-                EndStartPauseIfDue();
-        }, IsPatient: true),
-        needsLeader: false);
+    private void CatchUpAfterStart() => CatchUpWithNextLeader(isCaughtUp =>
+    {
+        _hasNeverCaughtUp = !isCaughtUp;
+        _awaitsGroupVersion = isCaughtUp;
+        if (isCaughtUp)
+            EndStartPauseIfDue();
+        else
+            _pause.EndCatchUp();
+    });
 
     /// <summary>A group that has opened files of release 0.1.0 can forward writes once its version has risen.</summary>
     private void EndStartPauseIfDue()
@@ -404,21 +323,6 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
 
     // A method of its own, because a lambda in Apply would allocate its closure for every entry.
     private static Action Call(Action<ProposalFate> done, ProposalFate fate) => () => done(fate);
-
-    /// <summary>Adds what all nodes need to decide about a request in log order: its user, its watched keys.</summary>
-    private void AddHeader(ref StagedRequest request, byte[]? user)
-    {
-        bool carriesWatches = request is { Kind: RequestKind.Write, Watches.Count: > 0 }
-            && _host.AppliedGroupVersion >= GroupVersion.ReplicatedWatches;
-
-        // The index is read before ClientRequests looks for changes, so that none up to it can be missed.
-        request = request with
-        {
-            Header = carriesWatches
-                ? [.. WatchedPayload.Header(request.Watches!, _application.AppliedIndex), .. user ?? []] : user,
-            CarriesWatches = carriesWatches,
-        };
-    }
 
     private void EndWaitsOf(RaftServer server, int node)
     {

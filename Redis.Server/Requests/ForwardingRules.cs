@@ -12,9 +12,9 @@ internal sealed class ForwardingRules(WatchCheck watchCheck, WriteAdmission writ
 {
     public bool TryDescribe(in Proposer waiter, bool wasSent, out IFrameField? condition)
     {
-        condition = waiter.Watches is not { } watches ? null
+        condition = waiter.UncarriedWatches is not { } watches ? null
             : watchCheck.ConditionOf(watches) ?? (wasSent ? WatchCondition.Unmet : null);
-        return condition is not null || waiter.Watches is null;
+        return condition is not null || waiter.UncarriedWatches is null;
     }
 
     public IFrameField ReadCondition(ref ByteReader reader) => WatchCondition.Read(ref reader);
@@ -24,6 +24,6 @@ internal sealed class ForwardingRules(WatchCheck watchCheck, WriteAdmission writ
             : writeAdmission.Check(payload);
 
     public ProposalRefusal Judge(RaftServer server, RaftLog log, in Proposer waiter) =>
-        waiter.Watches is { } watches && !watchCheck.IsClean(watches, server, log)
+        waiter.UncarriedWatches is { } watches && !watchCheck.IsClean(watches, server, log)
             ? ProposalRefusal.Aborted : ProposalRefusal.None;
 }

@@ -17,9 +17,6 @@ internal interface IConsensusHost
     /// <summary>Whether this node answers its clients, whoever leads (raft.follower-proxy). Any thread.</summary>
     bool AnswersClients { get; }
 
-    /// <summary>raft.follower-proxy, whatever the group version. Any thread.</summary>
-    bool IsFollowerProxy { get; }
-
     /// <summary>Whether the data exceed maxmemory here. Any thread.</summary>
     bool IsOutOfMemory { get; }
 

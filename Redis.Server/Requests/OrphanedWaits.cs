@@ -13,7 +13,7 @@ namespace Redis.Server;
 /// (<see cref="Waiting.BeginTerm"/>). The leader removes those of nodes that do not answer.
 /// </remarks>
 internal sealed class OrphanedWaits(Application application, Consensus consensus, NodeIdentity self,
-    CommandContext context, RaftSection options, TimeProvider time)
+    CommandContext context, RaftSection options, TimeProvider time) : IWaiterReconciler
 {
     // Milliseconds.
     private const int Interval = 500;
@@ -29,7 +29,7 @@ internal sealed class OrphanedWaits(Application application, Consensus consensus
 
     private BlockedClients Blocked => context.Databases.Blocked;
 
-    private LateReplies Late => application.LateReplies;
+    private BlockedRequests Requests => application.Blocked;
 
     /// <summary>Called by the clock.</summary>
     public void Look()
@@ -97,7 +97,7 @@ internal sealed class OrphanedWaits(Application application, Consensus consensus
             {
                 needsConfirmation |= waiter.Node == self.NodeId; // of an earlier run, which the confirmation ends
             }
-            else if (Late.ReasonToRemove(waiter.Id) is { } reason)
+            else if (Requests.ReasonToRemove(waiter.Id) is { } reason)
             {
                 _hasSuspendedOrphans |= waiter.IsSuspended;
                 Remove(waiter.Id, reason);
@@ -128,7 +128,7 @@ internal sealed class OrphanedWaits(Application application, Consensus consensus
         // Timeouts are measured by the monotonic clock, since this node's wall clock may differ from the leader's.
         long now = time.Milliseconds();
         Dictionary<EntryPosition, long> dueAt = [];
-        foreach ((EntryPosition id, _) in Late.Waiting)
+        foreach ((EntryPosition id, _) in Requests.Clients)
         {
             if (Blocked.Find(id) is { Deadline: < long.MaxValue } waiter)
                 dueAt[id] = _dueAt.GetValueOrDefault(id, now + (waiter.Deadline - application.ClusterTime));
@@ -137,8 +137,8 @@ internal sealed class OrphanedWaits(Application application, Consensus consensus
         _dueAt = dueAt;
         EntryPosition[] overdue = [.. dueAt.Where(wait => wait.Value < now).Select(static wait => wait.Key).Order()];
         bool hasStalled = _overdue.HasExpired(overdue.FirstOrDefault().Index, options.ProxyResponseTimeout);
-        foreach (EntryPosition id in isCutOff ? [.. Late.Waiting.Select(static wait => wait.Key)] : hasStalled ? overdue : [])
-            Late.Abandon(id);
+        foreach (EntryPosition id in isCutOff ? [.. Requests.Clients.Select(static wait => wait.Key)] : hasStalled ? overdue : [])
+            Requests.Abandon(id);
     }
 
     /// <summary>A closed connection tells the leader at once. This finds the rest, such as a loss of power.</summary>

@@ -10,29 +10,8 @@ namespace Redis.Server;
 /// </summary>
 internal sealed class WatchCheck(Application application, CommandTable table)
 {
-    private static readonly byte[] AbortedInResp2 = "*-1\r\n"u8.ToArray();
-    private static readonly byte[] AbortedInResp3 = "_\r\n"u8.ToArray();
-
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly List<KeyPosition> _keys = [];
-
-    /// <summary>What EXEC answers when something has changed: a null array.</summary>
-    public static byte[] Aborted(RequestStream client) =>
-        client.ProtocolVersion == 3 ? AbortedInResp3 : AbortedInResp2;
-
-    /// <summary>
-    /// Of a transaction that a follower passes on: the leader decides, provided that it was told of all that is
-    /// watched. If that was another leader, or on another connection, nobody knows what has changed since.
-    /// </summary>
-    /// <param name="watches">What decides the transaction.</param>
-    /// <param name="told">What the leader was told of on this connection.</param>
-    public static bool IsForLeader(WatchSet watches, WatchSet? told) => watches == told && !watches.HasFailed;
-
-    /// <summary>Of a transaction that only reads: it runs now, and sees what is applied.</summary>
-    /// <param name="watches">What decides the transaction.</param>
-    /// <param name="now">The time by which keys are due.</param>
-    public static bool IsClean(WatchSet watches, long now) =>
-        !watches.AbortsExec && watches.EarliestExpiry >= now;
 
     /// <summary>
     /// Of a transaction that writes, right before it is proposed. What the entries before it will do that are not
@@ -41,7 +20,7 @@ internal sealed class WatchCheck(Application application, CommandTable table)
     // The order counts: what is applied after this index is looked at in the log, what was before has left its mark.
     public bool IsClean(WatchSet watches, RaftServer server, RaftLog log) =>
         IsUntouched(watches, application.AppliedIndex, application.Movers > 0, log)
-            && IsClean(watches, server.NextEntryTime);
+            && !watches.AbortsExec && watches.EarliestExpiry >= server.NextEntryTime;
 
     /// <summary>The same of what another node's client watches.</summary>
     public bool IsClean(WatchCondition condition, RaftServer server, RaftLog log) =>

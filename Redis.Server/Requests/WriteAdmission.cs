@@ -25,8 +25,8 @@ internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
     }
 
     /// <summary>The error reply; null if the write may enter the log.</summary>
-    public byte[]? RefusalOf(in StagedRequest write) =>
-        Check(write.Bytes.Span) is not ProposalRefusal.None and var reason ? ReplyTo(write.Command, reason) : null;
+    public byte[]? RefusalOf(ClientRequest write) =>
+        Check(write.Payload.Span) is not ProposalRefusal.None and var reason ? ReplyTo(write.Command, reason) : null;
 
     /// <summary>Why a payload may not enter the log, or <see cref="ProposalRefusal.None"/>.</summary>
     public ProposalRefusal Check(ReadOnlySpan<byte> payload) => !FitsOnDisk(payload) ? ProposalRefusal.DiskIsFull

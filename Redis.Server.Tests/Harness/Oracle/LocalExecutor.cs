@@ -159,7 +159,8 @@ internal sealed class LocalExecutor : IDisposable
     {
         Writer.Clear();
         LogEntry entry = new(new EntryId(1, ++_index), EntryType.Application, Now, payload);
-        new Lookahead(_runner.Prefetcher).Cover([.. Enumerable.Repeat(Work.Apply(entry, default, default, null), 4)]);
+        _runner.Prefetcher.Note(payload.Span, entry.Id.Position);
+        _runner.Prefetcher.Fetch();
         _runner.Prepare(payload);
         _runner.Apply(entry, client: null);
     }

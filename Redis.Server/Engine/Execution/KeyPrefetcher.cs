@@ -15,6 +15,9 @@ internal sealed class KeyPrefetcher(CommandContext context)
     private int _keyCount;
     private int _tokenCount;
 
+    /// <summary>Whether prefetching saves more than a second pass over this many requests costs.</summary>
+    public static bool PaysFor(int requests) => requests >= 4 && Prefetch.IsSupported;
+
     /// <summary>The hash of an entry's token, which may be known already.</summary>
     public ulong HashOf(ReadOnlySpan<byte> token, EntryPosition entry) =>
         _tokensOfEntries[entry.Index % Most] is var known && known.Entry == entry ? known.Hash : SipHash.Hash(token);

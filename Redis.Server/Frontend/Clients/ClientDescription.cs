@@ -14,8 +14,7 @@ internal static class ClientDescription
 
     /// <summary>Shows the command that runs now; the client may have sent others behind it.</summary>
     public static string AtItsTurn(ClientConnection client) =>
-        Of(client, client.Requests.TryPeek(out InFlightRequest request) && request.Command is { } command
-            ? command.FullName : client.Session.LastCommand);
+        Of(client, client.Requests.Head?.Command?.FullName ?? client.Session.LastCommand);
 
     private static string Of(ClientConnection client, string command)
     {

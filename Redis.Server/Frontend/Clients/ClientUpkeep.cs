@@ -48,6 +48,7 @@ internal sealed class ClientUpkeep(
             else
                 client.Local.KillIfTooSlow();
 
+            client.Requests.TrimExcess();
             if (now - client.Session.LastActiveAt > QuietMilliseconds)
                 client.Output.TrimExcess();
         }

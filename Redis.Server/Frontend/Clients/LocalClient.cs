@@ -49,10 +49,10 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     private OutputBufferLimit OutputLimit => Subscriptions.Total > 0
         ? services.Options.OutputBufferLimits.PubSub : services.Options.OutputBufferLimits.Normal;
 
-    public bool ExecuteLocal(in InFlightRequest request, RespWriter reply)
+    public bool ExecuteLocal(ClientRequest request, RespWriter reply)
     {
         RequestParser parser = services.LocalParser;
-        ReadOnlySpan<byte> frame = request.Bytes.Span;
+        ReadOnlySpan<byte> frame = request.Payload.Span;
         parser.Parse(frame, out _);
         CommandArgs args = parser.Args(frame);
         bool wasCachingGiven = Requests.Tracking is { IsCachingGiven: true };
@@ -131,7 +131,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
 
     public void Answered()
     {
-        connection.Answered();
+        connection.Pipeline.OnAnswered();
         LeaveIfIdle();
         KillIfTooSlow();
     }

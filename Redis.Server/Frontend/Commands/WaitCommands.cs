@@ -32,7 +32,7 @@ internal static class WaitCommands
     public static bool End(RequestStream client, UnblockReason reason)
     {
         if (client.Wait is null
-            && client.LastUnderWay is { Kind: RequestKind.Local, Command: { } command }
+            && client.Newest is { State: RequestState.Ready, Command: { } command }
             && Rows.Contains(command))
         {
             client.Wait = new TaskCompletionSource<UnblockReason>();

@@ -12,8 +12,8 @@ internal sealed class ConnectionHooks
     public List<IModulePort> Ports { get; } = [];
 
     /// <summary>
-    /// Returns an error reply that refuses an authorized request, or null. It runs on a network thread for every
-    /// request, so it must be fast.
+    /// Returns an error reply that refuses an authorized request, or null. It runs on a network thread, and may be
+    /// skipped for plain data commands (<see cref="RequestClassifier.IsPlain"/>).
     /// </summary>
     public Func<ClientConnection, Command, CommandArgs, byte[]?>? CheckRequest { get; set; }
 

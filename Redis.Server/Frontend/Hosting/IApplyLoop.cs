@@ -1,3 +1,5 @@
+using Raft.Core;
+
 namespace Redis.Server.Frontend;
 
 /// <summary>
@@ -8,6 +10,12 @@ internal interface IApplyLoop
 {
     /// <summary>Index of the last applied entry. Any thread.</summary>
     long AppliedIndex { get; }
+
+    /// <summary>The id of the last applied entry. Apply thread only.</summary>
+    EntryId LastApplied { get; }
+
+    /// <summary>Whether a snapshot is replacing the state, which no read may see meanwhile. Apply thread only.</summary>
+    bool IsStateIncomplete { get; }
 
     /// <summary>The timestamp of the last applied entry. Any thread.</summary>
     long ClusterTime { get; }

@@ -26,8 +26,14 @@ internal interface IConsensus
     /// <summary>Uncommitted entries for which somebody waits at this node.</summary>
     int PendingEntryCount { get; }
 
-    /// <summary>Turns a connection's checked requests into proposals and reads, in order.</summary>
-    void Submit(RequestStream stream, Span<StagedRequest> staged);
+    /// <summary>The backpressure on clients while too many bytes wait to be committed.</summary>
+    IntakeBound Intake { get; }
+
+    /// <summary>Turns a connection's staged requests into proposals and reads, in order, and publishes them.</summary>
+    void Submit(RequestStream stream);
+
+    /// <summary>Proposes a new entry for the request at the head of a stream. Apply thread only.</summary>
+    void ProposeAgain(RequestStream stream, byte[] payload);
 
     /// <summary>Runs an input of the Raft server under the consensus lock.</summary>
     void Step(Action<RaftServer> input);
@@ -49,6 +55,9 @@ internal interface IConsensus
     /// with false if no leader confirms that. Returns false, without calling back, if no leader is known.
     /// </summary>
     bool CatchUp(Action<bool> done);
+
+    /// <summary>Like <see cref="CatchUp"/>, but waits for an election, up to raft.proxy-response-timeout.</summary>
+    void CatchUpWithNextLeader(Action<bool> done);
 
     /// <summary>Null on the leader; otherwise the error reply that redirects the client.</summary>
     byte[]? RefusalUnlessLeader();

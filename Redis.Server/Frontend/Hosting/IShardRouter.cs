@@ -35,6 +35,9 @@ internal interface IShardRouter
     /// </summary>
     bool TryHoldReply(RequestStream stream, RespWriter reply);
 
+    /// <summary>Writes the reply that another group has given to the request at the head of a stream. Apply thread.</summary>
+    void WriteRelayedReply(RequestStream stream, ClientRequest request, RespWriter reply);
+
     /// <summary>Ends a client's blocking command at another group; false if it has none. Any thread.</summary>
     bool Unblock(RequestStream stream, UnblockReason reason);
 
@@ -60,5 +63,5 @@ internal interface IConnectionRoute
     bool TryEnter(CommandArgs args, bool isIdle);
 
     /// <summary>Sends staged requests to the other group, while <see cref="IsRemote"/> is true.</summary>
-    void Submit(Span<StagedRequest> staged);
+    void Submit();
 }

@@ -13,18 +13,14 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
             : OnBehalfPayload.Build(CallerRights.TextOf(user, client.Services.Host.GroupVersion), payload.Span);
     }
 
-    /// <summary>Whether the client may not run the command.</summary>
-    public bool IsDenied(Command command, CommandArgs args) =>
-        client.Session.User.Rights is { IsUnrestricted: false } rights && rights.Check(command, args).IsDenied
-            && client.Session.Node?.Rights.Check(command, args).IsDenied != false;
+    /// <summary>A client that has logged in as a node may also do what nodes do.</summary>
+    public AclDenial Check(Command command, CommandArgs args) =>
+        client.Session.User.Rights.Check(command, args) is { IsDenied: true } denial
+            && client.Session.Node?.Rights.Check(command, args).IsDenied != false ? denial : default;
 
-    /// <summary>Null, or the error reply; a refusal is noted in ACL LOG.</summary>
-    public byte[]? Refusal(Command command, CommandArgs args)
+    /// <summary>Adds a denial to the ACL log, and returns its error reply.</summary>
+    public byte[] Deny(AclDenial denial, Command command, CommandArgs args)
     {
-        AclDenial denial = client.Session.User.Rights.Check(command, args);
-        if (!denial.IsDenied || client.Session.Node?.Rights.Check(command, args).IsDenied == false)
-            return null;
-
         Log(denial, command, args, client.Transaction.IsOpen ? AclContext.Multi : AclContext.TopLevel);
         return AclText.Bytes($"-{denial.Reply(client.Session.User.Name, command)}\r\n");
     }

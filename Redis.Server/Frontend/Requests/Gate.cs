@@ -3,92 +3,171 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
 
+/// <summary>The idempotency token of the request being staged, once RAFT.ONCE has been unwrapped.</summary>
+/// <param name="IsInFrame">Whether the frame still carries the token, and is in its final form for the log.</param>
+/// <param name="OfUserChange">The token of ACL SETUSER or DELUSER, which is added after they are rewritten.</param>
+internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? OfUserChange = null);
+
 /// <summary>
-/// The checks that every request passes before it is taken: whether the command exists, its arity, the client's rights,
-/// memory, an open transaction. Network thread only; the order is that of Redis's processCommand.
+/// Checks every request on arrival, in the order of Redis's processCommand: command, arity, login, permissions, memory,
+/// the state of the connection. It stages the error reply, or passes the request to <see cref="RequestClassifier"/>.
+/// The prefixes RAFT and RAFT.ONCE are unwrapped here. Network thread only.
 /// </summary>
-internal sealed class Gate(ClientServices services, ClientConnection client)
+internal sealed class Gate(ClientServices services, ClientConnection client, RequestPipeline pipeline)
 {
-    /// <summary>RAFT command …</summary>
+    /// <summary>RedisRaft's prefix for a command that goes through Raft. All do here, so it is dropped.</summary>
     public const string Explicit = "raft";
 
-    private static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
-    private static readonly byte[] NoAuth = "-NOAUTH Authentication required.\r\n"u8.ToArray();
     public static readonly byte[] OutOfMemory =
         "-OOM command not allowed when used memory > 'maxmemory'.\r\n"u8.ToArray();
+
+    private static readonly byte[] NoAuth = "-NOAUTH Authentication required.\r\n"u8.ToArray();
     private static readonly byte[] ReadOnly = [(byte)'-', .. Errors.ReadOnly, .. "\r\n"u8];
-    // Redis treats a monitor as a replica
-    private static readonly byte[] MonitorMayNot = "-ERR Replica can't interact with the keyspace\r\n"u8.ToArray();
     private static readonly byte[] NotInTransaction = [(byte)'-', .. Errors.NotInTransaction, .. "\r\n"u8];
 
-    private readonly AccessCheck _access = new(services.AclLog, client);
-    private bool _hasToken;
+    // Redis treats a monitor as a replica.
+    private static readonly byte[] NotForMonitors = "-ERR Replica can't interact with the keyspace\r\n"u8.ToArray();
 
-    // While ACL SETUSER or DELUSER is staged with a token: it enters the log as another command.
-    private byte[]? _tokenOfUserChange;
+    private readonly AccessCheck _access = new(services.AclLog, client);
+    private readonly RequestClassifier _classifier = new(services, client, pipeline);
+
+    // The cached verdict: the user's rights if nothing else can refuse a plain command at the moment; otherwise null.
+    private AclRights? _plainRights;
+    private bool _hasVerdict;
 
     /// <summary>Holds back requests that must be decided by the current users.</summary>
     public UserBarrier Barrier { get; } = new(services);
 
-    /// <summary>Whether a request can only be a read, which may follow an FCALL that may turn out to write.</summary>
-    public bool IsRead(CommandArgs args) => !client.Transaction.IsOpen && client.Commands.Named(args) is { } command
-        && command.Accepts(args.Count)
-        && (command is ScriptCommand script ? script.IsRead(services.Scripts, args)
-            : command.Has(CommandFlags.ReadOnly) && !command.EntersLog && !command.MayWait(args));
+    /// <summary>Whether the client has to log in before it may run the command.</summary>
+    public static bool NeedsAuth(ClientConnection client, Command command) =>
+        !client.Session.IsAuthenticated && !command.Has(CommandFlags.NoAuth) && !client.Services.Users.LetsAnyoneIn;
 
-    /// <summary>Stages the request, or the reply that refuses it.</summary>
-    public void Stage(CommandArgs args, ReadOnlyMemory<byte> frame)
+    /// <summary>The position of the command after any number of RAFT prefixes.</summary>
+    public static int SkipExplicit(ClientConnection client, CommandArgs args, int first)
     {
-        if (client.Commands.Named(args) is { } command && command.Accepts(args.Count))
+        while (first + 1 < args.Count && client.Commands.Find(args[first]) is { Name: Explicit })
+            first++;
+
+        return first;
+    }
+
+    /// <summary>Stages an error reply. It breaks an open transaction, and ends it if the command is EXEC.</summary>
+    public static void Refuse(ClientConnection client, Command? command, byte[] reply)
+    {
+        if (command is not null && TransactionControl.IsExec(command))
         {
-            Stage(command, args, frame);
+            TransactionControl.RefuseExec(client, reply);
+            return;
         }
-        else if (CrossProtocolScripting.Is(args))
+
+        if (client.Transaction.IsOpen)
+            client.Transaction.IsBroken = true;
+
+        client.Pipeline.Stage(RequestKind.Reply, command, reply);
+    }
+
+    /// <summary>Called before each batch. All its requests have arrived by then, so they can share a verdict.</summary>
+    public void ForgetVerdict() => _hasVerdict = false;
+
+    /// <summary>
+    /// The fast path for commands such as GET and SET. The checks that do not depend on the command are made once for a
+    /// run of them. Returns false, and does nothing, if the request needs <see cref="Stage(Command, CommandArgs, ReadOnlyMemory{byte})"/>.
+    /// </summary>
+    public bool TryStagePlain(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    {
+        if (command is null || !RequestClassifier.IsPlain(command) || !command.Accepts(args.Count))
+            return false;
+
+        if (!_hasVerdict)
+            (_plainRights, _hasVerdict) = (PlainRights(), true);
+
+        if (_plainRights is not { } rights || (!rights.IsUnrestricted && rights.Check(command, args).IsDenied))
+            return false;
+
+        client.Session.LastCommand = command.FullName;
+        pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
+        return true;
+    }
+
+    /// <summary>Stages a request or the reply that refuses it, unless it asks for the <see cref="Barrier"/>.</summary>
+    /// <param name="command">The command that the arguments name; null if there is none.</param>
+    /// <param name="args">The request.</param>
+    /// <param name="frame">Its bytes.</param>
+    public void Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    {
+        ForgetVerdict();
+        Stage(command, args, frame, token: default);
+    }
+
+    /// <summary>Must cover every condition of <see cref="Check"/> that can apply to a plain command.</summary>
+    private AclRights? PlainRights()
+    {
+        AclRights rights = client.Session.User.Rights;
+        bool isOrdinary = (client.Session.IsAuthenticated || services.Users.LetsAnyoneIn) && !client.HasLostUser
+            && !client.Transaction.IsOpen && !client.Local.Listens && !services.IsOutOfMemory
+            && !services.Context.Replacement.IsReadOnly && services.Scripts.Watch.BusyError is null
+            && !services.Commands.HasRenamed && services.Options.Raft.IgnoredCommands.Count == 0;
+        return isOrdinary ? rights : null;
+    }
+
+    private void Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
+    {
+        if (command is null || !command.Accepts(args.Count))
+            RefuseUnknown(command, args);
+        else if (Check(command, args, token))
+            Dispatch(command, args, frame, token);
+    }
+
+    private void RefuseUnknown(Command? command, CommandArgs args)
+    {
+        if (CrossProtocolScripting.Is(args))
         {
             services.CrossProtocol.Note(client.Session.Address);
             client.Abandon();
+            return;
         }
-        else
-        {
-            using RespWriter refusal = new();
-            client.Commands.Resolve(args, refusal);
-            Refuse(client.Commands.Named(args), refusal.Written.ToArray());
-        }
+
+        using RespWriter refusal = new();
+        client.Commands.Resolve(args, refusal);
+        Refuse(client, command, refusal.Written.ToArray());
     }
 
-    private void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    /// <summary>Returns false if the request was refused, or has to be checked again after the barrier.</summary>
+    private bool Check(Command command, CommandArgs args, StagedToken token)
     {
         client.Session.LastCommand = command.FullName;
-        bool needsAuth = NeedsAuth(command);
-        bool isDenied = !needsAuth && _access.IsDenied(command, args);
-        bool needsCurrentState = (NeedsCurrentUsers(command, args, needsAuth, isDenied) && services.SharesUsers)
+        bool needsAuth = NeedsAuth(client, command);
+        AclDenial denial = needsAuth ? default : _access.Check(command, args);
+        bool needsCurrentState = (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && services.SharesUsers)
             || (!needsAuth && MayLackMemory(command));
         if (needsCurrentState && Barrier.TryRequest())
-            return;
+            return false;
 
-        if (needsAuth)
+        if ((needsAuth || denial.IsDenied) && command == ConnectionCommands.Peer)
+            LogRefusedPeer(needsAuth);
+
+        byte[]? refusal = needsAuth ? NoAuth
+            : denial.IsDenied ? _access.Deny(denial, command, args)
+            : command == OnceCommand.Row ? null // the command inside it is checked next
+            : RefusalOf(command, token.IsInFrame || client.Transaction.HasToken)
+                ?? services.Hooks.CheckRequest?.Invoke(client, command, args);
+        if (refusal is not null)
+            Refuse(client, command, refusal);
+
+        return refusal is null;
+    }
+
+    private void Dispatch(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
+    {
+        if (command == OnceCommand.Row)
         {
-            NoteIfPeer(command);
-            Refuse(command, NoAuth);
+            UnwrapOnce(args, frame);
         }
-        else if (isDenied && _access.Refusal(command, args) is { } denial)
+        else if (command.Name == Explicit)
         {
-            NoteIfPeer(command);
-            Refuse(command, denial);
+            StageFrame(FrameRewriting.Of(args.From(SkipExplicit(client, args, 1))), token);
         }
-        else if (command == OnceCommand.Row)
-        {
-            StageOnce(command, args, frame);
-        }
-        else if (RefusalOf(command) is { } refused)
-        {
-            Refuse(command, refused);
-        }
-        else if (services.Hooks.CheckRequest?.Invoke(client, command, args) is { } noOrder)
-        {
-            Refuse(command, noOrder);
-        }
-        else if (command.Name == PeerHandshake.CommandName)
+        else if (command == ConnectionCommands.Peer)
         {
             StagePeer(args);
         }
@@ -96,19 +175,15 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
         {
             client.AnswerAtOnce(answer(services));
         }
-        else if (command.Name == Explicit)
-        {
-            StageInside(args, SkipExplicit(args, 1));
-        }
         else if (TransactionControl.IsControl(command, client.Transaction))
         {
             _access.RecheckQueued();
             client.Requests.WritesLowerCase = args[0] is [>= (byte)'a', ..];
-            TransactionControl.Stage(client, command, args, InOwnName(command, args, frame));
+            TransactionControl.Stage(client, command, args, _classifier.WithOriginalName(command, args, frame));
         }
         else
         {
-            StageData(command, args, frame);
+            _classifier.Stage(command, args, frame, token);
         }
     }
 
@@ -119,266 +194,110 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
                 && (isDenied || services.Users.Shared.TryFind(UserDirectory.DefaultName, out _))
             : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
 
-    /// <summary>Whether this node's memory would refuse the request, now or by what its entry says.</summary>
+    /// <summary>Whether this node's memory would refuse the request, now or by the flag in its entry.</summary>
     private bool MayLackMemory(Command command) =>
-        (TakesMemory(command) || (command is ScriptCommand && command.MayWrite)
+        (MayAddData(command) || (command is ScriptCommand && command.MayWrite)
             || (TransactionControl.IsExec(command) && client.Transaction.HasScript))
-        && services.IsOutOfMemory && !client.IsElsewhere;
+        && services.IsOutOfMemory && !pipeline.IsRemote;
 
     /// <summary>Why the command cannot run here or now, whatever the client's rights; null if it can.</summary>
-    private byte[]? RefusalOf(Command command) =>
-        client.Transaction.IsOpen
-            && (command.Has(CommandFlags.NoMulti) || command is LocalCommand { IsBarredFromMulti: true })
-            ? NotInTransaction
-        : command is LocalCommand local && local.Refusal(client) is { } refusal
-            ? Encoding.ASCII.GetBytes($"-{refusal}\r\n")
-        : TakesMemory(command) && services.IsOutOfMemory && !client.IsElsewhere && !HasToken
-            ? MemoryRefusal.Of(services.Databases)
-        : services.Context.Replacement.IsReadOnly && ChangesKeys(command) && !HasToken && KnowsReadOnly ? ReadOnly
-        : client.IsInSubscribedMode && command is not LocalCommand { IsAllowedToSubscribers: true }
-            ? Encoding.ASCII.GetBytes(
-            $"-ERR Can't execute '{command.FullName}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context\r\n")
-        : client.Local.IsMonitor && IsAboutData(command) ? MonitorMayNot
-        : services.Scripts.Watch.BusyError is { } busy && !command.Has(CommandFlags.AllowBusy) ? busy
-        : null;
+    /// <param name="command">The command.</param>
+    /// <param name="hasToken">
+    /// A request with a token may have run before and must then get its stored reply, so only the log can refuse it for
+    /// the state of the cluster.
+    /// </param>
+    private byte[]? RefusalOf(Command command, bool hasToken)
+    {
+        if (client.Transaction.IsOpen
+            && (command.Has(CommandFlags.NoMulti) || command is LocalCommand { IsBarredFromMulti: true }))
+        {
+            return NotInTransaction;
+        }
 
-    /// <summary>What may have run before is refused for the state of the cluster only when it is applied.</summary>
-    private bool HasToken => _hasToken || client.Transaction.HasToken;
+        if (command is LocalCommand local && local.Refusal(client) is { } refusal)
+            return Encoding.ASCII.GetBytes($"-{refusal}\r\n");
+
+        if (MayAddData(command) && services.IsOutOfMemory && !pipeline.IsRemote && !hasToken)
+            return MemoryRefusal.Of(services.Databases);
+
+        if (services.Context.Replacement.IsReadOnly && ChangesKeys(command) && !hasToken && IsReadOnlyStateCurrent)
+            return ReadOnly;
+
+        if (client.IsInSubscribedMode && command is not LocalCommand { IsAllowedToSubscribers: true })
+        {
+            return Encoding.ASCII.GetBytes(
+                $"-ERR Can't execute '{command.FullName}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context\r\n");
+        }
+
+        if (client.Local.IsMonitor && AccessesData(command))
+            return NotForMonitors;
+
+        return command.Has(CommandFlags.AllowBusy) ? null : services.Scripts.Watch.BusyError;
+    }
 
     /// <summary>
-    /// A node that is behind may be in the middle of a restore that is long over, so it leaves a write to the log. That
-    /// cannot refuse a transaction as a whole: for those it is enough to have caught up since the start.
+    /// A lagging node may be in the middle of a restore that ended long ago, so it leaves the refusal to the log. The
+    /// log cannot refuse a transaction as a whole, so for those it is enough to have caught up since the start.
     /// </summary>
-    private bool KnowsReadOnly =>
+    private bool IsReadOnlyStateCurrent =>
         client.Transaction.IsOpen ? !services.Host.Pause.IsCatchingUp : services.Host.Consensus.IsCurrent;
 
-    private void StageData(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
-    {
-        bool setsUser = command == AclCommands.SetUser && services.SharesUsers && !services.UserEntries.IsInVain(args);
-        bool changesUsers = setsUser || (command == AclCommands.DelUser && services.SharesUsers);
-        if (changesUsers && services.HasPeers
-            && services.UserEntries.CutsNodesOff(args, services.Options) is { } reason)
-        {
-            Refuse(command, AclText.Bytes($"-{reason}\r\n"));
-            return;
-        }
-
-        if (changesUsers)
-        {
-            client.Session.HiddenRules = setsUser ? UserEntries.HiddenRules(args) : [];
-            (command, frame) = services.UserEntries.Rewrite(args, services.Host.GroupVersion);
-            if (_tokenOfUserChange is { } token)
-                frame = OnceRules.WithToken(client, token, frame);
-        }
-        else if (command == ClientCommands.Unblock && !client.Transaction.IsOpen
-            && UnblockEntry.Rewrite(services, args) is { } unblock)
-        {
-            (command, frame) = (UnblockEntry.Row, unblock);
-        }
-        else
-        {
-            frame = InOwnName(command, args, frame);
-        }
-
-        if (client.Transaction.IsOpen && command is not LocalCommand { IsNeverQueued: true })
-        {
-            Enqueue(command, frame);
-        }
-        else
-        {
-            StageAlone(command, args, command.AsksForRights ? AccessCheck.OnBehalf(client, frame) : frame);
-            if (changesUsers)
-                client.WaitForTurn();
-        }
-    }
-
-    /// <summary>The log has the original names of commands, whatever rename-command calls them here.</summary>
-    private ReadOnlyMemory<byte> InOwnName(Command command, CommandArgs args, ReadOnlyMemory<byte> frame) =>
-        _hasToken ? frame
-        : services.Commands.HasRenamed && !args.Is(0, command.OwnName)
-            ? FrameRewriting.Build([command.OwnName], args, 1) : frame;
-
-    /// <summary>
-    /// Whether the request must wait for the end of CLIENT PAUSE or for a leader. One that would be refused anyway does
-    /// not wait; one that is only queued waits for CLIENT PAUSE, as in Redis.
-    /// </summary>
-    public bool IsHeldBack(CommandArgs args)
-    {
-        args = args.From(SkipExplicit(args, 0));
-        Command? command = client.Commands.Named(args);
-        // A connection of another node must not wait for a leader: without it there may never be one.
-        if (command is null || !command.Accepts(args.Count) || command == ConnectionCommands.Peer
-            || command is LocalCommand { AtOnce: not null } || NeedsAuth(command))
-        {
-            return false;
-        }
-
-        if (services.Host.Pause.IsOn && NeedsLeader(command, args.Count > 1))
-            return true;
-
-        return services.Pause.Kind switch
-        {
-            PauseKind.All => true,
-            PauseKind.Write => TransactionControl.IsExec(command)
-                ? client.Transaction.WaitsInPause : MayWrite(command, args),
-            _ => false,
-        };
-    }
+    private bool MayAddData(Command command) =>
+        command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.TakesMemory);
 
     private bool ChangesKeys(Command command) =>
         TransactionControl.IsExec(command) ? client.Transaction.ChangesKeys : command.ChangesKeys;
 
-    /// <summary>Whether the request cannot be answered without a leader.</summary>
-    private bool NeedsLeader(Command command, bool hasArguments) =>
-        services.Host.Admission.State is NodeState.Up or NodeState.Loading && !client.IsElsewhere
-        && (client.Transaction.IsOpen
-            ? TransactionControl.IsExec(command) && (client.Transaction.IsAboutData || hasArguments)
-            : command is LocalCommand ? !services.Host.AnswersClients && WaitCommands.Rows.Contains(command)
-            : command.EntersLog || !client.Requests.TakesFollowerReads);
-
-    private bool IsAboutData(Command command) => TransactionControl.IsExec(command)
-        ? client.Transaction.IsAboutData
-        : command.IsAboutData;
-
-    private bool MayWrite(Command command, CommandArgs args) =>
-        command.MayWrite && !(command is ScriptCommand script && script.WritesNothing(services.Scripts, args));
-
-    private bool NeedsAuth(Command command) =>
-        !client.Session.IsAuthenticated && !command.Has(CommandFlags.NoAuth) && !services.Users.LetsAnyoneIn;
-
-    private bool IsIgnored(Command command) => services.Options.Raft.IgnoredCommands is { Count: > 0 } ignored
-        && ignored.Contains(command.FullName.Split('|')[0]);
-
-    private void StageAlone(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
-    {
-        if (_hasToken)
-            frame = OnceRules.WithLimits(services, command, frame);
-
-        if (command is LocalCommand local)
-        {
-            if (local.Ahead?.Invoke(client, args) is { } refusal)
-            {
-                Refuse(command, refusal);
-                return;
-            }
-
-            client.Stage(RequestKind.Local, command, frame);
-            if (!local.IsTransparent)
-                client.WaitForTurn();
-        }
-        else if (IsIgnored(command))
-        {
-            client.Stage(RequestKind.Local, command, frame);
-            client.WaitForTurn();
-        }
-        else if (command is ScriptCommand script)
-        {
-            bool isRead = script.IsRead(services.Scripts, args);
-            client.Stage(
-                isRead ? RequestKind.Read : RequestKind.Write, command, LimitsPayload.Wrap(services.ScriptLimits, frame));
-            if (isRead && script.IsReadByState)
-                client.HoldBackWrites();
-        }
-        else if (command.MayWait(args))
-        {
-            client.StageWaiting(command, frame);
-        }
-        else
-        {
-            client.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
-            if (command.IsForAllGroups)
-                client.WaitForTurn();
-        }
-    }
+    private bool AccessesData(Command command) =>
+        TransactionControl.IsExec(command) ? client.Transaction.IsAboutData : command.IsAboutData;
 
     /// <summary>
-    /// Whether the command is refused while memory is over maxmemory: when it may add data, or is EXEC and something
-    /// queued may.
+    /// RAFT.ONCE token command: checked and classified as the command inside, but logged with its token. A local command
+    /// is safe to repeat, and runs without it.
     /// </summary>
-    private bool TakesMemory(Command command) =>
-        command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.TakesMemory);
-
-    /// <summary>
-    /// RAFT.ONCE token command …: goes the way of the command inside, but as it came. What only concerns this node or
-    /// this connection may be repeated without it.
-    /// </summary>
-    private void StageOnce(Command once, CommandArgs args, ReadOnlyMemory<byte> frame)
+    private void UnwrapOnce(CommandArgs args, ReadOnlyMemory<byte> frame)
     {
-        int first = SkipExplicit(args, OnceCommand.HeadWords);
+        Command once = OnceCommand.Row;
+        int first = SkipExplicit(client, args, OnceCommand.HeadWords);
         Command? inside = OnceCommand.Carries(once, args) ? client.Commands.Named(args.From(first)) : null;
         if (OnceRules.Refusal(client, args, inside) is { } refusal)
         {
-            Refuse(once, refusal);
+            Refuse(client, once, refusal);
         }
         else if (!OnceCommand.Carries(once, args))
         {
             client.Transaction.Token = args[1].ToArray();
-            StageData(once, args, frame);
+            _classifier.Stage(once, args, frame, token: default);
         }
         else if (first > OnceCommand.HeadWords)
         {
-            StageFrame(FrameRewriting.Build([args[0].ToArray(), args[1].ToArray()], args, first));
+            StageFrame(FrameRewriting.Build([args[0].ToArray(), args[1].ToArray()], args, first), token: default);
         }
-        else if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || IsIgnored(inside))
+        else if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || _classifier.IsIgnored(inside))
         {
-            _tokenOfUserChange = inside == AclCommands.SetUser || inside == AclCommands.DelUser ? args[1].ToArray() : null;
-            StageInside(args, first);
-            _tokenOfUserChange = null;
+            bool changesUsers = inside == AclCommands.SetUser || inside == AclCommands.DelUser;
+            StageFrame(
+                FrameRewriting.Of(args.From(first)), new StagedToken(OfUserChange: changesUsers ? args[1].ToArray() : null));
         }
         else
         {
-            _hasToken = true;
-            Stage(inside, args.From(OnceCommand.HeadWords), OnceRules.InLog(client, args, inside, frame));
-            _hasToken = false;
+            Stage(inside, args.From(first), OnceRules.InLog(client, args, inside, frame), new StagedToken(IsInFrame: true));
         }
     }
 
-    /// <summary>
-    /// The command behind others, as if it came alone. RAFT command …: it goes through the log anyway.
-    /// </summary>
-    private void StageInside(CommandArgs args, int first) => StageFrame(FrameRewriting.Of(args.From(first)));
-
-    /// <summary>Where the command begins after any number of RAFT prefixes, so that it is copied only once.</summary>
-    private int SkipExplicit(CommandArgs args, int first)
-    {
-        while (first + 1 < args.Count && client.Commands.Find(args[first]) is { Name: Explicit })
-            first++;
-
-        return first;
-    }
-
-    private void StageFrame(byte[] frame)
+    private void StageFrame(byte[] frame, StagedToken token)
     {
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         parser.Parse(frame, out _);
-        Stage(parser.Args(frame), frame);
-    }
-
-    private void Enqueue(Command command, ReadOnlyMemory<byte> frame)
-    {
-        if (services.HasQueuedTooMuch(command, HasToken))
-        {
-            Refuse(command, MemoryRefusal.Of(services.Databases));
-            return;
-        }
-
-        if (frame.Length + client.Transaction.Bytes > services.Options.ClientQueryBufferLimit)
-        {
-            client.EndForInput();
-            return;
-        }
-
-        if (!client.Transaction.IsBroken)
-            client.Transaction.Add(command, frame.Span, client.Session.User.Rights); // otherwise EXEC fails
-
-        client.Stage(RequestKind.Reply, null, Queued);
+        CommandArgs args = parser.Args(frame);
+        Stage(client.Commands.Named(args), args, frame, token);
     }
 
     private void StagePeer(CommandArgs args)
     {
         if (PeerIntroduction.TryAccept(args, client, out PeerIntroduction? introduction, out string refusal))
         {
-            client.Stage(RequestKind.Reply, null, Encoding.ASCII.GetBytes($"+OK {introduction.Version}\r\n"));
+            pipeline.Stage(RequestKind.Reply, null, Encoding.ASCII.GetBytes($"+OK {introduction.Version}\r\n"));
             client.BecomePeer(introduction);
         }
         else
@@ -393,27 +312,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client)
         }
     }
 
-    private void NoteIfPeer(Command command)
-    {
-        if (command.Name == PeerHandshake.CommandName)
-        {
-            services.Refusals.Note(client.Session.Address, NeedsAuth(command)
-                ? "it did not log in, or not with this node's password: raft.cluster-user and raft.cluster-password have to be the same on all nodes"
-                : $"its user '{client.Session.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
-        }
-    }
-
-    private void Refuse(Command? command, byte[] reply)
-    {
-        if (command is not null && TransactionControl.IsExec(command))
-        {
-            TransactionControl.RefuseExec(client, reply);
-            return;
-        }
-
-        if (client.Transaction.IsOpen)
-            client.Transaction.IsBroken = true;
-
-        client.Stage(RequestKind.Reply, command, reply);
-    }
+    private void LogRefusedPeer(bool needsAuth) => services.Refusals.Note(client.Session.Address, needsAuth
+        ? "it did not log in, or not with this node's password: raft.cluster-user and raft.cluster-password have to be the same on all nodes"
+        : $"its user '{client.Session.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
 }

@@ -27,7 +27,7 @@ internal interface IRequester : IDenialWitness
     /// <summary>
     /// Runs a local command whose turn has come and writes its reply, or defers it (then answers false).
     /// </summary>
-    bool ExecuteLocal(in InFlightRequest request, RespWriter reply);
+    bool ExecuteLocal(ClientRequest request, RespWriter reply);
 
     /// <summary>Runs a local command that was queued by MULTI; only the client's own node does.</summary>
     void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply);

@@ -13,6 +13,9 @@ internal readonly record struct LocalPart(int Position, Command Command, byte[] 
 /// </summary>
 internal sealed class LocalParts(IReadOnlyList<LocalPart> parts)
 {
+    /// <summary>The commands, in the order of their positions.</summary>
+    public IReadOnlyList<LocalPart> Parts => parts;
+
     /// <summary>
     /// The request at this place among the queued commands, as the client sent it; null: it stands in the log as it
     /// was.
@@ -26,40 +29,5 @@ internal sealed class LocalParts(IReadOnlyList<LocalPart> parts)
         }
 
         return null;
-    }
-
-    /// <summary>
-    /// Writes the leader's reply with its gaps filled. A transaction that did not take place has none.
-    /// </summary>
-    public void Fill(RequestStream stream, ReadOnlySpan<byte> leaderReply, RespWriter reply)
-    {
-        if (ReplyLength.OfArrayHead(leaderReply) is not (int line, int items))
-        {
-            reply.Raw(leaderReply);
-            return;
-        }
-
-        reply.ArrayHeader(items);
-        leaderReply = leaderReply[line..];
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        int next = 0;
-        for (int position = 0; position < items; position++)
-        {
-            int length = ReplyLength.Of(leaderReply);
-            bool isOwn = next < parts.Count && parts[next].Position == position;
-            LocalPart part = isOwn ? parts[next++] : default;
-            if (isOwn && (part.Command.Handler is null || leaderReply[0] == '+'))
-                Run(stream, parser, part, reply);
-            else
-                reply.Raw(leaderReply[..length]);
-
-            leaderReply = leaderReply[length..];
-        }
-    }
-
-    private static void Run(RequestStream stream, RequestParser parser, in LocalPart part, RespWriter reply)
-    {
-        parser.Parse(part.Frame, out _);
-        stream.Client.ExecuteInTransaction(part.Command, parser.Args(part.Frame), reply);
     }
 }

@@ -1,38 +1,55 @@
-using System.Buffers;
 using System.Runtime.CompilerServices;
-using Raft.Core;
 using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>
-/// The requests of one client that are under way, in order, and the way back for their replies. A pipelined connection
-/// has many in flight; each is answered when its turn has come and what it needs is there.
-/// </summary>
-/// <remarks>One network thread adds, the application takes; nobody else touches the queue.</remarks>
+/// <summary>CLIENT REPLY.</summary>
+internal enum ReplyMode : byte
+{
+    On,
+
+    /// <summary>CLIENT REPLY SKIP is running; the reply to the next request is dropped.</summary>
+    SkipNext,
+
+    /// <summary>The reply to the current request is dropped.</summary>
+    Skip,
+
+    Off,
+}
+
+/// <summary>One client's unanswered requests in order, and the settings that decide how they are answered.</summary>
+/// <remarks>
+/// The requests are a ring of reusable slots with one producer and one consumer, so neither needs a lock. The network
+/// thread stages a batch and publishes each request as it submits it. The apply thread answers them from the head.
+/// At all times <see cref="Taken"/> &lt;= <see cref="Added"/> &lt;= <see cref="LastStaged"/>.
+/// </remarks>
 internal sealed class RequestStream(IRequester client, SendQueue output) : EngineClient, IClientIdentity
 {
-    // Of a power of two, as the pool's arrays are. A burst's ring goes back to the pool: deep pipelines fill and drain
-    // again and again.
-    private const int InitialCapacity = 4;
-    private const int KeptCapacity = 1024;
+    // Capacities are powers of two.
+    private const int InitialCapacity = 2;
+    private const int KeptCapacity = 32;
 
     private static readonly byte[] NotCommitted = [(byte)'-', .. Errors.NotCommitted, .. "\r\n"u8];
     private static readonly byte[] NoQuorum = [(byte)'-', .. Errors.NoQuorum, .. "\r\n"u8];
+    private static readonly byte[] Resp2Null = "*-1\r\n"u8.ToArray();
+    private static readonly byte[] Resp3Null = "_\r\n"u8.ToArray();
 
+    // Guards _lastEntry, and keeps TrimExcess from replacing the ring while a batch begins.
     private readonly Lock _lock = new();
-    private InFlightRequest[] _ring = new InFlightRequest[InitialCapacity];
-    private int _head;
-    private int _count;
+    private volatile ClientRequest?[] _ring = new ClientRequest?[InitialCapacity];
+    private long _lastStaged;
     private long _added;
     private long _taken;
+    private long _peak;
+    private (long Number, EntryPosition Position) _lastEntry;
     private volatile bool _hasEnded;
     private volatile bool _hasLeftWaiting;
-    private volatile bool _isUnread;
     private volatile StrongBox<EntryPosition>? _awaited;
 
-    /// <summary>Whose requests.</summary>
     public IRequester Client => client;
+
+    /// <summary>The queue that replies are written to.</summary>
+    public SendQueue Output => output;
 
     public string Address => client.Address;
 
@@ -42,155 +59,251 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
 
     public override IDenialWitness DenialWitness => client;
 
+    // Set by the network thread before it stages or submits the requests that they apply to.
+
     public bool WritesLowerCase { get; set; }
 
-    /// <summary>Where replies go.</summary>
-    public SendQueue Output => output;
+    /// <summary>The header that names the user (<see cref="UserPayload"/>); null if permissions are not rechecked.</summary>
+    public byte[]? UserHeader { get; set; }
 
-    /// <summary>RESP version of the client (HELLO). Set on the application's turn only.</summary>
-    public int ProtocolVersion { get; set; } = 2;
+    /// <summary>The error for reads and writes if the leader would refuse the login (<see cref="AccessComparison"/>).</summary>
+    public byte[]? LoginRefusal { get; set; }
+
+    /// <summary>The local commands of the EXEC in flight; null if it has none.</summary>
+    public LocalParts? LocalParts { get; set; }
 
     /// <summary>
-    /// The node that passes the requests on asks again what this one refuses for now. Whatever stands behind that is
-    /// refused as well: it must not overtake.
+    /// Whether the client is a node that retries what this one refuses temporarily. Later requests are then refused
+    /// too, so that they cannot overtake the retry.
     /// </summary>
     public bool StopsAtRefusal { get; init; }
 
-    /// <summary>What it stopped with, until its end. Under the consensus lock.</summary>
-    public byte[]? Refusal { get; private set; }
+    /// <summary>The refusal at which the stream has stopped for good. Guarded by the consensus lock.</summary>
+    public byte[]? Refusal { get; set; }
 
-    /// <summary>The client is gone.</summary>
-    public bool IsMuted { get; set; }
+    /// <summary>Belongs to the <see cref="IShardRouter"/>.</summary>
+    public object? RouterState { get; set; }
 
-    /// <summary>CLIENT REPLY. Application only.</summary>
+    // Changed on the apply thread only.
+
+    /// <summary>The RESP version (HELLO).</summary>
+    public int ProtocolVersion { get; set; } = 2;
+
     public ReplyMode ReplyMode { get; set; }
 
-    /// <summary>Whether the reply to the request whose turn it is goes nowhere. Application only.</summary>
-    public bool WantsNoReply => IsMuted || ReplyMode >= ReplyMode.Skip;
+    /// <summary>READONLY: a follower answers reads even with raft.follower-proxy no.</summary>
+    public bool TakesFollowerReads { get; set; }
 
-    /// <summary>
-    /// Whether CLIENT TRACKING has been parsed: requests pipelined after it may be answered by another group before it
-    /// has run. Set by the network thread before it submits them.
-    /// </summary>
-    public bool MayTrack { get; set; }
+    /// <summary>The reads up to this request number have a confirmed read index.</summary>
+    public long ConfirmedThrough { get; set; }
 
-    /// <summary>
-    /// By their number, the requests of a tracking client that another group has answered, until the reply is sent.
-    /// Application only.
-    /// </summary>
-    public Dictionary<long, byte[]>? RemoteRequests { get; private set; }
+    /// <summary>The number of the request that CLIENT UNBLOCK was last called for, and how it is to end.</summary>
+    public (long Number, UnblockReason Reason) RequestedUnblock { get; set; }
 
-    /// <summary>The client sends no more: a command of it that would wait gives up at once. Any thread.</summary>
+    /// <summary>Whether <see cref="Responder"/> will flush the output at the end of its batch.</summary>
+    public bool IsFlushPending { get; set; }
+
+    /// <summary>The total running time of the client's commands, in nanoseconds.</summary>
+    public long TimeTaken { get; private set; }
+
+    // Any thread.
+
+    /// <summary>Whether the connection is closed, so that replies are dropped.</summary>
+    public bool IsMuted { get; set; }
+
+    /// <summary>Whether the client has closed its sending side. Its blocking commands then stop waiting.</summary>
     public bool HasEnded
     {
         get => _hasEnded;
         set => _hasEnded = value;
     }
 
-    /// <summary>
-    /// The entry whose command waits inside the state machine for this client; null: none does. Set by the application,
-    /// read by any thread.
-    /// </summary>
-    public EntryPosition? Awaited
-    {
-        get => _awaited?.Value;
-        set => _awaited = value is { } entry ? new StrongBox<EntryPosition>(entry) : null;
-    }
-
-    /// <summary>Whether the client has closed its connection, or was killed. Any thread.</summary>
-    public bool IsGone => HasEnded || IsMuted;
-
-    /// <summary>The request that CLIENT UNBLOCK was last called for, and how it is to end. Application only.</summary>
-    public (long Number, UnblockReason Reason) RequestedUnblock { get; set; }
-
-    /// <summary>Ends a WAIT early; null if there is none. Any thread.</summary>
-    public TaskCompletionSource<UnblockReason>? Wait { get; set; }
-
-    /// <summary>
-    /// The entry that CLIENT UNBLOCK ends: of the command that waits, or of one that is not applied yet and may come to
-    /// wait. Nothing stands behind such a command. Null: there is none. Any thread.
-    /// </summary>
-    public EntryPosition? Unblockable =>
-        Awaited ?? (LastUnderWay is { Kind: RequestKind.Write or RequestKind.Deferred, Entry.Index: > 0 } last
-            && (last.Command is null || last.MayWait) ? last.Entry.Position : null);
-
-    /// <summary>The latest request under way; one without a kind's contents when there is none. Any thread.</summary>
-    public InFlightRequest LastUnderWay
-    {
-        get
-        {
-            lock (_lock)
-                return _count > 0 ? _ring[(_head + _count - 1) & (_ring.Length - 1)] : default;
-        }
-    }
-
-    /// <summary>
-    /// The client left while a command of it waited: what it asked for behind that is nobody's wish any more. Any
-    /// thread.
-    /// </summary>
+    /// <summary>Whether the client left during a blocking command. The requests pipelined after it are discarded.</summary>
     public bool HasLeftWaiting
     {
         get => _hasLeftWaiting;
         set => _hasLeftWaiting = value;
     }
 
-    /// <summary>
-    /// What this node answers itself of the EXEC under way, should that be passed on to the leader; null: nothing. Set
-    /// by whoever stages the EXEC, behind which nothing follows until it is answered.
-    /// </summary>
-    public LocalParts? LocalParts { get; set; }
+    /// <summary>Whether the next request is held back until the client has read its replies.</summary>
+    public bool IsUnread { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
-    /// <summary>Belongs to the <see cref="IShardRouter"/>.</summary>
-    public object? RouterState { get; set; }
+    /// <summary>Ends a WAIT early; null if there is none.</summary>
+    public TaskCompletionSource<UnblockReason>? Wait { get; set; }
 
-    /// <summary>
-    /// Names the user of the requests that are submitted next (<see cref="UserPayload"/>); null: their
-    /// permissions are not checked again. Set by whoever stages them.
-    /// </summary>
-    public byte[]? UserHeader { get; set; }
-
-    /// <summary>
-    /// The error for reads and writes if the leader would not accept the client's login (<see cref="AccessComparison"/>).
-    /// Set by whoever stages them.
-    /// </summary>
-    public byte[]? LoginRefusal { get; set; }
-
-    /// <summary>Whether the read at the head has waited for an entry. Apply thread only.</summary>
-    public ReadRepetition HeadRepetition { get; set; }
-
-    /// <summary>Reads up to this number were released. Application only.</summary>
-    public long ReleasedReads { get; set; }
-
-    /// <summary>Whether the application will flush this stream at the end of its batch. Application only.</summary>
-    public bool IsFlushPending { get; set; }
-
-    /// <summary>
-    /// READONLY: the client takes reads from a node that does not lead. Changed on the application's turn, while
-    /// nothing else is under way.
-    /// </summary>
-    public bool TakesFollowerReads { get; set; }
-
-    /// <summary>Whether its next request waits for the client to take the replies it has. Any thread.</summary>
-    public bool IsUnread
+    /// <summary>The entry of the request that is <see cref="RequestState.Blocked"/>; null if there is none.</summary>
+    public EntryPosition? Awaited
     {
-        get => _isUnread;
-        set => _isUnread = value;
+        get => _awaited?.Value;
+        set => _awaited = value is { } entry ? new StrongBox<EntryPosition>(entry) : null;
     }
 
-    /// <summary>Requests added so far; names the last one.</summary>
+    /// <summary>The entry for CLIENT UNBLOCK: of a command that is blocked, or may block once it is applied.</summary>
+    public EntryPosition? Unblockable
+    {
+        get
+        {
+            lock (_lock)
+                return Awaited ?? (_lastEntry.Number == Added && InFlight > 0 ? _lastEntry.Position : null);
+        }
+    }
+
+    public bool IsGone => HasEnded || IsMuted;
+
+    /// <summary>Whether the reply to the request at the head is dropped.</summary>
+    public bool WantsNoReply => IsMuted || ReplyMode >= ReplyMode.Skip;
+
+    /// <summary>The reply of an aborted EXEC, and of a blocking command that received nothing.</summary>
+    public byte[] NullReply => ProtocolVersion == 3 ? Resp3Null : Resp2Null;
+
+    /// <summary>The number of the last staged request. Network thread only.</summary>
+    public long LastStaged => _lastStaged;
+
+    /// <summary>The number of the last published request.</summary>
     public long Added => Volatile.Read(ref _added);
 
-    /// <summary>Requests answered so far.</summary>
+    /// <summary>The number of the last answered request.</summary>
     public long Taken => Volatile.Read(ref _taken);
 
-    /// <summary>
-    /// What the client's commands took on the application's turn so far, in nanoseconds. Set by the application, read
-    /// when nothing is under way.
-    /// </summary>
-    public long TimeTaken { get; private set; }
-
-    /// <summary>Requests under way.</summary>
+    /// <summary>Requests that are published and not answered.</summary>
     public int InFlight => (int)(Added - Taken);
+
+    /// <summary>Requests that are staged and not published. Network thread only.</summary>
+    public int StagedCount => (int)(_lastStaged - _added);
+
+    /// <summary>The next request to be answered. Apply thread only.</summary>
+    public ClientRequest? Head => _taken < Added ? this[_taken + 1] : null;
+
+    /// <summary>The last request in flight. Off the apply thread, its slot may be freed at any moment.</summary>
+    public ClientRequest? Newest => Find(Added);
+
+    /// <summary>The slot of a request that is staged or in flight.</summary>
+    public ClientRequest this[long number]
+    {
+        get
+        {
+            ClientRequest?[] ring = _ring;
+            return ring[number & (ring.Length - 1)]!;
+        }
+    }
+
+    /// <summary>The request in flight with this number; null if it has been answered.</summary>
+    public ClientRequest? Find(long number) => number > Taken && number <= Added ? this[number] : null;
+
+    /// <summary>Adds a request to the next batch. Network thread only.</summary>
+    /// <param name="kind">How it is answered.</param>
+    /// <param name="command">Its row of the command table, if it has one.</param>
+    /// <param name="bytes">Its frame or payload; for <see cref="RequestKind.Reply"/> the reply, which is not copied.</param>
+    /// <param name="database">The database of a read or write.</param>
+    public ClientRequest Stage(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes, int database = 0)
+    {
+        if (_lastStaged == _added)
+        {
+            lock (_lock)
+                _lastStaged++;
+        }
+        else
+        {
+            _lastStaged++;
+        }
+
+        ClientRequest?[] ring = _ring;
+        long used = _lastStaged - Taken;
+        _peak = Math.Max(_peak, used);
+        if (used > ring.Length)
+            ring = Grow(ring);
+
+        ClientRequest request = ring[_lastStaged & (ring.Length - 1)] ??= new ClientRequest();
+        request.Stage(_lastStaged, kind, command, bytes, kind == RequestKind.Local ? null : UserHeader, database);
+        return request;
+    }
+
+    /// <summary>Hands the oldest staged request to the apply thread. Network thread only.</summary>
+    public void Publish(ClientRequest request)
+    {
+        request.Assert(request.Number == _added + 1 && request.State != RequestState.Staged,
+            "requests are submitted in order, and before they are published");
+        Volatile.Write(ref _added, request.Number);
+    }
+
+    /// <summary>Frees the request at the head, whose reply has been written. Apply thread only.</summary>
+    public void Remove(ClientRequest request)
+    {
+        request.Assert(request.Number == _taken + 1, "requests are answered in order");
+        if (ReplyMode is ReplyMode.SkipNext or ReplyMode.Skip)
+            ReplyMode = ReplyMode == ReplyMode.SkipNext ? ReplyMode.Skip : ReplyMode.On;
+
+        request.Release();
+        Volatile.Write(ref _taken, _taken + 1);
+
+        // The caller next looks whether the network thread waits for the last reply (RequestPipeline.DrainAsync).
+        if (_taken == Added)
+            Interlocked.MemoryBarrier();
+    }
+
+    /// <summary>Records the entry of a write that may block, for <see cref="Unblockable"/>. Any thread.</summary>
+    public void SetEntry(long number, EntryPosition entry)
+    {
+        lock (_lock)
+            _lastEntry = (number, entry);
+    }
+
+    /// <summary>The write is proposed again, or was refused. Any thread.</summary>
+    public void ForgetEntry(long number)
+    {
+        lock (_lock)
+            _lastEntry = _lastEntry.Number == number ? (-1, default) : _lastEntry;
+    }
+
+    /// <summary>Gives a write its refusal, or a relayed request its reply. Apply thread only.</summary>
+    public void Resolve(long number, ReadOnlyMemory<byte> reply)
+    {
+        // A relayed request may have been given up before its reply came (Responder.AdvanceTo).
+        if (Find(number) is { State: RequestState.Proposed or RequestState.Relayed } request)
+            request.Resolve(reply);
+    }
+
+    /// <summary>
+    /// Fails one write whose outcome is unknown. The unanswered reads before it fail too, because the state may hold
+    /// the write by the time they would run. Apply thread only.
+    /// </summary>
+    public void LoseWrite(long number)
+    {
+        if (Find(number) is not { } write)
+            return;
+
+        FailReads(number, includesConfirmed: true);
+        write.Assert(write.State == RequestState.Proposed, "only a proposed request can lose its entry");
+        write.Abandon(NotCommitted);
+    }
+
+    /// <summary>Fails the unconfirmed reads of a batch, and no other request. Apply thread only.</summary>
+    /// <param name="through">The number of the batch's last request.</param>
+    public void LoseReads(long through) => FailReads(through, includesConfirmed: false);
+
+    /// <summary>Whether a write is in flight after the request at the head. Apply thread only.</summary>
+    public bool HasLaterWrite()
+    {
+        for (long number = _taken + 2; number <= Added; number++)
+        {
+            if (this[number].State == RequestState.Proposed)
+                return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>Drops the slots of a past burst, if few were needed since the last call. Any thread.</summary>
+    public void TrimExcess()
+    {
+        lock (_lock)
+        {
+            if (_ring.Length > KeptCapacity && _peak <= _ring.Length / 8 && _lastStaged == Taken)
+                _ring = new ClientRequest?[InitialCapacity];
+
+            _peak = 0;
+        }
+    }
 
     public void Took(long nanoseconds) => TimeTaken += nanoseconds;
 
@@ -199,223 +312,26 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     public override void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply) =>
         client.ExecuteInTransaction(command, args, reply);
 
-    /// <summary>A request was refused. Under the consensus lock.</summary>
-    public void Refused(byte[] refusal)
+    private void FailReads(long through, bool includesConfirmed)
     {
-        if (StopsAtRefusal && SlotRefusal.IsOfNode(refusal))
-            Refusal = refusal;
-    }
-
-    public void Add(in InFlightRequest request)
-    {
-        lock (_lock)
+        for (long number = _taken + 1; number <= Math.Min(through, Added); number++)
         {
-            if (_count == _ring.Length)
-                Resize(_count * 2);
-
-            _ring[(_head + _count) & (_ring.Length - 1)] = request;
-            _count++;
-            _added++;
+            ClientRequest request = this[number];
+            bool isUnconfirmed = request.State == RequestState.Confirming && number > ConfirmedThrough;
+            bool isUnanswered = request.Kind == RequestKind.Read
+                && request.State is RequestState.Confirming or RequestState.Ready or RequestState.Repeating;
+            if (includesConfirmed ? isUnanswered : isUnconfirmed)
+                request.Abandon(NoQuorum);
         }
     }
 
-    /// <summary>The request whose turn it is. Application only.</summary>
-    public bool TryPeek(out InFlightRequest request)
+    /// <summary>Both rings hold the same slots, so the apply thread may use either meanwhile.</summary>
+    private ClientRequest?[] Grow(ClientRequest?[] ring)
     {
-        lock (_lock)
-        {
-            request = _count > 0 ? _ring[_head] : default;
-            return _count > 0;
-        }
-    }
+        ClientRequest?[] larger = new ClientRequest?[ring.Length * 2];
+        for (long number = _lastStaged - ring.Length; number < _lastStaged; number++)
+            larger[number & (larger.Length - 1)] = ring[number & (ring.Length - 1)];
 
-    /// <summary>
-    /// The payloads of the next reads, up to the first request of another kind. Answers how many. Application only.
-    /// </summary>
-    public int PeekReads(Span<ReadOnlyMemory<byte>> payloads)
-    {
-        lock (_lock)
-        {
-            int count = 0;
-            while (count < payloads.Length && count < _count)
-            {
-                ref readonly InFlightRequest next = ref _ring[(_head + count) & (_ring.Length - 1)];
-                if (next.Kind != RequestKind.Read)
-                    break;
-
-                payloads[count++] = next.Bytes;
-            }
-
-            return count;
-        }
-    }
-
-    /// <summary>The request whose turn it is was answered; what it watched until now. Application only.</summary>
-    public WatchSet? Take()
-    {
-        lock (_lock)
-        {
-            WatchSet? watches = _ring[_head].Watches;
-            ReplyMode = ReplyMode switch
-            {
-                ReplyMode.SkipNext => ReplyMode.Skip,
-                ReplyMode.Skip => ReplyMode.On,
-                _ => ReplyMode,
-            };
-            HeadRepetition = ReadRepetition.None;
-            _ring[_head] = default;
-            _head = (_head + 1) & (_ring.Length - 1);
-            _count--;
-            _taken++;
-            if (_count == 0 && _ring.Length > KeptCapacity)
-                Resize(InitialCapacity);
-
-            return watches;
-        }
-    }
-
-    /// <summary>The request whose turn it is will be answered later. Application only.</summary>
-    public void DeferHead(ReadOnlyMemory<byte> bytes = default) => ChangeHead(RequestKind.Deferred, bytes);
-
-    /// <summary>Makes another one of the request whose turn it is. Application only.</summary>
-    public void ChangeHead(RequestKind kind, ReadOnlyMemory<byte> bytes)
-    {
-        lock (_lock)
-        {
-            _ring[_head].Kind = kind;
-            _ring[_head].Bytes = bytes;
-        }
-    }
-
-    /// <summary>A write is to be another entry than it was. Any thread.</summary>
-    public void ForgetEntry(long number)
-    {
-        lock (_lock)
-        {
-            long ahead = number - _taken - 1;
-            if (ahead >= 0 && ahead < _count)
-                _ring[(_head + (int)ahead) & (_ring.Length - 1)].Entry = default;
-        }
-    }
-
-    /// <summary>
-    /// A request has its reply from another node, and waits for its turn only. Nothing happens when it was answered before.
-    /// Application only.
-    /// </summary>
-    public void Resolve(long number, ReadOnlyMemory<byte> reply)
-    {
-        lock (_lock)
-        {
-            long ahead = number - _taken - 1;
-            if (ahead < 0 || ahead >= _count)
-                return;
-
-            ref InFlightRequest request = ref _ring[(_head + (int)ahead) & (_ring.Length - 1)];
-            ReadOnlyMemory<byte> asked = request.Bytes;
-            if (request.Kind == RequestKind.Proxied && !asked.IsEmpty && SlotRefusal.IsOne(reply.Span))
-            {
-                request.Kind = RequestKind.Redirected;
-                request.Bytes = RefusedRequest.Join(reply.Span, asked.Span);
-                PayloadBlock.Release(asked);
-            }
-            else if (request.Kind == RequestKind.Proxied)
-            {
-                if ((MayTrack || Tracking is not null) && !asked.IsEmpty)
-                    (RemoteRequests ??= [])[number] = asked.ToArray();
-
-                PayloadBlock.Release(asked);
-                if (request.Command?.Has(CommandTraits.Watches) == true && reply.Span is [(byte)'+', ..])
-                    Watches?.OnWatchConfirmed();
-
-                HasLeftWaiting |= HasEnded && request.MayWait && IsNothing(reply.Span);
-                // EXEC has no row
-                request.Kind = request.Command is null && LocalParts is not null
-                    ? RequestKind.ProxiedExec : RequestKind.Reply;
-                request.Bytes = reply;
-            }
-            else if (request.Kind == RequestKind.Write)
-            {
-                request.Kind = RequestKind.Reply;
-                request.Bytes = reply;
-            }
-        }
-    }
-
-    /// <summary>
-    /// Gives an error to one write whose outcome is unknown. The unanswered reads before it fail too, because the state
-    /// may hold the write by the time they would run. Apply thread only.
-    /// </summary>
-    public void LoseWrite(long number)
-    {
-        lock (_lock)
-        {
-            if (number <= _taken)
-                return;
-
-            FailReads(number, confirmed: -1);
-            ref InFlightRequest write = ref _ring[(_head + (int)(number - _taken - 1)) & (_ring.Length - 1)];
-            if (write.Kind == RequestKind.Write)
-                Fail(ref write, NotCommitted);
-        }
-    }
-
-    /// <summary>Gives an error to the unconfirmed reads of a batch, and to no other request. Apply thread only.</summary>
-    /// <param name="through">The number of the batch's last request.</param>
-    public void LoseReads(long through)
-    {
-        lock (_lock)
-            FailReads(through, ReleasedReads);
-    }
-
-    /// <summary>Whether a write follows the request at the head. Apply thread only.</summary>
-    public bool HasLaterWrite()
-    {
-        lock (_lock)
-        {
-            for (int i = 1; i < _count; i++)
-            {
-                if (_ring[(_head + i) & (_ring.Length - 1)].Kind == RequestKind.Write)
-                    return true;
-            }
-
-            return false;
-        }
-    }
-
-    private void FailReads(long through, long confirmed)
-    {
-        for (int i = 0; i < Math.Min(_count, through - _taken); i++)
-        {
-            ref InFlightRequest request = ref _ring[(_head + i) & (_ring.Length - 1)];
-            if (request.Kind == RequestKind.Read && request.ReadId > confirmed)
-                Fail(ref request, NoQuorum);
-        }
-    }
-
-    private static void Fail(ref InFlightRequest request, byte[] error)
-    {
-        PayloadBlock.Release(request.Bytes);
-        (request.Kind, request.Command, request.Bytes) = (RequestKind.Reply, null, error);
-    }
-
-    /// <summary>A blocking command answers so when it waited for nothing, and when its client left.</summary>
-    private static bool IsNothing(ReadOnlySpan<byte> reply) =>
-        reply.SequenceEqual("*-1\r\n"u8) || reply.SequenceEqual("_\r\n"u8);
-
-    private void Resize(int capacity)
-    {
-        InFlightRequest[] ring = capacity > KeptCapacity
-            ? ArrayPool<InFlightRequest>.Shared.Rent(capacity) : new InFlightRequest[capacity];
-        for (int i = 0; i < _count; i++)
-            ring[i] = _ring[(_head + i) & (_ring.Length - 1)];
-
-        if (_ring.Length > KeptCapacity)
-        {
-            // what was taken is cleared already
-            ArrayPool<InFlightRequest>.Shared.Return(_ring, clearArray: _count > 0);
-        }
-
-        _ring = ring;
-        _head = 0;
+        return _ring = larger;
     }
 }

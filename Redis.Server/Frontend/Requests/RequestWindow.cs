@@ -15,7 +15,7 @@ internal struct RequestWindow
     private const int Least = 4;
 
     // Replies that cannot be held back come on top of what the client has not read.
-    private const double FairBytes = UnreadReplies.Most / 4;
+    private const double FairBytes = Responder.MaxUnsentBytes / 4;
 
     private static readonly double Fair = TimeSpan.FromMilliseconds(50).TotalNanoseconds;
 
@@ -37,7 +37,7 @@ internal struct RequestWindow
     /// <param name="requests">Requests answered so far.</param>
     /// <param name="nanoseconds">What they took on the application's turn so far.</param>
     /// <param name="bytes">Bytes of replies so far.</param>
-    public void Answered(long requests, long nanoseconds, long bytes)
+    public void OnDrained(long requests, long nanoseconds, long bytes)
     {
         double share = Math.Min(Fair / Math.Max(1, nanoseconds - _nanoseconds),
             FairBytes / Math.Max(1, bytes - _bytes));

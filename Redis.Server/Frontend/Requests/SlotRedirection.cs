@@ -13,12 +13,12 @@ internal sealed class SlotRedirection(Func<ITopology?> topology, CommandTable ta
 
     private readonly PayloadCommands _commands = new(table);
 
-    public byte[] Correct(byte[] refusal, StagedRequest request)
+    public byte[] Correct(byte[] refusal, ClientRequest request)
     {
-        if (request.Kind is not (RequestKind.Read or RequestKind.Write) || !refusal.AsSpan().StartsWith("-MOVED 0 "u8))
+        if (!refusal.AsSpan().StartsWith("-MOVED 0 "u8))
             return refusal;
 
-        ReadOnlySpan<byte> payload = request.Bytes.Span;
+        ReadOnlySpan<byte> payload = request.Payload.Span;
         ITopology? groups = topology();
         bool isAsking = groups is not null && new Envelope(payload).IsAsking;
         if (_commands.FirstSlot(payload) is not { } slot)

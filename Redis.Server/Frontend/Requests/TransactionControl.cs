@@ -62,7 +62,7 @@ internal static class TransactionControl
         }
         else if (command == Unwatch)
         {
-            client.StageEndOfWatch(RequestKind.Reply, Unwatch, Ok);
+            client.Pipeline.StageEndOfWatch(RequestKind.Reply, Unwatch, Ok);
         }
         else
         {
@@ -77,7 +77,7 @@ internal static class TransactionControl
     {
         string reason = Encoding.Latin1.GetString(error[1..^2]);
         reason = reason.StartsWith("ERR ", StringComparison.Ordinal) ? reason[4..] : reason;
-        client.StageEndOfWatch(RequestKind.Reply, Exec,
+        client.Pipeline.StageEndOfWatch(RequestKind.Reply, Exec,
             Encoding.Latin1.GetBytes($"-EXECABORT Transaction discarded because of: {reason}\r\n"));
         End(client);
     }
@@ -91,15 +91,15 @@ internal static class TransactionControl
             return;
         }
 
-        if (client.IsCrossing)
+        if (client.Pipeline.IsCrossing)
         {
             Reply(client, command, Crossing, hasFailed: true);
             return;
         }
 
         (client.Requests.Watches ??= new WatchSet()).OnWatchSent();
-        client.Stage(RequestKind.Read, command, frame);
-        client.WaitForTurn(); // an EXEC behind it depends on its result
+        client.Pipeline.Stage(RequestKind.Read, command, frame);
+        client.Pipeline.DrainAfterThis(); // an EXEC behind it depends on its result
     }
 
     private static void StageDiscard(ClientConnection client, TransactionQueue queue)
@@ -110,7 +110,7 @@ internal static class TransactionControl
             return;
         }
 
-        client.StageEndOfWatch(RequestKind.Reply, Discard, Ok);
+        client.Pipeline.StageEndOfWatch(RequestKind.Reply, Discard, Ok);
         End(client);
     }
 
@@ -136,7 +136,7 @@ internal static class TransactionControl
 
         if (queue.IsBroken)
         {
-            client.StageEndOfWatch(RequestKind.Failure, Exec, Aborted);
+            client.Pipeline.StageEndOfWatch(RequestKind.Reply, Exec, Aborted).IsFailedCall = true;
         }
         else if (!conditions.IsEmpty && !ExecConditions.TryFindKeys(args, []))
         {
@@ -151,9 +151,9 @@ internal static class TransactionControl
         {
             RefuseExec(client, refusal);
         }
-        else if (client.IsCrossing)
+        else if (client.Pipeline.IsCrossing)
         {
-            client.StageEndOfWatch(RequestKind.Failure, Exec, Crossing);
+            client.Pipeline.StageEndOfWatch(RequestKind.Reply, Exec, Crossing).IsFailedCall = true;
         }
         else if (queue.Frames.Count == 0 && client.Requests.Watches is null && conditions.IsEmpty)
         {
@@ -172,8 +172,8 @@ internal static class TransactionControl
             payload = queue.HasScript || (queue.HasToken && queue.TakesMemory) ? LimitsPayload.Wrap(client.Services.ScriptLimits, payload) : payload;
             client.Requests.LocalParts = LocalPartsOf(queue);
             queue.Depart();
-            client.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
-            client.WaitForTurn(); // a queued HELLO or AUTH may change what follows
+            client.Pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
+            client.Pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
         }
 
         End(client);
@@ -190,5 +190,5 @@ internal static class TransactionControl
             .Where(part => part.Command is LocalCommand)]);
 
     private static void Reply(ClientConnection client, Command command, byte[] reply, bool hasFailed = false) =>
-        client.Stage(hasFailed ? RequestKind.Failure : RequestKind.Reply, command, reply);
+        client.Pipeline.Stage(RequestKind.Reply, command, reply).IsFailedCall = hasFailed;
 }

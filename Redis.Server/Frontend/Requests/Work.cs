@@ -3,56 +3,69 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>What the application is asked to do next.</summary>
+/// <summary>Who waits for an entry or a read index: a client's request, or a callback of the server's own.</summary>
+/// <param name="Stream">The client; null for a callback.</param>
+/// <param name="Number">The number of the write, or of the last request of a batch with reads.</param>
+/// <param name="Done">Receives the outcome on the apply thread.</param>
+/// <param name="IsPatient">Whether the callback goes on waiting when the leader changes.</param>
+/// <param name="IsRead">Whether the client waits for a read index.</param>
+internal readonly record struct Proposer(
+    RequestStream? Stream, long Number, Action<ProposalFate>? Done = null, bool IsPatient = false, bool IsRead = false)
+{
+    /// <summary>The write. Its slot cannot be reused before Raft has reported its outcome.</summary>
+    public ClientRequest? Request => Stream?[Number];
+
+    /// <summary>The watched keys that the leader has to check, because the entry does not carry them.</summary>
+    public WatchSet? UncarriedWatches => Request is { CarriesWatches: false } request ? request.Watches : null;
+}
+
 internal enum WorkKind : byte
 {
-    /// <summary>Apply a committed entry; answer the stream that proposed it.</summary>
+    /// <summary>Apply a committed entry, and answer the request that proposed it.</summary>
     Apply,
 
-    /// <summary>Reads of a stream up to a number are confirmed.</summary>
-    ReleaseReads,
+    /// <summary>The read index of a batch is confirmed and applied.</summary>
+    ConfirmReads,
 
-    /// <summary>A stream has requests that need only their turn.</summary>
+    /// <summary>A client has requests that need nothing from Raft.</summary>
     Advance,
 
-    /// <summary>The outcome of one write of a stream is unknown.</summary>
+    /// <summary>The outcome of a write is unknown.</summary>
     LoseWrite,
 
-    /// <summary>No leader confirms the reads of a stream's batch.</summary>
+    /// <summary>No leader has confirmed the reads of a batch.</summary>
     LoseReads,
 
-    /// <summary>A proxied request has its reply.</summary>
+    /// <summary>A write was refused, or a relayed request has its reply.</summary>
     Resolve,
 
-    /// <summary>Run an action on the application's turn.</summary>
+    /// <summary>Run an action.</summary>
     Run,
 }
 
-/// <summary>One item of the ordered stream from consensus and connections to the application.</summary>
+/// <summary>An item of the apply loop's queue.</summary>
 /// <param name="Kind">What to do.</param>
-/// <param name="Stream">Whose requests it concerns.</param>
-/// <param name="Number">Read number, number of a request in its stream, or the run of the node whose client asked for the
-/// entry (0: not known).</param>
-/// <param name="Entry">The entry to apply; of a proxied request its payload alone, the reply.</param>
-/// <param name="Action">The action to run: after the entry, or alone.</param>
-/// <param name="Proposal">What the run has called the entry; 0: nothing.</param>
-/// <param name="Request">The number in the stream of the write that the entry answers.</param>
-internal readonly record struct Work(WorkKind Kind, RequestStream? Stream, long Number, LogEntry Entry, Action? Action,
-    long Proposal = 0, long Request = 0)
+/// <param name="Stream">The client, if it is connected to this node.</param>
+/// <param name="Number">The number of its request, or of the last one of a batch.</param>
+/// <param name="Entry">The entry to apply. For <see cref="WorkKind.Resolve"/>, its payload is the reply.</param>
+/// <param name="Action">Runs after the entry, or alone.</param>
+/// <param name="Proposal">The entry's proposal id, if it has one.</param>
+internal readonly record struct Work(
+    WorkKind Kind, RequestStream? Stream, long Number, LogEntry Entry = default, Action? Action = null,
+    EntryName Proposal = default)
 {
     public static Work Apply(in LogEntry entry, in Proposer proposer, EntryName name, Action? then) =>
-        new(WorkKind.Apply, proposer.Stream, name.Run, entry, then, name.Number, proposer.Number);
+        new(WorkKind.Apply, proposer.Stream, proposer.Number, entry, then, name);
 
-    public static Work ReleaseReads(RequestStream stream, long readId) =>
-        new(WorkKind.ReleaseReads, stream, readId, default, null);
+    public static Work ConfirmReads(RequestStream stream, long through) => new(WorkKind.ConfirmReads, stream, through);
 
-    public static Work Advance(RequestStream stream) => new(WorkKind.Advance, stream, 0, default, null);
+    public static Work Advance(RequestStream stream) => new(WorkKind.Advance, stream, 0);
 
     public static Work Lose(in Proposer waiter) =>
-        new(waiter.IsRead ? WorkKind.LoseReads : WorkKind.LoseWrite, waiter.Stream, waiter.Number, default, null);
+        new(waiter.IsRead ? WorkKind.LoseReads : WorkKind.LoseWrite, waiter.Stream, waiter.Number);
 
     public static Work Resolve(RequestStream stream, long number, ReadOnlyMemory<byte> reply) =>
-        new(WorkKind.Resolve, stream, number, new LogEntry(default, default, 0, reply), null);
+        new(WorkKind.Resolve, stream, number, new LogEntry(default, default, 0, reply));
 
-    public static Work Run(Action action) => new(WorkKind.Run, null, 0, default, action);
+    public static Work Run(Action action) => new(WorkKind.Run, null, 0, Action: action);
 }

@@ -97,16 +97,16 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     /// <summary>
     /// Records a request that was answered without running a command: a refusal, or a reply of MULTI.
     /// </summary>
-    public void Answered(in InFlightRequest request, IClientIdentity client)
+    public void Answered(ClientRequest request, IClientIdentity client)
     {
-        bool failed = request.Bytes.Span is [(byte)'-', ..];
+        bool failed = request.Reply.Span is [(byte)'-', ..];
         if (failed)
-            Statistics.CountError(request.Bytes.Span[1..]);
+            Statistics.CountError(request.Reply.Span[1..]);
 
         if (request.Command is not { } command)
             return;
 
-        if (failed && request.Kind != RequestKind.Failure)
+        if (failed && !request.IsFailedCall)
         {
             Statistics.Rejected(command);
         }

@@ -11,6 +11,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     private readonly ClientServices _services;
     private readonly GroupProxy _proxy;
     private readonly Redirections _redirections;
+    private readonly RelayedReplies _replies;
 
     public ShardingService(ClientServices services)
     {
@@ -26,6 +27,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
             host.Application, host.ProxyCounters, logger);
         _redirections = new Redirections(_proxy, State, services.Context.Table, services.Options.Raft, host.Application,
             () => host.Consensus.LeaderAddress);
+        _replies = new RelayedReplies(services.Context);
         Messengers = new GroupMessengers(host.Application, host.Consensus, host.Self, Proposals, State, services.Options,
             group => new GroupMessenger(
                 group, host.Application, host.Self, host.NodeClient, Proposals, State, services.Options, logger));
@@ -60,6 +62,9 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
     public bool TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload) =>
         _redirections.TryFollow(stream, refusal, payload);
+
+    public void WriteRelayedReply(RequestStream stream, ClientRequest request, RespWriter reply) =>
+        _replies.Write(stream, request, reply);
 
     public bool TryHoldReply(RequestStream stream, RespWriter reply) => Messengers.TryHold(stream, reply);
 

@@ -54,7 +54,7 @@ internal sealed class GroupMessengers : IDisposable
             return false;
 
         Adjust();
-        stream.DeferHead();
+        stream.Head!.MarkDeferred();
         _ = AnswerAsync(stream, reply.Written.ToArray(), change);
         return true;
     }

@@ -31,7 +31,6 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     {
         GoesAlone = false;
         Command? command = client.Commands.Named(args);
-        client.Requests.MayTrack |= command is LocalCommand { FullName: "client|tracking" };
         bool isExec = command is not null && TransactionControl.IsExec(command);
         if (command is null or LocalCommand || (client.Transaction.IsOpen && !isExec))
             return true;
@@ -80,7 +79,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         return true;
     }
 
-    public void Submit(Span<StagedRequest> staged) => groups.Submit(client.Requests, staged, Place!);
+    public void Submit() => groups.Submit(client.Requests, Place!);
 
     private static ShardGroup GroupOf(int? slot, ShardTable table) =>
         (slot is { } known ? table.Serving(known) : null) ?? table.Own;

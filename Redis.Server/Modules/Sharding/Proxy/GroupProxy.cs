@@ -17,7 +17,6 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     private readonly Lock _lock = new();
     private readonly Dictionary<string, GroupRoute> _routes = [];
     private readonly List<ProxyCandidate> _candidates = [];
-    private readonly RequestPacker _packer = new(new PayloadPacker(isPooled: true));
     private volatile ProxyLink[] _links = [];
 
     /// <summary>Whether requests of this node's own clients go to the groups that have their keys.</summary>
@@ -41,29 +40,36 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     }
 
     /// <summary>Takes a client's requests; those about data are for the group at the other end of a link.</summary>
-    public void Submit(RequestStream stream, Span<StagedRequest> staged, ProxyLink link)
+    public void Submit(RequestStream stream, ProxyLink link)
     {
         bool hasReady = false;
-        foreach (ref StagedRequest request in staged)
-            RequestPacker.CopyIfLarge(ref request);
+        for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
+        {
+            ClientRequest request = stream[number];
+            if (request.Kind is RequestKind.Read or RequestKind.Write)
+            {
+                request.MarkRelayed();
+            }
+            else
+            {
+                request.Accept();
+                hasReady = true;
+            }
+        }
 
         lock (_lock)
         {
-            foreach (ref readonly StagedRequest request in staged)
+            for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
             {
-                bool isReady = request.Kind is not (RequestKind.Read or RequestKind.Write);
-                InFlightRequest taken = InFlightRequest.Of(request, isReady ? request.Kind : RequestKind.Proxied);
-                taken.Bytes = _packer.Pack(request);
-                PayloadBlock.Retain(taken.Bytes); // it may have to be asked again
-                stream.Add(taken);
-                hasReady |= isReady;
-                if (!isReady)
-                    _candidates.Add(ProxyCandidate.Of(stream, request, stream.Added));
+                ClientRequest request = stream[number];
+                if (request.State == RequestState.Relayed)
+                    _candidates.Add(ProxyCandidate.Of(stream, request));
+
+                stream.Publish(request);
             }
 
             link.Send(stream, CollectionsMarshal.AsSpan(_candidates));
             _candidates.Clear();
-            _packer.Settle();
         }
 
         link.Flush();

@@ -57,7 +57,7 @@ internal sealed class ProxiedClient : IRequester
         Respond(reply);
     }
 
-    public bool ExecuteLocal(in InFlightRequest request, RespWriter reply) =>
+    public bool ExecuteLocal(ClientRequest request, RespWriter reply) =>
         throw new UnreachableException("Local commands run on the client's own node.");
 
     /// <summary>

@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
@@ -24,7 +23,6 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
     private readonly Dictionary<long, RemoteLogin> _strangers = [];
     private readonly UserHeaders _userHeaders = new(services);
     private readonly List<ProxiedRequest> _requests = [];
-    private readonly List<StagedRequest> _staged = [];
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
     {
@@ -50,7 +48,8 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
 
     /// <summary>A node that does not read what it asked for is not read from.</summary>
     public ValueTask ReadyAsync() =>
-        new(_output.Waiting > UnreadReplies.Most ? _output.EmptiedAsync() : services.Host.Consensus.Intake.RoomAsync());
+        new(_output.Waiting > Responder.MaxUnsentBytes
+            ? _output.EmptiedAsync() : services.Host.Consensus.Intake.RoomAsync());
 
     public void Disconnected(int from)
     {
@@ -79,11 +78,10 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
             if (refusal is null)
                 Stage(client.Requests, request);
             else
-                _staged.Add(new StagedRequest(RequestKind.Reply, null, refusal));
+                client.Requests.Stage(RequestKind.Reply, null, refusal);
         }
 
-        services.Host.Consensus.Submit(client.Requests, CollectionsMarshal.AsSpan(_staged));
-        _staged.Clear();
+        services.Host.Consensus.Submit(client.Requests);
     }
 
     /// <summary>
@@ -114,7 +112,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
     {
         if ((request.Traits & ProxyTraits.AsksLeader) != 0)
         {
-            _staged.Add(new StagedRequest(RequestKind.Reply, null, NoWait));
+            stream.Stage(RequestKind.Reply, null, NoWait);
             return;
         }
 
@@ -131,8 +129,11 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         }
 
         RequestKind kind = (request.Traits & ProxyTraits.Writes) != 0 ? RequestKind.Write : RequestKind.Read;
-        StagedRequest staged = new(kind, null, request.Bytes, ended);
-        _staged.Add(_strange?.Judge(staged) ?? staged);
+        ReadOnlyMemory<byte> payload = request.Bytes;
+        if (_strange?.TryAdmit(ref payload) == false)
+            (kind, payload) = (RequestKind.Reply, Gate.OutOfMemory);
+
+        stream.Stage(kind, null, payload).Watches = ended;
     }
 
     private void Heed(long session, ProxyNote note)

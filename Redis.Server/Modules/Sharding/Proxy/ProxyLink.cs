@@ -92,10 +92,11 @@ internal sealed class ProxyLink : IPeerReceiver
             _sending.Clear();
             foreach (ref readonly ProxyCandidate candidate in candidates)
             {
-                if (candidate.Watched is { } watched && !WatchCheck.IsForLeader(watched, session.EndWatch()))
+                // The other group can decide a transaction only if this session has carried all its WATCH commands.
+                if (candidate.Watched is { } watched && (watched != session.EndWatch() || watched.HasFailed))
                 {
                     _counters.Answered();
-                    _application.Add(Work.Resolve(stream, candidate.InStream, WatchCheck.Aborted(stream)));
+                    _application.Add(Work.Resolve(stream, candidate.InStream, stream.NullReply));
                     continue;
                 }
 

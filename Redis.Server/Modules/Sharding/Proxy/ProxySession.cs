@@ -12,16 +12,14 @@ namespace Redis.Server.Modules.Sharding;
 internal readonly record struct ProxyCandidate(
     ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long InStream, bool MayWait, WatchSet? Watching, WatchSet? Watched)
 {
-    /// <summary>A request that was added to its stream as <paramref name="inStream"/>.</summary>
-    public static ProxyCandidate Of(RequestStream stream, in StagedRequest request, long inStream)
+    public static ProxyCandidate Of(RequestStream stream, ClientRequest request)
     {
         ProxyTraits traits = request.Kind == RequestKind.Write ? ProxyTraits.Writes : ProxyTraits.None;
         return new ProxyCandidate(
             request.Watches is null ? traits : traits | ProxyTraits.EndsWatch,
-            DatabasePayload.Wrap(
-                request.Database, Envelope.Keep(Envelope.WithoutLogHeaders(request.Bytes.Span), request.Bytes)),
-            inStream,
-            request.MayWait,
+            Envelope.Keep(Envelope.WithoutLogHeaders(request.Payload.Span), request.Payload),
+            request.Number,
+            request.MayBlock,
             request.Command?.Has(CommandTraits.Watches) == true ? stream.Watches : null,
             request.Watches);
     }

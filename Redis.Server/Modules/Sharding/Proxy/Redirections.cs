@@ -26,7 +26,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         long number = stream.Taken + 1;
         long now = Environment.TickCount64;
         if (!proxy.IsOn || stream.Client.IsProxied || stream.IsMuted || !SlotRefusal.IsOne(refusal)
-            || !stream.TryPeek(out InFlightRequest head) || (IsWatch(head) && !stream.Routing.IsFirstWatch))
+            || stream.Head is not { } head || (IsWatch(head) && !stream.Routing.IsFirstWatch))
         {
             return false; // what is watched has to be in one place
         }
@@ -44,7 +44,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(asked.Span);
         AskingPayload.Take(ref plain);
         byte[] payload = isAsk ? AskingPayload.Wrap(plain) : plain.ToArray();
-        stream.ChangeHead(RequestKind.Proxied, payload);
+        head.MarkRelayed(payload);
         if (isQuick)
         {
             Send(stream, address);
@@ -57,11 +57,11 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         return true;
     }
 
-    private static bool IsWatch(in InFlightRequest request) => request.Command?.Has(CommandTraits.Watches) == true;
+    private static bool IsWatch(ClientRequest request) => request.Command?.Has(CommandTraits.Watches) == true;
 
     private void SendLater(RequestStream stream, long number, string? address)
     {
-        if (stream.Taken + 1 == number && stream.TryPeek(out InFlightRequest head) && head.Kind == RequestKind.Proxied)
+        if (stream.Head is { State: RequestState.Relayed } head && head.Number == number)
             Send(stream, address);
     }
 
@@ -69,11 +69,11 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     /// <param name="address">Where to; null: to the group that serves the key, as far as is known here.</param>
     private void Send(RequestStream stream, string? address)
     {
-        stream.TryPeek(out InFlightRequest head);
+        ClientRequest head = stream.Head!;
         ShardTable? groups = shards.Table;
         ShardGroup? group = groups is null ? null
             : address is not null ? groups.GroupAt(address) ?? groups.Own
-            : _commands.FirstSlot(head.Bytes.Span) is { } slot ? groups.Serving(slot) : groups.Own;
+            : _commands.FirstSlot(head.Payload.Span) is { } slot ? groups.Serving(slot) : groups.Own;
         address ??= group == groups?.Own ? ownLeader() : null;
         ProxyLink? link = group is null ? null : proxy.LinkTo(group, address);
         if (link is null)
@@ -93,7 +93,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
         ProxyTraits traits = (watches ? ProxyTraits.None : ProxyTraits.Writes)
             | (head.Watches is null ? ProxyTraits.None : ProxyTraits.EndsWatch);
-        link.Send(stream, [new ProxyCandidate(traits, head.Bytes, stream.Taken + 1, head.MayWait,
+        link.Send(stream, [new ProxyCandidate(traits, head.Payload, stream.Taken + 1, head.MayBlock,
             watches ? stream.Watches : null, head.Watches)]);
         link.Flush();
         if (stream.HasEnded)

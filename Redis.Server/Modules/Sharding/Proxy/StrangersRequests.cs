@@ -9,29 +9,30 @@ internal sealed class StrangersRequests(CommandTable table, Func<bool> isOutOfMe
 {
     private readonly PayloadCommands _commands = new(table);
 
-    /// <summary>The request, or its refusal.</summary>
-    public StagedRequest Judge(in StagedRequest request)
+    /// <summary>False if the request is refused for lack of memory. Otherwise the payload has this node's verdict.</summary>
+    public bool TryAdmit(ref ReadOnlyMemory<byte> payload)
     {
         bool isFull = isOutOfMemory();
         bool lacksMemory = isFull
-            && _commands.Any(request.Bytes.Span, static command => command.Has(CommandFlags.DenyOom));
+            && _commands.Any(payload.Span, static command => command.Has(CommandFlags.DenyOom));
 
         // A request with a token may have run before, which only the log knows.
-        if (lacksMemory && !_commands.HasToken(request.Bytes.Span))
-            return new StagedRequest(RequestKind.Reply, null, Gate.OutOfMemory, request.Watches);
+        if (lacksMemory && !_commands.HasToken(payload.Span))
+            return false;
 
-        ReadOnlySpan<byte> rest = request.Bytes.Span;
+        ReadOnlySpan<byte> rest = payload.Span;
         bool isAsking = AskingPayload.Take(ref rest);
         ScriptLimits limits = LimitsPayload.Take(ref rest);
         if (limits.IsOutOfMemory == isFull
             || (limits == ScriptLimits.Default && !lacksMemory
                 && !_commands.Any(rest, static command => command is ScriptCommand)))
         {
-            return request;
+            return true;
         }
 
         ReadOnlyMemory<byte> judged =
-            LimitsPayload.Wrap(limits with { IsOutOfMemory = isFull }, Envelope.Keep(rest, request.Bytes));
-        return request with { Bytes = isAsking ? AskingPayload.Wrap(judged.Span) : judged };
+            LimitsPayload.Wrap(limits with { IsOutOfMemory = isFull }, Envelope.Keep(rest, payload));
+        payload = isAsking ? AskingPayload.Wrap(judged.Span) : judged;
+        return true;
     }
 }

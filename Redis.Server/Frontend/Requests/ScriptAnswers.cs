@@ -2,14 +2,14 @@ using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// The answers in the log to scripts that ask whether they may go on, or something about the node. An answer comes
 /// after the script in the log, so it is taken from what is committed, before its turn to be applied. The application
 /// waits for it in the middle of the script's entry.
 /// </summary>
-internal sealed class ScriptAnswers(ScriptWatch watch, IApplicationHost host)
+internal sealed class ScriptAnswers(ScriptWatch watch, IRequestHost host)
 {
     private const int WaitInterval = 10;
     private const int ProposeInterval = 500;
@@ -25,7 +25,7 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IApplicationHost host)
     public bool IsStale { get; private set; }
 
     /// <summary>Takes note of a committed entry if it is an answer. Any thread.</summary>
-    public void Committed(in LogEntry answer)
+    public void OnCommitted(in LogEntry answer)
     {
         if (!IsAnswer(answer))
             return;
@@ -67,7 +67,8 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IApplicationHost host)
 
                 proposedAt = now;
                 // Where this node does not lead another one does, and takes this up where the old leader left it.
-                host.Propose(ScriptAnswerPayload.Build(entry, number, watch.Wish, reply), static _ => { });
+                host.Consensus.ProposePayload(
+                    ScriptAnswerPayload.Build(entry, number, watch.Wish, reply), static _ => { });
                 continue;
             }
 
@@ -97,10 +98,10 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IApplicationHost host)
     }
 
     /// <summary>No snapshot is on its way any longer. Application's turn.</summary>
-    /// <param name="isWhole">Whether no script was left in the middle of the state that there is now.</param>
-    public void Resume(bool isWhole)
+    /// <param name="isStateComplete">Whether no script was left in the middle of the state that there is now.</param>
+    public void Resume(bool isStateComplete)
     {
-        if (!isWhole)
+        if (!isStateComplete)
         {
             throw new InvalidOperationException(
                 "The state needs a snapshot and did not get it: the node has to start again.");
@@ -119,7 +120,7 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IApplicationHost host)
     /// An entry had its turn; false when it was left in the middle and does not count. When it is an answer, the script
     /// it was for has ended.
     /// </summary>
-    public bool Applied(in LogEntry applied)
+    public bool OnApplied(in LogEntry applied)
     {
         if (IsAnswer(applied))
         {

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Clients that wait keep their place when their user loses the right to do so, and are refused when their turn comes,
@@ -10,21 +10,21 @@ internal sealed class WaiterRights
 {
     private readonly CommandContext _context;
     private readonly UserDirectory _users;
-    private readonly LateReplies _late;
-    private readonly IApplicationHost _host;
+    private readonly BlockedRequests _blocked;
+    private readonly IRequestHost _host;
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 
-    public WaiterRights(CommandContext context, UserDirectory users, LateReplies late, IApplicationHost host)
+    public WaiterRights(CommandContext context, UserDirectory users, BlockedRequests blocked, IRequestHost host)
     {
         _context = context;
         _users = users;
-        _late = late;
+        _blocked = blocked;
         _host = host;
         users.Changed += Compare;
     }
 
     /// <summary>A command begins to wait; its user may have changed since it was let in.</summary>
-    public void Look(EntryPosition waiter, RequestStream stream)
+    public void OnBlocked(EntryPosition waiter, RequestStream stream)
     {
         if (_users.Find(stream.Client.UserName) is { Rights: { IsUnrestricted: false } rights } user
             && RefusalOf(waiter, user, rights) is { } refusal)
@@ -34,7 +34,7 @@ internal sealed class WaiterRights
     }
 
     /// <summary>The waiter's turn has come, and it is refused: ACL LOG says so.</summary>
-    public void NoteRefusal(RequestStream stream, BlockedClient waiter)
+    public void LogDenial(RequestStream stream, BlockedClient waiter)
     {
         if (_users.Find(stream.Client.UserName) is { } user
             && Check(waiter, user.Rights, out Command command, out CommandArgs args) is { IsDenied: true } denial)
@@ -45,7 +45,7 @@ internal sealed class WaiterRights
 
     private void Compare(AclUser user, AclRights before)
     {
-        foreach ((EntryPosition waiter, RequestStream stream) in _late.Waiting)
+        foreach ((EntryPosition waiter, RequestStream stream) in _blocked.Clients)
         {
             if (stream.Client.UserName != user.Name)
                 continue;
@@ -73,6 +73,6 @@ internal sealed class WaiterRights
     private void Tell(EntryPosition waiter, string refusal)
     {
         if (_context.Version >= GroupVersion.Streams)
-            _host.ProposeAnywhere(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
+            _host.Consensus.ProposeAnywhere(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
     }
 }

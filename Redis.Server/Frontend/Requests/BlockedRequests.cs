@@ -1,0 +1,215 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>Keeps proposing the removal of this node's waiters that no client waits for. Apply thread only.</summary>
+internal interface IWaiterReconciler
+{
+    /// <summary>Proposes a waiter's removal, unless that is in flight already.</summary>
+    void Remove(EntryPosition waiter, UnblockReason reason);
+
+    /// <summary>Compares waiters and clients after the queued work, without waiting for the clock.</summary>
+    void ReconcileSoon();
+
+    /// <summary>A command has blocked, and no client of this node waits for it.</summary>
+    /// <param name="session">The session of the node that proposed it.</param>
+    void OnWaiterWithoutClient(long session);
+}
+
+/// <summary>
+/// Connects this node's <see cref="RequestState.Blocked"/> requests, such as BLPOP, with their waiters in the
+/// replicated state, which are identified by their entries. Apply thread only.
+/// </summary>
+internal sealed class BlockedRequests : IWaiterReplies
+{
+    private readonly Dictionary<EntryPosition, RequestStream> _streams = [];
+    private readonly IApplyLoop _loop;
+    private readonly CommandContext _context;
+    private readonly Responder _responder;
+    private readonly IRequestHost _host;
+    private readonly WaiterRights _rights;
+
+    // A waiter is served in the middle of another client's entry, so it cannot use the engine's writer.
+    private readonly RespWriter _reply;
+    private RequestStream? _served;
+
+    public BlockedRequests(
+        IApplyLoop loop, CommandContext context, Responder responder, UserDirectory users, IRequestHost host)
+    {
+        _loop = loop;
+        _context = context;
+        _responder = responder;
+        _host = host;
+        _rights = new WaiterRights(context, users, this, host);
+        _reply = new RespWriter
+        {
+            IsInBlocks = true,
+            IsExpendable = true,
+            ErrorWritten = context.Reply.ErrorWritten,
+            MayGrowTo = length => _served?.Client.MayReceive(length) != false,
+        };
+        context.Waiting.Replies = this;
+    }
+
+    /// <summary>INFO blocked_clients.</summary>
+    public int Count => _streams.Count;
+
+    /// <summary>The blocked clients, by the entries of their commands.</summary>
+    public IReadOnlyCollection<KeyValuePair<EntryPosition, RequestStream>> Clients => _streams;
+
+    /// <summary>Set once, before the first entry is applied.</summary>
+    public IWaiterReconciler? Reconciler { get; set; }
+
+    /// <summary>The request at the head of a stream has blocked when its entry was applied.</summary>
+    public void Add(EntryPosition entry, RequestStream stream, ClientRequest request, ReadOnlyMemory<byte> payload)
+    {
+        request.MarkBlocked(_context.Slots is null ? default : payload.ToArray());
+        _streams[entry] = stream;
+        stream.Awaited = entry;
+        if (ReasonToRemove(entry) is { } reason)
+            Reconciler?.Remove(entry, reason); // the client left, or was unblocked, before its entry was applied
+
+        _rights.OnBlocked(entry, stream);
+    }
+
+    /// <summary>Why a waiter of this node has to be removed; null while its client waits for it.</summary>
+    public UnblockReason? ReasonToRemove(EntryPosition waiter)
+    {
+        if (!_streams.TryGetValue(waiter, out RequestStream? stream))
+            return UnblockReason.Disconnected;
+
+        if (!stream.IsGone)
+            return stream.RequestedUnblock.Number == stream.Taken + 1 ? stream.RequestedUnblock.Reason : null;
+
+        stream.HasLeftWaiting = true;
+        return UnblockReason.Disconnected;
+    }
+
+    /// <summary>
+    /// Ends a client's blocking command; false if it has none. CLIENT UNBLOCK also ends one that is not applied yet.
+    /// After a disconnect such a command still runs, and is removed if it blocks.
+    /// </summary>
+    public bool Unblock(RequestStream stream, UnblockReason reason)
+    {
+        if ((reason == UnblockReason.Disconnected ? stream.Awaited : stream.Unblockable) is not { } entry)
+            return false;
+
+        if (reason == UnblockReason.Disconnected)
+            stream.HasLeftWaiting = true;
+        else
+            stream.RequestedUnblock = (stream.Added, reason);
+
+        Reconciler?.Remove(entry, reason);
+        return true;
+    }
+
+    /// <summary>Tells a waiter's client, if it is connected here, that the outcome of its command is unknown.</summary>
+    public void Abandon(EntryPosition waiter)
+    {
+        if (_streams.TryGetValue(waiter, out RequestStream? stream))
+        {
+            stream.HasLeftWaiting |= stream.IsGone;
+            Begin(waiter).Error(Errors.NotCommitted);
+            End(waiter);
+        }
+    }
+
+    public RespWriter Begin(EntryPosition waiter)
+    {
+        RequestStream? stream = _served = _streams.GetValueOrDefault(waiter);
+        _context.Invalidations.Served = stream?.Client.Subscriber;
+        _reply.Clear();
+        _reply.IsMuted = stream is null || stream.WantsNoReply;
+        _reply.Version = stream?.ProtocolVersion ?? 2;
+        return _reply;
+    }
+
+    public void End(EntryPosition waiter)
+    {
+        if (_streams.Remove(waiter, out RequestStream? stream))
+        {
+            stream.Awaited = null;
+            Answer(stream, stream.Head!);
+            _context.Invalidations.TellOfOwnChanges();
+        }
+
+        GoOnWaiting();
+    }
+
+    public void GoOnWaiting()
+    {
+        _served = null;
+        _context.Invalidations.Served = null;
+    }
+
+    public void Refused(BlockedClient waiter)
+    {
+        if (_streams.TryGetValue(waiter.Id, out RequestStream? stream))
+            _rights.LogDenial(stream, waiter);
+    }
+
+    public void Interrupted(BlockedClient waiter)
+    {
+        if (!_streams.TryGetValue(waiter.Id, out RequestStream? stream))
+            return;
+
+        if (ReasonToRemove(waiter.Id) is not { } reason)
+        {
+            _streams.Remove(waiter.Id);
+            stream.Awaited = null;
+            Resume(stream, stream.Head!, waiter);
+            return;
+        }
+
+        if (reason == UnblockReason.Error)
+            Begin(waiter.Id).Error(Errors.Unblocked);
+        else
+            Begin(waiter.Id).NullArray();
+
+        End(waiter.Id);
+    }
+
+    public void StateReplaced()
+    {
+        BlockedClients waiters = _context.Databases.Blocked;
+        foreach (EntryPosition waiter in _streams.Keys.Where(waiter => waiters.Find(waiter) is null).ToArray())
+            Abandon(waiter);
+
+        if (waiters.Count > 0)
+            Reconciler?.ReconcileSoon();
+    }
+
+    public void Suspended() => Reconciler?.ReconcileSoon();
+
+    private void Answer(RequestStream stream, ClientRequest request)
+    {
+        request.Assert(request.State == RequestState.Blocked, "a waiter answers the request that has blocked");
+        if (!request.Payload.IsEmpty && _host.Router?.TryRedirect(stream, _reply.Head, request.Payload) == true)
+            return; // its key has moved to another group
+
+        _responder.Finish(stream, request, _reply);
+        _loop.Add(Work.Advance(stream));
+    }
+
+    /// <summary>Proposes a command again whose waiter was removed because the leader took this node for dead.</summary>
+    /// <remarks>
+    /// The node may have been paused, with the end of the client's connection still unread. A read barrier comes first,
+    /// during which the network thread finds that out. Otherwise the command could take an element for nobody.
+    /// </remarks>
+    private void Resume(RequestStream stream, ClientRequest request, BlockedClient waiter)
+    {
+        byte[] payload = [.. stream.UserHeader ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
+        request.MarkProposed();
+        stream.ForgetEntry(request.Number);
+        _host.Consensus.CatchUpWithNextLeader(isCaughtUp =>
+        {
+            if (isCaughtUp && !stream.IsGone)
+            {
+                _host.Consensus.ProposeAgain(stream, payload);
+                return;
+            }
+
+            stream.HasLeftWaiting |= stream.IsGone;
+            request.Resolve(stream.IsGone ? stream.NullReply : Admission.NoLeader);
+            _responder.Advance(stream, isInline: false);
+        });
+    }
+}

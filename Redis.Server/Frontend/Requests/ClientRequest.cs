@@ -1,0 +1,281 @@
+using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
+using System.Runtime.CompilerServices;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>How a request is answered. <see cref="Gate"/> decides this, and it never changes.</summary>
+internal enum RequestKind : byte
+{
+    /// <summary>By applying its log entry.</summary>
+    Write,
+
+    /// <summary>From the state at a confirmed read index.</summary>
+    Read,
+
+    /// <summary>By a <see cref="LocalCommand"/>, which concerns this node or connection.</summary>
+    Local,
+
+    /// <summary>With a reply that is known on arrival, such as an error or +QUEUED.</summary>
+    Reply,
+}
+
+/// <summary>What a request waits for. Every request also waits until the earlier ones of its connection are answered.</summary>
+internal enum RequestState : byte
+{
+    /// <summary>The slot holds no request.</summary>
+    Free,
+
+    /// <summary>It has passed the gate, and waits to be submitted with its batch.</summary>
+    Staged,
+
+    /// <summary>It waits for its entry to be applied.</summary>
+    Proposed,
+
+    /// <summary>It waits for a confirmed read index.</summary>
+    Confirming,
+
+    /// <summary>A read or a local command that can run.</summary>
+    Ready,
+
+    /// <summary>A read that runs again after an entry has advanced cluster time (<see cref="ReadRunner"/>).</summary>
+    Repeating,
+
+    /// <summary>A blocking command that waits in the replicated state (<see cref="BlockedRequests"/>).</summary>
+    Blocked,
+
+    /// <summary>It has run, and waits for <see cref="IApplyLoop.Complete"/>.</summary>
+    Deferred,
+
+    /// <summary>It waits for the reply of another shard group (<see cref="IShardRouter"/>).</summary>
+    Relayed,
+
+    /// <summary>It has its reply in <see cref="ClientRequest.Reply"/>.</summary>
+    Resolved,
+}
+
+/// <summary>
+/// One request from parsing to its reply. It is a slot of a <see cref="RequestStream"/>, and is reused afterwards.
+/// </summary>
+/// <remarks>
+/// The usual paths are Staged, Proposed, Free for a write, and Staged, Confirming, Ready, Free for a read.
+/// <see cref="MayBecome"/> lists all transitions, and any other stops the node: a request that is answered twice, or
+/// by the outcome of another one, would give clients wrong results unnoticed.
+/// <para>The network thread owns a request until it is published, and the apply thread from then on.</para>
+/// </remarks>
+internal sealed class ClientRequest
+{
+    // A slot keeps its buffer for the next request up to this size. Larger ones come from the pool.
+    private const int MaxKeptBuffer = 256;
+    private const int MinBuffer = 64;
+
+    private byte[] _buffer = [];
+    private byte[]? _rented;
+
+    /// <summary>The position in its connection's requests, from 1.</summary>
+    public long Number { get; private set; }
+
+    public RequestKind Kind { get; private set; }
+
+    public RequestState State { get; private set; }
+
+    /// <summary>Null for a transaction, for a request relayed to this node, and for some errors.</summary>
+    public Command? Command { get; private set; }
+
+    /// <summary>
+    /// The request in the format of a log entry. That of a staged write still lies in the connection's input buffer,
+    /// and lacks <see cref="Header"/> and <see cref="Database"/>; <see cref="CopyTo"/> adds them.
+    /// </summary>
+    public ReadOnlyMemory<byte> Payload { get; private set; }
+
+    /// <summary>The user and the watched keys of a staged write (<see cref="Envelope"/>).</summary>
+    public byte[]? Header { get; set; }
+
+    /// <summary>The database of a staged write.</summary>
+    public int Database { get; private set; }
+
+    /// <summary>The reply, once the request is <see cref="RequestState.Resolved"/>.</summary>
+    public ReadOnlyMemory<byte> Reply { get; private set; }
+
+    /// <summary>The watched keys that EXEC depends on. They are unwatched when this request is answered.</summary>
+    public WatchSet? Watches { get; set; }
+
+    /// <summary>Whether the entry carries <see cref="Watches"/>, so that every node decides the transaction.</summary>
+    public bool CarriesWatches { get; set; }
+
+    /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
+    public bool MayBlock { get; set; }
+
+    /// <summary>Whether a read decides expiry by cluster time alone, without the leader's clock.</summary>
+    public bool UsesClusterTime { get; set; }
+
+    /// <summary>Whether an error in <see cref="Reply"/> counts as a failed call in INFO, not as a rejected one.</summary>
+    public bool IsFailedCall { get; set; }
+
+    /// <summary>Whether <see cref="Reply"/> comes from another shard group.</summary>
+    public bool WasRelayed { get; private set; }
+
+    /// <summary>The number of bytes that <see cref="CopyTo"/> writes.</summary>
+    public int Length => LengthOf(Header, Database, Payload.Length);
+
+    /// <summary>Writes the payload with its headers.</summary>
+    public void CopyTo(Span<byte> destination) => Write(destination, Header, Database, Payload.Span);
+
+    /// <summary>Fills a free slot. The bytes of a write must stay valid until it is submitted; others are copied.</summary>
+    public void Stage(
+        long number, RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes, byte[]? header, int database)
+    {
+        Become(RequestState.Staged);
+        (Number, Kind, Command) = (number, kind, command);
+        if (kind == RequestKind.Write)
+            (Payload, Header, Database) = (bytes, header, database);
+        else if (kind == RequestKind.Reply)
+            Reply = bytes;
+        else
+            Keep(header, database, bytes.Span);
+    }
+
+    /// <summary>Replaces the payload of a staged write by a copy that includes its headers.</summary>
+    public void ReplacePayload(ReadOnlyMemory<byte> copy) => (Payload, Header, Database) = (copy, null, 0);
+
+    /// <summary>Submits a local command or a known reply, which need nothing from Raft.</summary>
+    public void Accept() => Become(Kind == RequestKind.Reply ? RequestState.Resolved : RequestState.Ready);
+
+    /// <summary>Raft has the payload from now on.</summary>
+    public void MarkProposed()
+    {
+        Become(RequestState.Proposed);
+        ReplacePayload(default);
+    }
+
+    public void MarkConfirming() => Become(RequestState.Confirming);
+
+    public void MarkReady() => Become(RequestState.Ready);
+
+    public void MarkRepeating() => Become(RequestState.Repeating);
+
+    public void MarkDeferred() => Become(RequestState.Deferred);
+
+    /// <param name="payload">Kept in case the key moves to another group meanwhile; otherwise empty.</param>
+    public void MarkBlocked(ReadOnlyMemory<byte> payload)
+    {
+        Become(RequestState.Blocked);
+        Payload = payload;
+    }
+
+    /// <summary>Keeps the payload, because a group that refuses the request names another one to ask.</summary>
+    public void MarkRelayed()
+    {
+        if (State == RequestState.Staged && Kind == RequestKind.Write)
+        {
+            Keep(Header, Database, Payload.Span);
+            (Header, Database) = (null, 0);
+        }
+
+        Become(RequestState.Relayed);
+    }
+
+    /// <summary>Relays a request that a group has refused, with the payload for the next one.</summary>
+    public void MarkRelayed(byte[] payload)
+    {
+        Become(RequestState.Relayed);
+        Payload = payload;
+    }
+
+    /// <summary>Gives the request its reply without running it here.</summary>
+    public void Resolve(ReadOnlyMemory<byte> reply)
+    {
+        WasRelayed = State == RequestState.Relayed;
+        Become(RequestState.Resolved);
+        Reply = reply;
+    }
+
+    /// <summary>Like <see cref="Resolve"/>, for a timeout: the command was not rejected, and may have run.</summary>
+    public void Abandon(byte[] error)
+    {
+        Resolve(error);
+        Command = null;
+    }
+
+    /// <summary>Frees the slot after the reply.</summary>
+    public void Release()
+    {
+        Become(RequestState.Free);
+        (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
+        CarriesWatches = MayBlock = UsesClusterTime = IsFailedCall = WasRelayed = false;
+        if (_rented is { } rented)
+        {
+            _rented = null;
+            BufferPool.Return(rented);
+        }
+    }
+
+    /// <summary>The life cycle.</summary>
+    public static bool MayBecome(RequestState from, RequestState to) => to switch
+    {
+        RequestState.Staged => from is RequestState.Free,
+        // From Ready: a function call that turns out to write. From Blocked: a wait that was ended by mistake.
+        RequestState.Proposed => from is RequestState.Staged or RequestState.Ready or RequestState.Blocked,
+        RequestState.Confirming => from is RequestState.Staged,
+        RequestState.Ready => from is RequestState.Staged or RequestState.Confirming or RequestState.Repeating,
+        RequestState.Repeating => from is RequestState.Ready,
+        RequestState.Blocked => from is RequestState.Proposed,
+        RequestState.Deferred => from is RequestState.Ready or RequestState.Proposed,
+        RequestState.Relayed => from is RequestState.Staged or RequestState.Proposed or RequestState.Ready
+            or RequestState.Blocked or RequestState.Resolved,
+        RequestState.Resolved => from is RequestState.Staged or RequestState.Proposed or RequestState.Confirming
+            or RequestState.Ready or RequestState.Repeating or RequestState.Relayed,
+        _ => from is RequestState.Proposed or RequestState.Ready or RequestState.Blocked or RequestState.Deferred
+            or RequestState.Resolved,
+    };
+
+    /// <summary>Asserts an invariant of the request path, also in Release builds.</summary>
+    public void Assert([DoesNotReturnIf(false)] bool holds, string rule)
+    {
+        if (!holds)
+            Fail(rule);
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void Become(RequestState next)
+    {
+        if (!MayBecome(State, next))
+            FailTransition(next);
+
+        State = next;
+    }
+
+    [DoesNotReturn]
+    private void FailTransition(RequestState next) => Fail($"it cannot become {next}");
+
+    [DoesNotReturn]
+    private void Fail(string rule) =>
+        throw new UnreachableException($"Request {Number} ({Kind}, {State}, {Command?.FullName}): {rule}.");
+
+    private void Keep(byte[]? header, int database, ReadOnlySpan<byte> bytes)
+    {
+        int length = LengthOf(header, database, bytes.Length);
+        byte[] buffer = length <= _buffer.Length ? _buffer
+            : length <= MaxKeptBuffer ? _buffer = new byte[length <= MinBuffer ? MinBuffer : MaxKeptBuffer]
+            : _rented = BufferPool.Rent(length);
+        Write(buffer, header, database, bytes);
+        Payload = new ReadOnlyMemory<byte>(buffer, 0, length);
+    }
+
+    private static int LengthOf(byte[]? header, int database, int bytes) =>
+        (header?.Length ?? 0) + (database == 0 ? bytes : DatabasePayload.LengthOf(bytes));
+
+    private static void Write(Span<byte> destination, byte[]? header, int database, ReadOnlySpan<byte> bytes)
+    {
+        if (header is not null)
+        {
+            header.CopyTo(destination);
+            destination = destination[header.Length..];
+        }
+
+        if (database == 0)
+            bytes.CopyTo(destination);
+        else
+            DatabasePayload.Write(destination, database, bytes);
+    }
+}

@@ -1,0 +1,49 @@
+using Redis.Server.Engine.Scripting;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>Decides which requests CLIENT PAUSE and the <see cref="ElectionPause"/> hold back.</summary>
+internal static class PauseRules
+{
+    /// <summary>
+    /// A request that would be refused anyway does not wait. One that MULTI only queues waits for CLIENT PAUSE, as in
+    /// Redis.
+    /// </summary>
+    public static bool Holds(ClientConnection client, CommandArgs args)
+    {
+        args = args.From(Gate.SkipExplicit(client, args, 0));
+        Command? command = client.Commands.Named(args);
+
+        // A peer's handshake must not wait for a leader, because there may never be one without it.
+        if (command is null || !command.Accepts(args.Count) || command == ConnectionCommands.Peer
+            || command is LocalCommand { AtOnce: not null } || Gate.NeedsAuth(client, command))
+        {
+            return false;
+        }
+
+        ClientServices services = client.Services;
+        if (services.Host.Pause.IsOn && NeedsLeader(client, command, args))
+            return true;
+
+        return services.Pause.Kind switch
+        {
+            PauseKind.All => true,
+            PauseKind.Write when TransactionControl.IsExec(command) => client.Transaction.WaitsInPause,
+            PauseKind.Write =>
+                command.MayWrite && !(command is ScriptCommand script && script.WritesNothing(services.Scripts, args)),
+            _ => false,
+        };
+    }
+
+    private static bool NeedsLeader(ClientConnection client, Command command, CommandArgs args)
+    {
+        if (client.Services.Host.Admission.State is not (NodeState.Up or NodeState.Loading) || client.Pipeline.IsRemote)
+            return false;
+
+        if (client.Transaction.IsOpen)
+            return TransactionControl.IsExec(command) && (client.Transaction.IsAboutData || args.Count > 1);
+
+        return command is LocalCommand ? !client.Services.Host.AnswersClients && WaitCommands.Rows.Contains(command)
+            : command.EntersLog || !client.Requests.TakesFollowerReads;
+    }
+}

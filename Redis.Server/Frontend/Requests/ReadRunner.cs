@@ -1,0 +1,203 @@
+using Raft.Core;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>Runs reads whose read index is confirmed and applied. Apply thread only.</summary>
+/// <remarks>
+/// A read must not change the state, so in two cases it waits for a log entry and runs again. If it meets a key that
+/// has expired by the leader's clock but not by cluster time, it waits for a tick. If it has a result to cache (the
+/// estimate of PFCOUNT, the script of EVAL_RO), it is proposed itself. It waits only once, whatever becomes of the
+/// entry: it is confirmed already, so the state at cluster time is a correct answer too.
+/// </remarks>
+internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, Responder responder, IRequestHost host)
+{
+    private static readonly byte[] Loading = "-LOADING Redis is loading the dataset in memory\r\n"u8.ToArray();
+
+    private readonly CommandContext _context = runner.Context;
+
+    // A tick in flight may be older than these reads, so they share the next one.
+    private readonly List<(RequestStream Stream, long Number)> _forNextTick = [];
+    private bool _isTickInFlight;
+
+    // Consecutive reads of one client share a prefetch and a reading of the clock, which all of them precede.
+    private long _runThrough;
+    private long _now;
+    private bool _leads;
+
+    /// <summary>Answers the read at the head of a stream; false if it has to wait or to run elsewhere.</summary>
+    public bool TryAnswer(RequestStream stream, ClientRequest read, bool isInline)
+    {
+        if (loop.IsStateIncomplete)
+        {
+            read.Abandon(Loading);
+            return true;
+        }
+
+        if (_runThrough < read.Number)
+            BeginRun(stream, read.Number);
+
+        responder.BeginReply(stream);
+        if (!runner.Prepare(read.Payload) && isInline)
+            return HandOver(stream);
+
+        if (runner.IsWritingFunction && TryPromote(stream, read))
+            return read.State == RequestState.Resolved;
+
+        // Local commands such as CLIENT KILL have effects, so a transaction that contains one must not run twice.
+        bool runsOnce = read.Command is null && stream.LocalParts is not null;
+        if (!read.UsesClusterTime && NeedsTickFirst(read, runsOnce) && TryRepeat(stream, read, entry: null))
+            return false;
+
+        _context.Reply.LongestNow = isInline ? Responder.MaxInlineReply : int.MaxValue;
+        _context.IgnoresFindings = !_leads;
+        if (IsAborted(read, loop.ClusterTime))
+        {
+            responder.EndReply(stream, read);
+            return true;
+        }
+
+        if (runner.Read(loop.LastApplied.Position, loop.ClusterTime, _now, read.UsesClusterTime || runsOnce, stream))
+        {
+            if (responder.TryRedirect(stream, read.Payload))
+                return false;
+
+            responder.EndReply(stream, read);
+            return true;
+        }
+
+        return _context.Reply.IsPutOff ? HandOver(stream)
+            : !TryRepeat(stream, read, _context.HasFindings ? read.Payload.ToArray() : null);
+    }
+
+    /// <summary>Answers a read that cannot wait, because a later write of its client is about to be applied.</summary>
+    public void AnswerAsOf(long time, RequestStream stream, ClientRequest read)
+    {
+        read.Assert(!loop.IsStateIncomplete, "a read sees one complete state");
+        if (read.State != RequestState.Ready)
+            read.MarkReady();
+
+        responder.BeginReply(stream);
+        if (!IsAborted(read, time))
+        {
+            runner.Prepare(read.Payload);
+            runner.Read(loop.LastApplied.Position, time, time, isByClusterTime: true, stream);
+        }
+
+        responder.EndReply(stream, read);
+    }
+
+    /// <summary>Makes the next read begin a new run, with a new reading of the clock.</summary>
+    public void EndRun() => _runThrough = 0;
+
+    private void BeginRun(RequestStream stream, long first)
+    {
+        long limit = Math.Min(stream.Added, first + Prefetch.MostKeys - 1);
+        long last = first;
+        while (last < limit && stream[last + 1].Kind == RequestKind.Read)
+            last++;
+
+        if (KeyPrefetcher.PaysFor((int)(last - first + 1)))
+        {
+            for (long number = first; number <= last; number++)
+                runner.Prefetcher.Note(stream[number].Payload.Span, default);
+
+            runner.Prefetcher.Fetch();
+        }
+
+        _runThrough = last;
+        _now = host.ReadTime();
+        _leads = host.Consensus.State.Role == RaftRole.Leader;
+    }
+
+    private bool HandOver(RequestStream stream)
+    {
+        responder.Unfinished = stream;
+        return false;
+    }
+
+    /// <summary>Writes the null reply if the read is an EXEC whose watched keys have changed or expired.</summary>
+    private bool IsAborted(ClientRequest read, long now)
+    {
+        if (read.Watches is not { } watches || (!watches.AbortsExec && watches.EarliestExpiry >= now))
+            return false;
+
+        _context.Reply.NullArray();
+        return true;
+    }
+
+    /// <summary>
+    /// Whether cluster time has to catch up before a transaction starts: a watched key has expired, or some key has and
+    /// the transaction cannot run twice.
+    /// </summary>
+    private bool NeedsTickFirst(ClientRequest read, bool runsOnce) =>
+        (read.Watches?.EarliestExpiry < _now || (runsOnce && _context.Databases.EarliestExpiry < _now))
+            && loop.ClusterTime < _now;
+
+    /// <summary>
+    /// Turns an FCALL into a write: it was taken for a read because this node had not applied the function's new version.
+    /// The connection holds back writes while such a call is in flight, so the order of its requests is kept.
+    /// </summary>
+    private bool TryPromote(RequestStream stream, ClientRequest read)
+    {
+        if (stream.HasLaterWrite() || _context.Version < GroupVersion.Names)
+            return false;
+
+        if (!host.AnswersClients && host.Consensus.RefusalUnlessLeader() is { } refusal)
+        {
+            read.Resolve(refusal);
+            return true;
+        }
+
+        byte[] payload = read.Payload.ToArray();
+        read.MarkProposed();
+        host.Consensus.ProposeAgain(stream, payload);
+        return true;
+    }
+
+    /// <summary>Lets a read wait for the given entry, or for a tick. False if none can be proposed.</summary>
+    private bool TryRepeat(RequestStream stream, ClientRequest read, byte[]? entry)
+    {
+        read.Assert(!read.UsesClusterTime, "a read waits for at most one entry");
+        read.UsesClusterTime = true;
+        (RequestStream, long) waiter = (stream, read.Number);
+        bool waits = true;
+        if (entry is not null)
+            waits = host.Consensus.ProposePayload(entry, _ => Wake([waiter]));
+        else if (_isTickInFlight)
+            _forNextTick.Add(waiter);
+        else
+            waits = TryTick([waiter]);
+
+        if (waits)
+            read.MarkRepeating();
+
+        return waits;
+    }
+
+    private bool TryTick((RequestStream, long)[] reads) =>
+        _isTickInFlight = host.Consensus.ProposeAnywhere(EntryPayload.TickBytes, fate => OnTickEnded(reads, fate));
+
+    private void OnTickEnded((RequestStream, long)[] reads, ProposalFate fate)
+    {
+        (RequestStream, long)[] next = [.. _forNextTick];
+        _forNextTick.Clear();
+        _isTickInFlight = false;
+        bool isNextProposed = next.Length > 0 && fate == ProposalFate.Committed && TryTick(next);
+        Wake(reads);
+        if (!isNextProposed)
+            Wake(next);
+    }
+
+    private void Wake((RequestStream Stream, long Number)[] reads)
+    {
+        foreach ((RequestStream stream, long number) in reads)
+        {
+            // The read may have been answered meanwhile, just before a later write of its pipeline.
+            if (stream.Find(number) is { State: RequestState.Repeating } read)
+            {
+                read.MarkReady();
+                responder.Advance(stream, isInline: false);
+            }
+        }
+    }
+}

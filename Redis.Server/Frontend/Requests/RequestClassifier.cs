@@ -1,0 +1,127 @@
+using Redis.Server.Engine.Scripting;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Stages a request that has passed the <see cref="Gate"/>: rewrites it for the log where necessary, and queues it in
+/// the open transaction or decides its <see cref="RequestKind"/>. Network thread only.
+/// </summary>
+internal sealed class RequestClassifier(ClientServices services, ClientConnection client, RequestPipeline pipeline)
+{
+    private static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
+
+    /// <summary>Whether the command is a data command that is staged unchanged, as a read or write by its flags.</summary>
+    public static bool IsPlain(Command command) => command.GetType() == typeof(Command) && command.Handler is not null
+        && (command.Flags & (CommandFlags.Blocking | CommandFlags.Admin)) == 0
+        && (command.Traits & (CommandTraits.Watches | CommandTraits.AsksForRights)) == 0
+        && !command.IsForAllGroups && command != OnceCommand.Row;
+
+    /// <summary>Whether a request can only be a read, and so may follow an FCALL that may turn out to write.</summary>
+    public static bool IsRead(ClientConnection client, Command? command, CommandArgs args) =>
+        !client.Transaction.IsOpen && command is not null && command.Accepts(args.Count)
+        && (command is ScriptCommand script ? script.IsRead(client.Services.Scripts, args)
+            : command.Has(CommandFlags.ReadOnly) && !command.EntersLog && !command.MayWait(args));
+
+    /// <summary>Whether raft.ignored-commands makes the command run on this node only, bypassing the log.</summary>
+    public bool IsIgnored(Command command) => services.Options.Raft.IgnoredCommands is { Count: > 0 } ignored
+        && ignored.Contains(command.FullName.Split('|')[0]);
+
+    /// <summary>The log has the original names of commands, whatever rename-command calls them on this node.</summary>
+    public ReadOnlyMemory<byte> WithOriginalName(Command command, CommandArgs args, ReadOnlyMemory<byte> frame) =>
+        services.Commands.HasRenamed && !args.Is(0, command.OwnName)
+            ? FrameRewriting.Build([command.OwnName], args, 1) : frame;
+
+    public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
+    {
+        bool setsUser = command == AclCommands.SetUser && services.SharesUsers && !services.UserEntries.IsInVain(args);
+        bool changesUsers = setsUser || (command == AclCommands.DelUser && services.SharesUsers);
+        if (changesUsers && services.HasPeers
+            && services.UserEntries.CutsNodesOff(args, services.Options) is { } reason)
+        {
+            Gate.Refuse(client, command, AclText.Bytes($"-{reason}\r\n"));
+            return;
+        }
+
+        // Two local commands change replicated state, and are replaced by internal commands of the log.
+        if (changesUsers)
+        {
+            client.Session.HiddenRules = setsUser ? UserEntries.HiddenRules(args) : [];
+            (command, frame) = services.UserEntries.Rewrite(args, services.Host.GroupVersion);
+            if (token.OfUserChange is { } userToken)
+                frame = OnceRules.WithToken(client, userToken, frame);
+        }
+        else if (command == ClientCommands.Unblock && !client.Transaction.IsOpen
+            && UnblockEntry.Rewrite(services, args) is { } unblock)
+        {
+            (command, frame) = (UnblockEntry.Row, unblock);
+        }
+        else if (!token.IsInFrame)
+        {
+            frame = WithOriginalName(command, args, frame);
+        }
+
+        if (client.Transaction.IsOpen && command is not LocalCommand { IsNeverQueued: true })
+        {
+            Enqueue(command, frame);
+            return;
+        }
+
+        frame = command.AsksForRights ? AccessCheck.OnBehalf(client, frame) : frame;
+        Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(services, command, frame) : frame);
+        if (changesUsers)
+            pipeline.DrainAfterThis();
+    }
+
+    private void Classify(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    {
+        if (command is LocalCommand local && local.Ahead?.Invoke(client, args) is { } refusal)
+        {
+            Gate.Refuse(client, command, refusal);
+        }
+        else if (command is LocalCommand || IsIgnored(command))
+        {
+            pipeline.Stage(RequestKind.Local, command, frame);
+            if (command is not LocalCommand { IsTransparent: true })
+                pipeline.DrainAfterThis();
+        }
+        else if (command is ScriptCommand script)
+        {
+            bool isRead = script.IsRead(services.Scripts, args);
+            pipeline.Stage(
+                isRead ? RequestKind.Read : RequestKind.Write, command, LimitsPayload.Wrap(services.ScriptLimits, frame));
+            if (isRead && script.IsReadByState)
+                pipeline.HoldBackWrites();
+        }
+        else if (command.MayWait(args))
+        {
+            pipeline.StageBlocking(command, frame);
+        }
+        else
+        {
+            pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
+            if (command.IsForAllGroups)
+                pipeline.DrainAfterThis();
+        }
+    }
+
+    private void Enqueue(Command command, ReadOnlyMemory<byte> frame)
+    {
+        TransactionQueue queue = client.Transaction;
+        if (services.HasQueuedTooMuch(command, queue.HasToken))
+        {
+            Gate.Refuse(client, command, MemoryRefusal.Of(services.Databases));
+            return;
+        }
+
+        if (frame.Length + queue.Bytes > services.Options.ClientQueryBufferLimit)
+        {
+            client.EndForInput();
+            return;
+        }
+
+        if (!queue.IsBroken)
+            queue.Add(command, frame.Span, client.Session.User.Rights); // a broken transaction never runs
+
+        pipeline.Stage(RequestKind.Reply, null, Queued);
+    }
+}

@@ -1,0 +1,336 @@
+using System.Text;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Turns a connection's input into batches of requests: parses them, passes each through the <see cref="Gate"/>, and
+/// submits the batch with one call. Earlier batches may still be in flight. Network thread only, unless stated otherwise.
+/// </summary>
+/// <remarks>
+/// A batch ends early when the next request has to wait (<see cref="WaitAsync"/>): for the reply to one that may change
+/// its meaning, for the <see cref="RequestWindow"/>, for the <see cref="UserBarrier"/>, or for the end of a pause.
+/// </remarks>
+internal sealed class RequestPipeline
+{
+    // A client with more bytes of requests in flight waits for replies.
+    private const long MaxInFlightBytes = 64 * 1024 * 1024;
+
+    private readonly ClientServices _services;
+    private readonly ClientConnection _client;
+    private readonly ClientSocket _socket;
+    private readonly RequestStream _requests;
+    private readonly Gate _gate;
+    private readonly UserHeaders _userHeaders;
+    private readonly RequestParser _parser = new();
+    private RequestWindow _window = new();
+    private IConnectionRoute? _route;
+    private long _bytesParsed;
+    private long _bytesAnswered;
+    private bool _mustDrain;
+    private long _writesWaitFor;
+    private volatile bool _isPaused;
+    private bool _hasLeftWhileHeld;
+    private volatile TaskCompletionSource? _drained;
+    private long _timedSince;
+    private long _timedRequest;
+
+    public RequestPipeline(ClientServices services, ClientConnection client, ClientSocket socket)
+    {
+        _services = services;
+        _client = client;
+        _socket = socket;
+        _requests = client.Requests;
+        _gate = new Gate(services, client, this);
+        _userHeaders = new UserHeaders(services);
+        _parser.MaxBulkLength = services.Options.ProtoMaxBulkLength;
+    }
+
+    /// <summary>The minimum length of the incomplete request in the input.</summary>
+    public int NeededBytes => _parser.Needed;
+
+    /// <summary>Whether the next request waits for the end of CLIENT PAUSE, or for a leader. Any thread.</summary>
+    public bool IsPaused => _isPaused;
+
+    /// <summary>Whether the latest request goes to another shard group.</summary>
+    public bool IsRemote => _route is { IsRemote: true };
+
+    /// <summary>Whether the latest WATCH or EXEC concerns another shard group than the watched keys.</summary>
+    public bool IsCrossing => _requests.Watches is not null && _route is { IsCrossing: true };
+
+    /// <summary>Whether no request is staged or in flight.</summary>
+    public bool IsEmpty => _requests.LastStaged == _requests.Taken;
+
+    /// <summary>Whether <see cref="WaitAsync"/> has to be called before the next batch.</summary>
+    public bool MustWait => MustDrain || _gate.Barrier.IsRequested || _isPaused;
+
+    private bool MustDrain =>
+        _mustDrain || _requests.InFlight > _window.Size || _bytesParsed - _bytesAnswered > MaxInFlightBytes;
+
+    /// <summary>Submits the next batch. Returns true if no complete request is left in the input.</summary>
+    public bool SubmitBatch()
+    {
+        bool needsInput = StageBatch();
+        if (_requests.StagedCount == 0)
+            return needsInput;
+
+        if (_services.ReplyTimes.IsDue)
+            BeginTiming(_requests[_requests.LastStaged]);
+
+        ClientSession session = _client.Session;
+        _requests.LoginRefusal = session.Node is null ? _services.Access.RefusalOf(session.Login) : null;
+        if (_route is { IsRemote: true })
+            _route.Submit();
+        else
+            _services.Host.Consensus.Submit(_requests);
+
+        return needsInput;
+    }
+
+    /// <summary>Adds a request that the gate has decided about to the batch.</summary>
+    public ClientRequest Stage(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes)
+    {
+        if (kind is RequestKind.Local or RequestKind.Reply)
+            return _requests.Stage(kind, command, bytes);
+
+        if (_client.IsAsking)
+        {
+            _client.IsAsking = false; // ASKING counts for one request or transaction
+            bytes = _services.Topology is null ? bytes : AskingPayload.Wrap(bytes.Span);
+        }
+
+        return _requests.Stage(kind, command, bytes, _client.NextDatabase);
+    }
+
+    /// <summary>Stages a command that may block. No later request is staged until it is answered.</summary>
+    public void StageBlocking(Command command, ReadOnlyMemory<byte> bytes)
+    {
+        if (_hasLeftWhileHeld)
+        {
+            _client.StageClose(default); // it would take an element that was pushed after its client had left
+            return;
+        }
+
+        Stage(RequestKind.Write, command, bytes).MayBlock = true;
+        DrainAfterThis();
+    }
+
+    /// <summary>Stages EXEC, DISCARD or UNWATCH, which takes the watched keys with it.</summary>
+    public ClientRequest StageEndOfWatch(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes)
+    {
+        ClientRequest request = Stage(kind, command, bytes);
+        (request.Watches, _requests.Watches) = (_requests.Watches, null);
+        return request;
+    }
+
+    /// <summary>Later requests wait for the reply to the latest one, because it may change what they mean.</summary>
+    public void DrainAfterThis() => _mustDrain = true;
+
+    /// <summary>Only reads are staged until the latest request is answered, because it may turn out to write.</summary>
+    public void HoldBackWrites() => _writesWaitFor = _requests.LastStaged;
+
+    /// <summary>Waits until the next batch may be staged.</summary>
+    public async ValueTask WaitAsync()
+    {
+        if (MustDrain)
+        {
+            await ReceiveUntilAsync(DrainAsync(continuesInline: true)).ConfigureAwait(false);
+            _mustDrain = false;
+            _client.NextDatabase = _requests.Database; // SELECT in a transaction, or RESET, may have changed it
+            _bytesAnswered = _bytesParsed;
+            _window.OnDrained(_requests.Taken, _requests.TimeTaken, _socket.Output.BytesAppended);
+            if (_requests.HasLeftWaiting)
+                _socket.Clear();
+        }
+
+        if (_gate.Barrier.IsRequested)
+            await ReceiveUntilAsync(_gate.Barrier.PassAsync(_bytesParsed + _socket.Length)).ConfigureAwait(false);
+
+        if (_isPaused)
+            await WaitForEndOfPauseAsync().ConfigureAwait(false);
+    }
+
+    /// <summary>Completes when all requests in flight are answered.</summary>
+    /// <param name="continuesInline">Whether the caller may continue on the apply thread.</param>
+    public Task DrainAsync(bool continuesInline)
+    {
+        if (_requests.InFlight == 0)
+            return Task.CompletedTask;
+
+        TaskCompletionSource drained = continuesInline ? new TaskCompletionSource() : new Completion();
+        _drained = drained;
+        Interlocked.MemoryBarrier(); // pairs with the one in RequestStream.Remove
+        if (_requests.InFlight == 0)
+            drained.TrySetResult();
+
+        return drained is Completion completion ? completion.Task : drained.Task;
+    }
+
+    /// <summary>Called on the apply thread after each reply.</summary>
+    public void OnAnswered()
+    {
+        if (Volatile.Read(ref _timedRequest) is > 0 and long timed && _requests.Taken >= timed)
+        {
+            _services.ReplyTimes.End(_timedSince);
+            Volatile.Write(ref _timedRequest, 0);
+        }
+
+        if (_requests.InFlight > 0)
+            return;
+
+        if (_client.Transaction.UnderWay.Count >= 0)
+            _client.Transaction.Arrive(); // nothing is staged after an EXEC in flight
+
+        if (_drained is not { } drained)
+            return;
+
+        // The connection reads again before its reply is sent, so the client's next request keeps its place among those
+        // of other clients. Pipelined requests are not parsed on this thread.
+        if (_socket.Length == 0)
+            drained.TrySetResult();
+        else if (!drained.Task.IsCompleted)
+            Platform.Queue(static waiting => waiting.TrySetResult(), drained);
+    }
+
+    private bool StageBatch()
+    {
+        IdentifyUser();
+        _parser.IsAuthenticated = _client.Session.IsAuthenticated || _services.Users.LetsAnyoneIn;
+        _route = _services.Host.Router?.RouteOf(_client);
+        _gate.ForgetVerdict();
+        bool mayHold = MayHoldRequests();
+        while (_requests.StagedCount < _window.Batch)
+        {
+            // The rest of its pipeline would run with the deleted user's rights, or as the default user.
+            if (_client.HasLostUser)
+            {
+                _client.CloseAfterReply();
+                return true;
+            }
+
+            ReadOnlyMemory<byte> input = _socket.Unread;
+            ReadOnlySpan<byte> bytes = input.Span;
+            ParseStatus status = _parser.Parse(bytes, out int length);
+            if (status != ParseStatus.Complete)
+            {
+                if (status == ParseStatus.Error)
+                    _client.StageClose(Encoding.Latin1.GetBytes($"-{_parser.Error}\r\n"));
+                else if (input.Length > _services.Options.ClientQueryBufferLimit)
+                    _client.EndForInput();
+
+                return true;
+            }
+
+            bool endsBatch = false;
+            if (_parser.Count > 0)
+            {
+                // The log gets the array that an inline command stands for.
+                CommandArgs args = _parser.Args(_parser.Frame(bytes, length));
+                ReadOnlyMemory<byte> frame = _parser.WasInline ? args.Frame.ToArray() : input[..length];
+                Command? command = _client.Commands.Named(args);
+                if (mayHold || !_gate.TryStagePlain(command, args, frame))
+                {
+                    if (!TryStage(command, args, frame, _bytesParsed + length))
+                        return false;
+
+                    mayHold = MayHoldRequests();
+                    endsBatch = _mustDrain || _client.IsEnding;
+                }
+            }
+
+            _socket.Take(length);
+            _bytesParsed += length;
+            if (endsBatch)
+                return false;
+        }
+
+        return false;
+    }
+
+    private bool MayHoldRequests() => _route is not null || _writesWaitFor > _requests.Taken || IsAnyPauseOn;
+
+    private bool IsAnyPauseOn => _services.Pause.Kind != PauseKind.None || _services.Host.Pause.IsOn;
+
+    /// <summary>Stages a request with all checks. False if it stays in the input until after a wait.</summary>
+    private bool TryStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, long endInInput)
+    {
+        if (_route is not null && !_route.TryEnter(args, IsEmpty))
+        {
+            _mustDrain = true;
+            return false;
+        }
+
+        if (IsAnyPauseOn && PauseRules.Holds(_client, args))
+        {
+            _isPaused = true;
+            return false;
+        }
+
+        if (_writesWaitFor > _requests.Taken && !RequestClassifier.IsRead(_client, command, args))
+        {
+            _mustDrain = true;
+            return false;
+        }
+
+        _gate.Barrier.Offer(endInInput);
+        _gate.Stage(command, args, frame);
+        if (_gate.Barrier.IsRequested)
+            return false;
+
+        _mustDrain |= _route is { GoesAlone: true };
+        return true;
+    }
+
+    /// <summary>Names the user of the next requests, and ends a login that a stale view of the users allowed.</summary>
+    private void IdentifyUser()
+    {
+        // The header comes first: every change of users that it counts as applied must be seen by the checks after it.
+        ClientSession session = _client.Session;
+        _requests.UserHeader = session.Node is not null ? null
+            : _userHeaders.Of(session.User.Name, session.IsAuthenticated ? session.AdmittedAt : long.MaxValue);
+        if (_services.Users.Shared.LocksOut(session.AdmittedAt))
+            (session.IsAuthenticated, session.AdmittedAt) = (false, 0);
+    }
+
+    /// <summary>Samples the latency of a request, unless it depends on other clients.</summary>
+    private void BeginTiming(ClientRequest last)
+    {
+        if (last.Kind is RequestKind.Read or RequestKind.Write && !last.MayBlock && Volatile.Read(ref _timedRequest) == 0)
+        {
+            _timedSince = _services.ReplyTimes.Begin();
+            Volatile.Write(ref _timedRequest, last.Number);
+        }
+    }
+
+    private async ValueTask WaitForEndOfPauseAsync()
+    {
+        _services.Pause.Count(1);
+        try
+        {
+            await ReceiveUntilAsync(_services.Pause.EndAsync()).ConfigureAwait(false);
+            await ReceiveUntilAsync(_services.Host.Pause.EndAsync()).ConfigureAwait(false);
+        }
+        finally
+        {
+            _services.Pause.Count(-1);
+            _isPaused = false;
+            _hasLeftWhileHeld = _requests.IsGone;
+        }
+    }
+
+    /// <summary>Keeps receiving during a wait, because a blocked client's disconnect must be noticed.</summary>
+    private async ValueTask ReceiveUntilAsync(Task ended)
+    {
+        long began = Platform.TickCount;
+        while (!ended.IsCompleted)
+        {
+            bool isBlocked = _requests.Newest is { MayBlock: true };
+            if (!await _socket.ReceiveBesideAsync(ended, _parser.Needed, isBlocked).ConfigureAwait(false))
+                _client.OnInputEnded();
+        }
+
+        // After a short wait it may be a client that has only closed its sending side, and wants its replies.
+        _hasLeftWhileHeld |= _requests.IsGone
+            && Platform.TickCount - began >= _services.Options.Raft.ElectionTimeout.TotalMilliseconds;
+    }
+}

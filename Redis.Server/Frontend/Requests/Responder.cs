@@ -1,0 +1,291 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Answers each client's requests in their order, and sends all replies of a batch with one flush per client. Every
+/// request ends in <see cref="Finish"/>. Apply thread only.
+/// </summary>
+internal sealed class Responder
+{
+    /// <summary>Backpressure: a client with more unsent bytes is not read from, and its reads do not run.</summary>
+    public const int MaxUnsentBytes = 32 * 1024 * 1024;
+
+    /// <summary>A longer reply takes a millisecond or more, so it is not written on a network thread.</summary>
+    public const int MaxInlineReply = 1024 * 1024;
+
+    private static readonly byte[] NoReplyFromGroup = [(byte)'-', .. Errors.NoReplyFromLeader, .. "\r\n"u8];
+
+    private readonly IApplyLoop _loop;
+    private readonly IRequestHost _host;
+    private readonly CommandContext _context;
+    private readonly CommandMeter _meter;
+    private readonly Invalidations _invalidations;
+    private readonly RespWriter _reply;
+    private readonly ReadRunner _reads;
+    private readonly RespWriter _pushesAfterReply = new();
+    private readonly List<RequestStream> _unflushed = [];
+
+    public Responder(IApplyLoop loop, CommandRunner runner, CommandMeter meter, IRequestHost host)
+    {
+        _loop = loop;
+        _host = host;
+        _context = runner.Context;
+        _meter = meter;
+        _invalidations = _context.Invalidations;
+        _reply = _context.Reply;
+        _reply.ErrorWritten = meter.Statistics.CountError;
+        _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
+        _reply.IsExpendable = true;
+        _reads = new ReadRunner(loop, runner, this, host);
+    }
+
+    /// <summary>The client whose request is running; null for an entry of another node.</summary>
+    public RequestStream? Running { get; private set; }
+
+    /// <summary>A stream whose next request is too slow for a network thread. The dedicated thread begins with it.</summary>
+    public RequestStream? Unfinished { get; set; }
+
+    /// <summary>Answers a client's requests until one has to wait.</summary>
+    /// <param name="stream">The client.</param>
+    /// <param name="isInline">Whether this is a network thread, which must not run slow commands.</param>
+    public void Advance(RequestStream stream, bool isInline)
+    {
+        _reads.EndRun();
+        while (stream.Head is { } request && TryAnswer(stream, request, isInline))
+        {
+        }
+    }
+
+    /// <summary>
+    /// Answers the requests before a write whose entry is about to be applied, and returns the write. The state just
+    /// before the entry is right for those reads, confirmed or not, because it was committed after they arrived.
+    /// </summary>
+    /// <param name="stream">The client.</param>
+    /// <param name="number">The write's number.</param>
+    /// <param name="time">The entry's time.</param>
+    public ClientRequest AdvanceTo(RequestStream stream, long number, long time)
+    {
+        ClientRequest write = stream[number];
+        write.Assert(write.Number == number && write.State == RequestState.Proposed,
+            "an entry answers the request that proposed it, once");
+        while (stream.Head is { } request && request != write)
+        {
+            if (request.State == RequestState.Relayed)
+                request.Abandon(NoReplyFromGroup);
+
+            if (request.State == RequestState.Resolved)
+                AnswerResolved(stream, request);
+            else if (request.Kind == RequestKind.Read)
+                _reads.AnswerAsOf(time, stream, request);
+            else
+                request.Assert(TryRunLocal(stream, request), "no write is staged after a request that may wait");
+        }
+
+        return write;
+    }
+
+    /// <summary>Writes the reply to a <see cref="RequestState.Deferred"/> request.</summary>
+    public void Complete(RequestStream stream, Action<RespWriter> write)
+    {
+        if (stream.Head is { State: RequestState.Deferred } request)
+        {
+            BeginReply(stream);
+            write(_reply);
+            EndReply(stream, request);
+            Advance(stream, isInline: false);
+        }
+    }
+
+    /// <summary>Prepares the engine's reply writer for the request at the head of a stream, or mutes it.</summary>
+    public void BeginReply(RequestStream? stream)
+    {
+        EndRequest(); // the previous request may be waiting without a reply
+        Running = stream;
+        _reply.Clear();
+        _reply.LongestNow = int.MaxValue;
+        _reply.IsMuted = stream is null || stream.WantsNoReply;
+        _reply.Version = stream?.ProtocolVersion ?? _reply.Version;
+    }
+
+    /// <summary>Sends what was written since <see cref="BeginReply"/>.</summary>
+    public void EndReply(RequestStream stream, ClientRequest request)
+    {
+        Finish(stream, request, _reply);
+        if (_invalidations.HasUntold)
+            _invalidations.TellOfOwnChanges();
+    }
+
+    /// <summary>Queues the reply to the request at the head of a stream, and frees its slot.</summary>
+    public void Finish(RequestStream stream, ClientRequest request, RespWriter reply)
+    {
+        if (reply.IsCutOff)
+            stream.Client.CutOff(reply.LacksMemory);
+        else if (reply.Length > 0)
+            stream.Client.Respond(reply);
+
+        ScheduleFlush(stream);
+        if (request.Watches is { } watches)
+            _context.Databases.Unwatch(watches);
+
+        stream.Remove(request);
+        if (stream == Running)
+            EndRequest();
+
+        stream.Client.Answered();
+    }
+
+    /// <summary>
+    /// Lets another shard group answer a request that has just been refused for its hash slot. Only a client's sole
+    /// request is redirected, because a later one would overtake it.
+    /// </summary>
+    public bool TryRedirect(RequestStream stream, ReadOnlyMemory<byte> payload) =>
+        _context.Slots is { LastRefusal: { Length: > 0 } refusal } && stream.InFlight == 1
+            && _host.Router?.TryRedirect(stream, refusal, payload) == true;
+
+    /// <inheritdoc cref="IApplyLoop.Push"/>
+    public void Push(RequestStream stream, ReadOnlySpan<byte> message, bool isAhead)
+    {
+        if (stream == Running && !isAhead)
+        {
+            _pushesAfterReply.Raw(message);
+            return;
+        }
+
+        stream.Output.Append(message);
+        ScheduleFlush(stream);
+    }
+
+    /// <summary>Sends the replies and invalidation messages of a batch.</summary>
+    public void EndBatch()
+    {
+        EndRequest();
+        if (_invalidations.HasUntold)
+        {
+            _invalidations.TellOfOwnChanges();
+            _invalidations.Broadcast();
+        }
+
+        Flush();
+    }
+
+    public void Flush()
+    {
+        foreach (RequestStream stream in _unflushed)
+        {
+            stream.IsFlushPending = false;
+            stream.Output.Flush();
+        }
+
+        _unflushed.Clear();
+    }
+
+    /// <summary>Answers the request at the head; false if it has to wait.</summary>
+    private bool TryAnswer(RequestStream stream, ClientRequest request, bool isInline)
+    {
+        if (request.State == RequestState.Confirming && request.Number <= stream.ConfirmedThrough)
+            request.MarkReady();
+
+        switch (request.State)
+        {
+            case RequestState.Ready when IsBackedUp(stream):
+                return false;
+            case RequestState.Ready when request.Kind == RequestKind.Read:
+                return _reads.TryAnswer(stream, request, isInline);
+            case RequestState.Ready when isInline && !request.Command!.IsQuick:
+            case RequestState.Resolved when isInline && IsSlowToWrite(stream, request):
+                Unfinished = stream;
+                return false;
+            case RequestState.Ready:
+                return TryRunLocal(stream, request);
+            case RequestState.Resolved
+                when request.WasRelayed && _host.Router!.TryRedirect(stream, request.Reply.Span, request.Payload):
+                return false;
+            case RequestState.Resolved:
+                AnswerResolved(stream, request);
+                return true;
+            default:
+                return false;
+        }
+    }
+
+    /// <summary>The reply to a relayed transaction has gaps for its local commands, which have yet to run.</summary>
+    private static bool IsSlowToWrite(RequestStream stream, ClientRequest request) =>
+        request.Reply.Length > MaxInlineReply
+            || (request is { WasRelayed: true, Command: null } && stream.LocalParts is not null);
+
+    private bool TryRunLocal(RequestStream stream, ClientRequest request)
+    {
+        request.Assert(request is { Kind: RequestKind.Local, State: RequestState.Ready }, "it cannot run now");
+        BeginReply(stream);
+        if (!stream.Client.ExecuteLocal(request, _reply))
+        {
+            request.MarkDeferred();
+            return false;
+        }
+
+        EndReply(stream, request);
+        return true;
+    }
+
+    private void AnswerResolved(RequestStream stream, ClientRequest request)
+    {
+        BeginReply(stream);
+        _meter.Answered(request, stream);
+        if (request.WasRelayed)
+            _host.Router!.WriteRelayedReply(stream, request, _reply);
+        else
+            _reply.Raw(request.Reply.Span);
+
+        EndReply(stream, request);
+    }
+
+    /// <summary>
+    /// Whether the client has to read its replies before more are produced; its stream then resumes by itself. Writes
+    /// cannot be held back like this, so client-output-buffer-limit bounds their replies.
+    /// </summary>
+    private bool IsBackedUp(RequestStream stream)
+    {
+        if (stream.Output.Waiting <= MaxUnsentBytes || stream.Output.IsClosed)
+            return false;
+
+        if (!stream.IsUnread)
+        {
+            stream.IsUnread = true;
+            _ = ResumeAsync(stream);
+        }
+
+        return true;
+    }
+
+    private async Task ResumeAsync(RequestStream stream)
+    {
+        await stream.Output.EmptiedAsync().ConfigureAwait(false);
+        stream.IsUnread = false;
+        _loop.Add(Work.Advance(stream));
+        _loop.Signal();
+    }
+
+    /// <summary>Sends the push messages that the running request has caused, after its reply as in Redis 7.2.</summary>
+    private void EndRequest()
+    {
+        if (Running is not { } stream)
+            return;
+
+        Running = null;
+        if (_pushesAfterReply.Length > 0)
+        {
+            Push(stream, _pushesAfterReply.Written, isAhead: false);
+            _pushesAfterReply.Clear();
+        }
+    }
+
+    private void ScheduleFlush(RequestStream stream)
+    {
+        if (!stream.IsFlushPending)
+        {
+            stream.IsFlushPending = true;
+            _unflushed.Add(stream);
+        }
+    }
+}

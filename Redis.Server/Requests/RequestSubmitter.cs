@@ -1,0 +1,295 @@
+using System.Runtime.InteropServices;
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server;
+
+/// <summary>
+/// Turns a connection's batch of staged requests into proposals and one request for a read index, in a single step of
+/// Raft. A leader appends the writes, and a follower forwards them. Called on network threads.
+/// </summary>
+internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Application application, ElectionPause pause,
+    ProxyCounters counters, Admission admission, SlotRedirection redirection, WatchCheck watchCheck,
+    WriteAdmission writeAdmission, IntakeBound intake, IConsensusHost host, RaftSection options, RaftTracing tracing)
+{
+    // Copying this much takes too long for the consensus lock.
+    private const int LargePayload = 1024 * 1024;
+
+    private static readonly int ProposalIdSize = NamedPayload.Names.HeaderSize;
+
+    private readonly RaftDriver<Proposer> _driver = replica.Driver;
+    private readonly RaftSteps _steps = replica.Driver.Steps;
+    private readonly ProposalForwarding<Proposer> _forwarding = replica.Driver.Forwarding;
+    private readonly PayloadPacker _packer = replica.Packer;
+
+    /// <summary>The index of the log's last entry when this node started.</summary>
+    public long RecoveredIndex { get; set; }
+
+    /// <inheritdoc cref="IConsensus.Submit"/>
+    public void Submit(RequestStream stream)
+    {
+        bool hasRead = false;
+        bool hasWrite = false;
+        for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
+        {
+            ClientRequest request = stream[number];
+            hasRead |= request.Kind == RequestKind.Read;
+            if (request.Kind == RequestKind.Write)
+            {
+                hasWrite = true;
+                PrepareWrite(request);
+            }
+        }
+
+        // A socket loop replicates once for all its connections, at the end of its iteration.
+        bool isDeferred = SocketLoop.TryDefer(_driver);
+        lock (_steps.Lock)
+        {
+            try
+            {
+                SubmitLocked(stream, _steps.Server, hasRead, hasWrite, isDeferred);
+            }
+            catch (Exception exception)
+            {
+                _steps.Fail(exception);
+            }
+        }
+
+        if (!isDeferred)
+            _driver.DeliverNow();
+    }
+
+    /// <summary>
+    /// Whether a new leader has applied what was committed before its term, or a follower the log that it started with.
+    /// Until then even a read that may be stale would miss keys that were written long ago. Under the consensus lock.
+    /// </summary>
+    public bool HasAppliedRecoveredLog(RaftServer server)
+    {
+        long applied = application.AppliedIndex;
+        RaftLog log = _steps.Log!;
+        return server.Role == RaftRole.Leader
+            ? applied >= log.Base.Index && log.TermAt(applied) == server.Term
+            : applied >= Math.Min(RecoveredIndex, log.Last.Index);
+    }
+
+    /// <summary>Does the slow parts outside the lock: encodes watched keys, and copies a large payload.</summary>
+    private void PrepareWrite(ClientRequest write)
+    {
+        if (write.Watches is { Count: > 0 } watches && host.AppliedGroupVersion >= GroupVersion.ReplicatedWatches)
+        {
+            // The index is read before Propose looks for changes, so that none up to it can be missed.
+            write.Header = [.. WatchedPayload.Header(watches, application.AppliedIndex), .. write.Header ?? []];
+            write.CarriesWatches = true;
+        }
+
+        if (write.Payload.Length >= LargePayload)
+        {
+            byte[] copy = GC.AllocateUninitializedArray<byte>(ProposalIdSize + write.Length);
+            write.CopyTo(copy.AsSpan(ProposalIdSize));
+            write.ReplacePayload(copy.AsMemory(ProposalIdSize));
+        }
+    }
+
+    private void SubmitLocked(RequestStream stream, RaftServer? server, bool hasRead, bool hasWrite, bool isDeferred)
+    {
+        if (hasRead && server is { Role: RaftRole.Leader, Options.LeaseReads: true })
+            _steps.LetTimePass(server); // the lease depends on the current time
+
+        Plan plan = hasRead || hasWrite ? PlanFor(stream, server) : default;
+        bool usesRaft = (hasRead && plan.ReadRefusal is null) || (hasWrite && plan.WriteRefusal is null);
+        tracing.Write(
+            RaftTrace.Generic, $"{stream.StagedCount} requests of {stream.Address}, reads {hasRead}, writes {hasWrite}, refused {plan.WriteRefusal is not null}");
+        if (usesRaft)
+            _steps.Begin(server!);
+
+        // Before the writes of the batch, because Raft confirms a read before it applies any entry proposed later.
+        bool needsReadIndex = hasRead && plan.ReadRefusal is null && !MayReadStale(stream, server!);
+        if (needsReadIndex)
+        {
+            _driver.Counters.Reads++;
+            _driver.Reads.Request(server!, new Proposer(stream, stream.LastStaged, IsRead: true));
+        }
+
+        // A leader without peers confirms at once, and the apply thread may learn that before the reads are published.
+        bool needsAdvance = needsReadIndex && _driver.Reads.IsEmpty;
+        for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
+        {
+            ClientRequest request = stream[number];
+            byte[]? refusal = stream.Refusal ?? (request.Kind == RequestKind.Read ? plan.ReadRefusal : plan.WriteRefusal);
+            if (request.Kind is RequestKind.Local or RequestKind.Reply)
+                request.Accept();
+            else if (refusal is not null)
+                Refuse(stream, request, redirection.Correct(refusal, request));
+            else if (request.Kind == RequestKind.Write)
+                Propose(stream, request, server!, plan.Forwards);
+            else if (needsReadIndex)
+                request.MarkConfirming();
+            else
+                AcceptStaleRead(request, server!);
+
+            needsAdvance |= request.State is RequestState.Ready or RequestState.Resolved;
+            stream.Publish(request);
+        }
+
+        if (needsAdvance)
+            application.Add(Work.Advance(stream));
+
+        if (!usesRaft)
+            return;
+
+        if (isDeferred)
+            _driver.OweReplication();
+        else
+            server!.Replicate();
+
+        _steps.End(server!);
+    }
+
+    /// <summary>Decides by this node's state what becomes of a batch's reads and writes.</summary>
+    private Plan PlanFor(RequestStream stream, RaftServer? server)
+    {
+        bool leads = server is { Role: RaftRole.Leader } && admission.State == NodeState.Up;
+        bool forwards = !leads && server is not null && MayForward(stream, server);
+        byte[]? refusal = leads || forwards ? null
+            : admission.State == NodeState.Up && IsCatchingUp(stream, server) ? Admission.LoadingData
+            : admission.Refusal(server);
+        if (forwards)
+            counters.Forwarded(stream.StagedCount);
+
+        if (refusal is null)
+            return new Plan(stream.LoginRefusal, stream.LoginRefusal, forwards);
+
+        // After READONLY a follower answers reads although it refuses writes.
+        byte[]? readRefusal = !stream.TakesFollowerReads || admission.State != NodeState.Up || server is null ? refusal
+            : server.Leader == 0 && !MayReadStale(stream, server) ? Admission.NoLeader
+            : stream.LoginRefusal;
+        return new Plan(refusal, readRefusal, Forwards: false);
+    }
+
+    private bool MayForward(RequestStream stream, RaftServer server)
+    {
+        // A request that passed the gate just before a snapshot began to load is treated like those before it.
+        bool isUp = admission.State == NodeState.Up || (admission.HasStarted && pause.IsOn);
+        return isUp && (server.Leader != 0 || _forwarding.IsPatient)
+            && (host.AnswersClients || (host.KnowsNames && OnlyPublishes(stream)));
+    }
+
+    /// <summary>Whether the requests would be forwarded, or wait for a leader, if this node had caught up.</summary>
+    private bool IsCatchingUp(RequestStream stream, RaftServer? server) => pause.IsCatchingUp
+        && (pause.IsOn || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(stream))));
+
+    /// <summary>PUBLISH is forwarded even with raft.follower-proxy no: some clients publish where they subscribe.</summary>
+    private static bool OnlyPublishes(RequestStream stream)
+    {
+        for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
+        {
+            if (stream[number] is { Kind: RequestKind.Read or RequestKind.Write } request
+                && request.Command?.Has(CommandTraits.IsTakenAnywhere) != true)
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    /// <summary>Whether the operator has waived linearizability for this read.</summary>
+    private bool MayReadStale(RequestStream stream, RaftServer server) =>
+        (server.Role == RaftRole.Leader ? options.QuorumReads == QuorumReads.No
+            : stream.TakesFollowerReads && options.FollowerReads == FollowerReads.Stale)
+        && HasAppliedRecoveredLog(server);
+
+    private static void AcceptStaleRead(ClientRequest read, RaftServer server)
+    {
+        read.UsesClusterTime = server.Role != RaftRole.Leader;
+        read.MarkReady();
+    }
+
+    /// <summary>
+    /// Appends, forwards or refuses a write. Raft reports no outcome before the end of this step, by when the request
+    /// is published.
+    /// </summary>
+    private void Propose(RequestStream stream, ClientRequest write, RaftServer server, bool forwards)
+    {
+        // A new leader's writes must not overtake those that it had forwarded to the old one.
+        forwards |= _forwarding.IsAny;
+        byte[]? refusal = write.Watches is { AbortsExec: true } ? stream.NullReply
+            : intake.IsOverdue ? Admission.Refusal(ProposeResult.Overloaded)
+            : forwards ? null // ForwardingRules makes the following checks when the leader appends it
+            : write is { Watches: { } watches, CarriesWatches: false }
+                && !watchCheck.IsClean(watches, server, _steps.Log!) ? stream.NullReply
+            : writeAdmission.RefusalOf(write);
+        if (refusal is not null)
+        {
+            write.Resolve(refusal);
+            return;
+        }
+
+        ProposeResult result = forwards ? ProposeResult.NotLeader : Append(stream, write, server);
+        if (result != ProposeResult.Accepted)
+        {
+            if (!forwards && (result == ProposeResult.TooLarge || !host.AnswersClients))
+            {
+                Refuse(stream, write, Admission.Refusal(result));
+                return;
+            }
+
+            // A leader that transfers leadership or is overloaded queues the write like a follower.
+            _forwarding.Add(Pack(write, hasProposalId: true), new Proposer(stream, write.Number));
+        }
+
+        _driver.Counters.Proposals++;
+        write.MarkProposed();
+    }
+
+    private ProposeResult Append(RequestStream stream, ClientRequest write, RaftServer server)
+    {
+        // The proposal id tells all nodes whose client a waiter belongs to.
+        ReadOnlyMemory<byte> payload = Pack(write, hasProposalId: write.MayBlock && host.KnowsNames);
+        ProposeResult result = server.Propose(payload, out EntryId entry);
+        if (result == ProposeResult.Accepted)
+        {
+            intake.OnProposed(payload.Length);
+            _driver.Await(entry, new Proposer(stream, write.Number));
+            if (write.MayBlock || (write.Command is null && stream.Client.IsProxied))
+                stream.SetEntry(write.Number, entry.Position);
+        }
+
+        return result;
+    }
+
+    private static void Refuse(RequestStream stream, ClientRequest request, byte[] refusal)
+    {
+        request.Resolve(refusal);
+        if (stream.StopsAtRefusal && SlotRefusal.IsOfNode(refusal))
+            stream.Refusal = refusal;
+    }
+
+    /// <summary>Copies a write out of the connection's input buffer. The log, the peers and the engine share the copy.</summary>
+    private ReadOnlyMemory<byte> Pack(ClientRequest write, bool hasProposalId)
+    {
+        int idSize = hasProposalId ? ProposalIdSize : 0;
+        Memory<byte> payload;
+        if (write.Payload.Length >= LargePayload)
+        {
+            MemoryMarshal.TryGetArray(write.Payload, out ArraySegment<byte> copy); // made by PrepareWrite
+            payload = copy.Array.AsMemory(copy.Offset - idSize);
+        }
+        else
+        {
+            int length = idSize + write.Length;
+            payload = MemoryMarshal.AsMemory(_packer.BlockFor(length).Advance(length));
+            write.CopyTo(payload.Span[idSize..]);
+        }
+
+        if (hasProposalId)
+            NamedPayload.Names.WriteHeader(payload.Span, _forwarding.Run);
+
+        return payload;
+    }
+
+    /// <param name="WriteRefusal">The error reply to the writes; null if they are proposed.</param>
+    /// <param name="ReadRefusal">The error reply to the reads; null if they run here.</param>
+    /// <param name="Forwards">Whether another node leads.</param>
+    private readonly record struct Plan(byte[]? WriteRefusal, byte[]? ReadRefusal, bool Forwards);
+}
