@@ -3,12 +3,12 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// maxmemory-clients: when all clients' buffers together take more, those that take most are disconnected until the
-/// rest fits. https://redis.io/docs/latest/develop/reference/clients/#client-eviction
+/// Enforces maxmemory-clients: disconnects the clients with the largest buffers until the total fits.
+/// https://redis.io/docs/latest/develop/reference/clients/#client-eviction
 /// </summary>
 internal sealed class ClientEviction(ClientRegistry registry, ServerOptions options, ILogger logger)
 {
-    /// <summary>Bytes for all clients; 0: no limit. A percentage is one of maxmemory.</summary>
+    /// <summary>The limit in bytes, or 0 for none. A negative option value is a percentage of maxmemory.</summary>
     private long Limit => options.MaxMemoryClients switch
     {
         < 0 and long percent => options.Data.MaxMemory / 100 * -percent,

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>CLIENT KILL's conditions; a client must meet all of them.</summary>
+/// <summary>The filters of CLIENT KILL. A client must match all of them.</summary>
 internal sealed class ClientFilter
 {
     private long? _id;
@@ -11,7 +11,7 @@ internal sealed class ClientFilter
     private string? _localAddress;
     private string? _type;
     private string? _user;
-    private long? _leastAge;
+    private long? _minAge;
     private bool _skipsMe = true;
 
     public static bool TryParse(CommandArgs args, UserDirectory users, RespWriter reply,
@@ -51,7 +51,7 @@ internal sealed class ClientFilter
                         return false;
                     }
 
-                    filter._leastAge = age;
+                    filter._minAge = age;
                     break;
                 case "addr":
                     filter._address = value;
@@ -95,6 +95,6 @@ internal sealed class ClientFilter
         && (_address is null || client.Session.Address == _address)
         && (_localAddress is null || client.Session.LocalAddress == _localAddress)
         && (_user is null || client.Session.User.Name == _user)
-        && (_leastAge is null || client.Session.AgeSeconds >= _leastAge)
+        && (_minAge is null || client.Session.AgeSeconds >= _minAge)
         && (_type is null || client.IsOfType(_type));
 }

@@ -2,20 +2,20 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>What CLIENT PAUSE holds back.</summary>
+/// <summary>The commands that CLIENT PAUSE delays.</summary>
 internal enum PauseKind
 {
     None,
 
-    /// <summary>Commands that change data or that others can see.</summary>
+    /// <summary>Commands that change data or publish messages.</summary>
     Write,
 
     All,
 }
 
 /// <summary>
-/// CLIENT PAUSE: requests of this node's clients are not taken until a moment, or until CLIENT UNPAUSE. No thread
-/// waits: a client's own task goes on when the pause ends. Any thread.
+/// CLIENT PAUSE: delays the requests of this node's clients until a deadline or CLIENT UNPAUSE. No thread blocks: each
+/// connection awaits the end of the pause. Thread-safe.
 /// </summary>
 internal sealed class ClientPause : IDisposable
 {
@@ -31,10 +31,12 @@ internal sealed class ClientPause : IDisposable
 
     public PauseKind Kind => _kind;
 
-    /// <summary>Clients whose request waits for the end.</summary>
+    /// <summary>The number of clients with a delayed request.</summary>
     public int HeldBack => Volatile.Read(ref _heldBack);
 
-    /// <summary>Pauses; of two pauses the later end and the wider kind hold, as in Redis.</summary>
+    /// <summary>
+    /// Starts a pause. As in Redis, overlapping pauses combine to the later deadline and the stricter kind.
+    /// </summary>
     public void Begin(PauseKind kind, long milliseconds)
     {
         lock (_lock)
@@ -61,14 +63,14 @@ internal sealed class ClientPause : IDisposable
         ended.TrySetResult();
     }
 
-    /// <summary>Completes when the pause ends; at once when there is none.</summary>
+    /// <summary>Completes when the pause ends, or immediately if there is none.</summary>
     public Task EndAsync()
     {
         lock (_lock)
             return _kind == PauseKind.None ? Task.CompletedTask : _ended.Task;
     }
 
-    /// <summary>A client begins (1) or ceases (-1) to wait for the end.</summary>
+    /// <summary>Counts a client that starts (1) or stops (-1) waiting.</summary>
     public void Count(int change) => Interlocked.Add(ref _heldBack, change);
 
     public void Dispose() => _timer.Dispose();

@@ -5,16 +5,17 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// To which port of another node a client is sent. Nodes know each other by the port that they use themselves. A node
-/// that has one port for TLS and one without takes the others for alike, with the same distance between the two.
+/// Chooses the port of another node to which a client is redirected. A node knows only the port that its peers use
+/// between themselves. If it has both a plain and a TLS port, it assumes that they have the same distance between
+/// theirs.
 /// </summary>
 internal static class ClientPorts
 {
-    /// <summary>Where this client reaches the node that has an address.</summary>
+    /// <summary>The endpoint at which a client reaches the node with the given peer address.</summary>
     public static (string Host, int Port) PlaceOf(string address, ClientConnection client) =>
         PlaceOf(address, client.Services.Options, client.Proof.IsEncrypted);
 
-    /// <summary>The same for any client.</summary>
+    /// <summary>The same for a client that does or does not use TLS.</summary>
     public static (string Host, int Port) PlaceOf(string address, ServerOptions options, bool withTls)
     {
         (string host, int port) = HostPort.Parse(address);
@@ -23,10 +24,10 @@ internal static class ClientPorts
             : (host, port);
     }
 
-    /// <summary>Whether nodes have a port with TLS and one without.</summary>
+    /// <summary>Whether nodes have both a plain and a TLS port.</summary>
     public static bool HasBoth(ServerOptions options) => options is { Port: > 0, Tls.Port: > 0 };
 
-    /// <summary>MOVED and ASK with the port for this client; null: the reply is right as it is.</summary>
+    /// <summary>Rewrites the port of a MOVED or ASK reply for this client; null if it needs no change.</summary>
     public static byte[]? Correct(ReadOnlySpan<byte> reply, ClientConnection client)
     {
         ServerOptions options = client.Services.Options;

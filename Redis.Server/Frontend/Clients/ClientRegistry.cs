@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>The connected clients. Any thread.</summary>
+/// <summary>The connected clients, and the counters of INFO about them. Thread-safe.</summary>
 internal sealed class ClientRegistry
 {
     private readonly ConcurrentDictionary<long, ClientConnection> _clients = new();
@@ -18,13 +18,13 @@ internal sealed class ClientRegistry
 
     public int Count => _clients.Count;
 
-    /// <summary>Connections taken since start.</summary>
+    /// <summary>Connections accepted since startup.</summary>
     public long Accepted => Volatile.Read(ref _accepted);
 
     /// <summary>Connections refused because of maxclients.</summary>
     public long Rejected => Volatile.Read(ref _rejected);
 
-    /// <summary>Bytes, system calls and requests of all connections since start.</summary>
+    /// <summary>The traffic of all connections since startup, including closed ones.</summary>
     public Traffic Traffic
     {
         get
@@ -37,20 +37,16 @@ internal sealed class ClientRegistry
     /// <summary>Memory of all clients' buffers.</summary>
     public long BufferBytes => _clients.Values.Sum(client => client.MemoryBytes);
 
-    /// <summary>
-    /// The fullest query buffer and the most replies that wait, among the clients that are connected now.
-    /// </summary>
+    /// <summary>The largest input and output buffers among the connected clients.</summary>
     public (long Input, long Output) LargestBuffers => (
         _clients.Values.Select(client => (long)client.QueryBuffer.Used).DefaultIfEmpty().Max(),
         _clients.Values.Select(client => client.Output.Waiting).DefaultIfEmpty().Max());
 
-    /// <summary>All of them, oldest first.</summary>
+    /// <summary>All clients, oldest first.</summary>
     public IEnumerable<ClientConnection> All => _clients.Values.OrderBy(client => client.Session.Id);
 
-    /// <summary>All of them.</summary>
     public IEnumerable<ClientConnection> InAnyOrder => _clients.Values;
 
-    /// <summary>The client of an id, or null.</summary>
     public ClientConnection? Find(long id) => _clients.GetValueOrDefault(id);
 
     /// <summary>Bytes that all clients have queued by MULTI.</summary>
@@ -102,7 +98,7 @@ internal sealed class ClientRegistry
         Volatile.Write(ref _cutOffForOutput, 0);
         lock (_closing)
         {
-            // open connections count from zero again
+            // Subtract the traffic of open connections, so that the total restarts at zero.
             _closed = _clients.Values.Aggregate(default(Traffic), (sum, client) => sum - client.Traffic);
         }
     }

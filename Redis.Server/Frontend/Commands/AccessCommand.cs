@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>RAFT.ACCESS: tells other nodes what this one demands of clients.</summary>
+/// <summary>RAFT.ACCESS: reports this node's authentication settings, so that other nodes can compare theirs.</summary>
 internal static class AccessCommand
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |

@@ -3,8 +3,8 @@ using System.Security.Cryptography;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// ACL and its subcommands. In a cluster without an aclfile SETUSER and DELUSER enter the log instead
-/// (<see cref="UserEntries"/>).
+/// ACL and its subcommands. In a cluster without an aclfile, SETUSER and DELUSER go through the log instead of these
+/// handlers (<see cref="UserEntries"/>).
 /// </summary>
 internal static class AclCommands
 {
@@ -220,7 +220,7 @@ internal static class AclCommands
             reply.Ok();
     }
 
-    /// <summary>The error of subcommands that take at most one argument.</summary>
+    /// <summary>Writes the arity error of the subcommands that take an optional argument.</summary>
     public static void WrongCount(CommandArgs args, RespWriter reply) =>
         reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1], "'. Try ACL HELP."u8);
 }

@@ -11,8 +11,8 @@ internal static class ClientCommands
     private static readonly string[] Types = ["normal", "master", "replica", "slave", "pubsub"];
 
     /// <summary>
-    /// CLIENT UNBLOCK. Of a client whose command waits inside the state machine it enters the log instead
-    /// (<see cref="UnblockEntry"/>).
+    /// CLIENT UNBLOCK. If the target is blocked in the state machine, the request goes through the log instead of this
+    /// handler (<see cref="UnblockEntry"/>).
     /// </summary>
     public static LocalCommand Unblock { get; } = new("unblock", -3, CommandFlags.Admin | Connection,
         AclCategories.Connection, EndWait);
@@ -40,8 +40,8 @@ internal static class ClientCommands
                 reply.Ok();
             }),
             new LocalCommand("reply", 3, Connection, AclCategories.Connection, SetReplyMode),
-            new LocalCommand("no-evict", 3, Connection | CommandFlags.Admin, AclCategories.Connection, SetExemption),
-            new LocalCommand("no-touch", 3, Connection, AclCategories.Connection, SetTouching),
+            new LocalCommand("no-evict", 3, Connection | CommandFlags.Admin, AclCategories.Connection, SetNoEvict),
+            new LocalCommand("no-touch", 3, Connection, AclCategories.Connection, SetNoTouch),
             new LocalCommand("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Connection,
                 (_, _, reply) => HelpReply.Write(reply, "CLIENT")) { IsTransparent = true },
             .. TrackingCommands.Rows,
@@ -95,13 +95,13 @@ internal static class ClientCommands
         }
     }
 
-    private static void SetExemption(ClientConnection client, CommandArgs args, RespWriter reply) =>
-        client.Session.IsExemptFromEviction = Switch(args, reply, client.Session.IsExemptFromEviction);
+    private static void SetNoEvict(ClientConnection client, CommandArgs args, RespWriter reply) =>
+        client.Session.IsExemptFromEviction = ParseOnOff(args, reply, client.Session.IsExemptFromEviction);
 
-    private static void SetTouching(ClientConnection client, CommandArgs args, RespWriter reply) =>
-        client.Requests.LeavesAccessTimes = Switch(args, reply, client.Requests.LeavesAccessTimes);
+    private static void SetNoTouch(ClientConnection client, CommandArgs args, RespWriter reply) =>
+        client.Requests.LeavesAccessTimes = ParseOnOff(args, reply, client.Requests.LeavesAccessTimes);
 
-    private static bool Switch(CommandArgs args, RespWriter reply, bool before)
+    private static bool ParseOnOff(CommandArgs args, RespWriter reply, bool before)
     {
         if (args.Is(2, "on"u8) || args.Is(2, "off"u8))
         {
@@ -131,7 +131,7 @@ internal static class ClientCommands
             }
             else if (args.Is(2, "id"u8) && args.Count > 3)
             {
-                List<ClientConnection> named = []; // in this order, and repeated if they are repeated
+                List<ClientConnection> named = []; // keeps the order and duplicates of the arguments
                 for (int i = 3; i < args.Count; i++)
                 {
                     if (!Numbers.TryParseInteger(args[i], out long id))
@@ -180,10 +180,10 @@ internal static class ClientCommands
         if (!ClientFilter.TryParse(args, client.Services.Users, reply, out ClientFilter? filter))
             return;
 
-        ClientConnection[] victims = [.. client.Services.Clients.All.Where(c => filter.Matches(c, client))];
-        reply.Integer(victims.Length);
-        foreach (ClientConnection victim in victims)
-            End(client, victim);
+        ClientConnection[] targets = [.. client.Services.Clients.All.Where(c => filter.Matches(c, client))];
+        reply.Integer(targets.Length);
+        foreach (ClientConnection target in targets)
+            End(client, target);
     }
 
     private static void Pause(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -228,7 +228,7 @@ internal static class ClientCommands
         else if (args.Is(2, "off"u8))
         {
             client.Requests.ReplyMode = ReplyMode.Off;
-            reply.IsMuted = true; // inside EXEC too, and from this command on, as in Redis
+            reply.IsMuted = true; // as in Redis, this takes effect at once, even inside EXEC
         }
         else if (!args.Is(2, "skip"u8))
         {
@@ -269,23 +269,21 @@ internal static class ClientCommands
                 || host.Router?.Unblock(found.Requests, reason) == true));
     }
 
-    /// <summary>
-    /// How CLIENT UNBLOCK ends the wait, by its last argument, which may be missing; null when that is neither.
-    /// </summary>
+    /// <summary>Parses the optional last argument of CLIENT UNBLOCK; null if it is neither TIMEOUT nor ERROR.</summary>
     public static UnblockReason? ReasonOf(CommandArgs args, int at) =>
         args.Count == at || args.Is(at, "timeout"u8) ? UnblockReason.TimedOut : args.Is(at, "error"u8)
             ? UnblockReason.Error : null;
 
-    private static void End(ClientConnection caller, ClientConnection victim)
+    private static void End(ClientConnection caller, ClientConnection target)
     {
-        if (victim == caller)
+        if (target == caller)
         {
             caller.CloseAfterReply();
         }
         else
         {
-            victim.Kill();
-            victim.Local.EndPushes();
+            target.Kill();
+            target.Local.EndPushes();
         }
     }
 }

@@ -1,11 +1,11 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>COMMAND: answered by any node from its own table (<see cref="CommandIntrospection"/>).</summary>
+/// <summary>COMMAND, which each node answers from its own table (<see cref="CommandIntrospection"/>).</summary>
 internal static class CommandCommands
 {
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
 
-    private delegate void Answer(CommandTable table, CommandArgs args, RespWriter reply);
+    private delegate void Handler(CommandTable table, CommandArgs args, RespWriter reply);
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -26,13 +26,13 @@ internal static class CommandCommands
         },
     ];
 
-    private static LocalCommand Row(string name, int arity, Answer answer) =>
-        new(name, arity, Flags, AclCategories.Connection, From(answer))
-        { IsTransparent = true, InScript = FromScript(answer) };
+    private static LocalCommand Row(string name, int arity, Handler handler) =>
+        new(name, arity, Flags, AclCategories.Connection, From(handler))
+        { IsTransparent = true, InScript = FromScript(handler) };
 
-    private static LocalReplyHandler From(Answer answer) =>
-        (client, args, reply) => answer(client.Commands, args, reply);
+    private static LocalReplyHandler From(Handler handler) =>
+        (client, args, reply) => handler(client.Commands, args, reply);
 
-    private static NodeReplyHandler FromScript(Answer answer) =>
-        (services, args, reply) => answer(services.Commands, args, reply);
+    private static NodeReplyHandler FromScript(Handler handler) =>
+        (services, args, reply) => handler(services.Commands, args, reply);
 }

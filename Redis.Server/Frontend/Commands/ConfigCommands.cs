@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>CONFIG: this node's options.</summary>
+/// <summary>CONFIG, which reads and changes the options of this node only.</summary>
 internal static class ConfigCommands
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |

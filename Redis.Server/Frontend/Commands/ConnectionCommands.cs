@@ -2,13 +2,13 @@ using System.Text;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>The connection itself: https://redis.io/docs/latest/commands/?group=connection</summary>
+/// <summary>Connection management: https://redis.io/docs/latest/commands/?group=connection</summary>
 internal static class ConnectionCommands
 {
     private const CommandFlags Always = CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale;
     private const CommandFlags NoAuth = Always | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.AllowBusy;
 
-    /// <summary>The first command of another node, which makes the connection a link between nodes.</summary>
+    /// <summary>The handshake with which another node turns its connection into a peer link.</summary>
     public static Command Peer { get; } = new(
         PeerHandshake.CommandName, -6,
         CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Local, AclCategories.None,
@@ -100,7 +100,7 @@ internal static class ConnectionCommands
         if (!Numbers.TryParseInteger(args[1], out long number) || !IsDatabase(client, number)
             || (number > 0 && client.Services.Topology is not null))
         {
-            return null; // the same error comes when its turn comes
+            return null; // the handler reports the error when the command runs
         }
 
         if (number > 0 && client.Services.Host.IsHeldBack)
@@ -110,7 +110,7 @@ internal static class ConnectionCommands
         return null;
     }
 
-    /// <summary>Whether there is such a database. A Redis that the cluster has followed may have had more.</summary>
+    /// <summary>Whether a database exists. An upstream Redis may have filled more than the configured number.</summary>
     private static bool IsDatabase(ClientConnection client, long number) => number >= 0
         && (number < client.Services.Options.Data.Databases || client.Services.Databases.HasKeysIn(number));
 
@@ -173,9 +173,9 @@ internal static class ConnectionCommands
             version = (int)wanted;
         }
 
-        // Nothing takes effect before all options are read, and the last one of a kind counts.
+        // Parse all options before applying any. If one is repeated, the last wins.
         int login = 0;
-        string? ownName = null;
+        string? clientName = null;
         for (int i = 2; i < args.Count; i++)
         {
             int more = args.Count - 1 - i;
@@ -193,7 +193,7 @@ internal static class ConnectionCommands
                     return;
                 }
 
-                ownName = name;
+                clientName = name;
             }
             else
             {
@@ -211,12 +211,12 @@ internal static class ConnectionCommands
             return;
         }
 
-        client.Session.Name = ownName ?? client.Session.Name;
+        client.Session.Name = clientName ?? client.Session.Name;
         client.Requests.ProtocolVersion = version;
-        Greet(client, version, reply);
+        WriteHelloReply(client, version, reply);
     }
 
-    private static void Greet(ClientConnection client, int version, RespWriter reply)
+    private static void WriteHelloReply(ClientConnection client, int version, RespWriter reply)
     {
         reply.Version = version;
         IModulePort? port = client.Session.ModulePort;

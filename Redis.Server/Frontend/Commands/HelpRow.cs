@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>The HELP subcommand of a container.</summary>
+/// <summary>Creates the HELP subcommand of a container command.</summary>
 internal static class HelpRow
 {
     public static LocalCommand Of(string container, AclCategories categories = AclCategories.None) =>

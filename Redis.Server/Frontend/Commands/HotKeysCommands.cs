@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>HOTKEYS of Redis 8.6: which keys cost most on this node.</summary>
+/// <summary>HOTKEYS of Redis 8.6, which finds the most costly keys on this node.</summary>
 internal static class HotKeysCommands
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;

@@ -1,18 +1,17 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Runs a command that concerns this node or connection. False: the reply comes later
-/// (<see cref="Redis.Server.Application.Complete"/>).
+/// Executes a node-local command. Returns false if the reply is deferred (<see cref="IApplyLoop.Complete"/>).
 /// </summary>
 internal delegate bool LocalHandler(ClientConnection client, CommandArgs args, RespWriter reply);
 
-/// <summary>As <see cref="LocalHandler"/>, for handlers that always reply at once.</summary>
+/// <summary>A <see cref="LocalHandler"/> that always replies immediately.</summary>
 internal delegate void LocalReplyHandler(ClientConnection client, CommandArgs args, RespWriter reply);
 
-/// <summary>As <see cref="LocalReplyHandler"/>, for what is the same to all clients of the node.</summary>
+/// <summary>A <see cref="LocalReplyHandler"/> whose reply does not depend on the client.</summary>
 internal delegate void NodeReplyHandler(ClientServices services, CommandArgs args, RespWriter reply);
 
-/// <summary>A row of the command table that never enters the log: answered by the node that got it.</summary>
+/// <summary>A command that never enters the log. The node that receives it executes it.</summary>
 internal sealed class LocalCommand : Command
 {
     public LocalCommand(
@@ -32,7 +31,7 @@ internal sealed class LocalCommand : Command
         params IReadOnlyList<KeySpec> keys)
         : base(name, arity, flags | CommandFlags.Local, categories, handler: null, keys) => Run = run;
 
-    /// <summary>A command about the node, which scripts may call, too.</summary>
+    /// <summary>Creates a command that does not depend on the client, so that scripts can call it too.</summary>
     public static LocalCommand OfNode(string name, int arity, CommandFlags flags, AclCategories categories,
         NodeReplyHandler run, bool isTransparent = false) =>
         new(name, arity, flags, categories, (client, args, reply) => run(client.Services, args, reply))
@@ -43,10 +42,10 @@ internal sealed class LocalCommand : Command
 
     public LocalHandler Run { get; }
 
-    /// <summary>What runs it for scripts; null: they may not call it.</summary>
+    /// <summary>The handler for calls from scripts; null if they may not call it.</summary>
     public NodeReplyHandler? InScript { get; init; }
 
-    /// <summary>What runs it inside EXEC, where a reply cannot come later.</summary>
+    /// <summary>The handler inside EXEC, where a reply cannot be deferred.</summary>
     public LocalHandler InTransaction
     {
         get => field ?? Run;
@@ -54,25 +53,26 @@ internal sealed class LocalCommand : Command
     }
 
     /// <summary>
-    /// The error with which this node refuses it, whatever its arguments; null if it does not. The gate asks early, so
-    /// that such a command aborts a transaction when it is queued, as Redis's protected commands do.
+    /// Returns the error with which this node refuses the command regardless of its arguments, or null. It is checked
+    /// on arrival, so a refused command aborts a transaction when it is queued, as Redis's protected commands do.
     /// </summary>
     public Func<ClientConnection, string?> Refusal { get; init; } = static _ => null;
 
     /// <summary>
-    /// It changes nothing that the gate checks (user, protocol, options), so later requests in a pipeline need not wait
-    /// for it.
+    /// Whether it leaves user, protocol and options unchanged, so that pipelined requests after it can be checked
+    /// without waiting for it.
     /// </summary>
     public bool IsTransparent { get; init; }
 
     /// <summary>
-    /// Tells what a request means for those behind it, which do not wait until it has run; or returns the error with
-    /// which it is refused. The command itself still runs in its turn.
+    /// Runs on arrival, to apply the command's effect on the requests pipelined after it. Returns an error reply, or
+    /// null. The handler still runs in order.
     /// </summary>
     public Func<ClientConnection, CommandArgs, byte[]?>? Ahead { get; init; }
 
     /// <summary>
-    /// The reply for a client that waits for nothing else: it gets it past the application, however busy that is.
+    /// Produces the reply on the network thread if the client has no other request pending, so that the command works
+    /// while the apply thread is busy.
     /// </summary>
     public Func<ClientServices, byte[]>? AtOnce { get; init; }
 
@@ -84,14 +84,14 @@ internal sealed class LocalCommand : Command
     /// <summary>Whether the argument at an index may be a password, which logs must redact.</summary>
     public Func<CommandArgs, int, bool>? IsSecret { get; init; }
 
-    /// <summary>It may not be queued by MULTI (a rule of RedisRaft's, which COMMAND INFO does not show).</summary>
+    /// <summary>
+    /// Whether MULTI refuses to queue it. This is RedisRaft's rule, which COMMAND INFO does not show.
+    /// </summary>
     public bool IsBarredFromMulti { get; init; }
 
-    /// <summary>Between MULTI and EXEC it runs at once instead of being queued.</summary>
+    /// <summary>Whether it runs immediately between MULTI and EXEC instead of being queued.</summary>
     public bool IsNeverQueued { get; init; }
 
-    /// <summary>
-    /// A RESP2 client with subscriptions may call it: where its reply is a message, or takes it out of that state.
-    /// </summary>
+    /// <summary>Whether a RESP2 client may call it in subscribed mode.</summary>
     public bool IsAllowedToSubscribers { get; init; }
 }

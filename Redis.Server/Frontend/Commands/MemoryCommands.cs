@@ -22,7 +22,7 @@ internal static class MemoryCommands
         ]),
     ];
 
-    /// <summary>USAGE key [SAMPLES count]: values know their size, so nothing needs to be sampled.</summary>
+    /// <summary>USAGE key [SAMPLES count]. Values track their own size, so SAMPLES is ignored.</summary>
     private static void Usage(CommandContext context, CommandArgs args)
     {
         for (int i = 3; i < args.Count; i++)
@@ -51,7 +51,7 @@ internal static class MemoryCommands
 
     private static void Purge(ClientServices services, CommandArgs args, RespWriter reply)
     {
-        // On another thread; it stops the others no longer than a background collection does.
+        // Collect on a pool thread, so that the reply does not wait for it.
         _ = Task.Run(() => GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true));
         reply.Ok();
     }

@@ -11,7 +11,7 @@ internal static class MonitorCommands
         {
             InTransaction = (_, _, reply) =>
             {
-                reply.Error("ERR MONITOR isn't allowed for DENY BLOCKING client"u8); // EXEC owes a reply for each
+                reply.Error("ERR MONITOR isn't allowed for DENY BLOCKING client"u8); // EXEC needs one reply per command
                 return true;
             },
         },
@@ -19,7 +19,7 @@ internal static class MonitorCommands
 
     private static void Watch(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        // A client that watches and asks again gets no second reply, as in Redis.
+        // As in Redis, a repeated MONITOR gets no reply.
         if (client.Local.IsMonitor || client.Requests.HasEnded)
             return;
 

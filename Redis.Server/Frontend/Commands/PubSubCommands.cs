@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>PUBSUB and its subcommands, about the subscribers of this node.</summary>
+/// <summary>PUBSUB and its subcommands, which cover the subscribers of this node only.</summary>
 internal static class PubSubCommands
 {
     private const CommandFlags Flags = CommandFlags.PubSub | CommandFlags.Loading | CommandFlags.Stale;

@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Commands that make no sense in a Raft cluster. Their error begins as RedisRaft's.</summary>
+/// <summary>Commands that a Raft cluster does not support. Their error has RedisRaft's prefix.</summary>
 internal static class RefusedCommands
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
@@ -19,23 +19,21 @@ internal static class RefusedCommands
         ]),
     ];
 
-    /// <summary>Whether the command is one of these (RAFT.DEBUG COMMANDSPEC).</summary>
+    /// <summary>Whether a command is one of these.</summary>
     public static bool Includes(Command command) =>
         Rows.Contains(command) || (command.Container is { } container && Rows.Contains(container));
 
     private static LocalCommand Row(
-        string name, int arity, CommandFlags flags, string because, AclCategories categories = AclCategories.None,
+        string name, int arity, CommandFlags flags, string reason, AclCategories categories = AclCategories.None,
         params IReadOnlyList<KeySpec> keys)
     {
-        string refusal = $"ERR not supported by RedisRaft: {because}";
+        string refusal = $"ERR not supported by RedisRaft: {reason}";
         return new(name, arity, flags, categories, (_, _, reply) => reply.Error(refusal),
             keys)
         { Refusal = _ => refusal };
     }
 
-    /// <summary>
-    /// MODULE LIST names the module that orchestrators of RedisRaft look for, although it is built in here.
-    /// </summary>
+    /// <summary>MODULE LIST reports a module named raft, because RedisRaft's orchestration tools look for it.</summary>
     private static void List(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         reply.ArrayHeader(1);

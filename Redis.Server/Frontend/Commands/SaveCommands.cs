@@ -1,8 +1,8 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Redis's commands that write the data to disk. Every write is in the log before it is answered, so here they take a
-/// snapshot of this node, as Raft does by itself: it is an RDB file, and lets the log behind it go.
+/// SAVE, BGSAVE and related commands. Every write is already durable in the log, so they take a Raft snapshot of this
+/// node, which is an RDB file and lets the log be compacted.
 /// </summary>
 internal static class SaveCommands
 {
@@ -70,7 +70,7 @@ internal static class SaveCommands
         }
     }
 
-    /// <summary>BGREWRITEAOF: behind a snapshot that is being taken, the log gets another.</summary>
+    /// <summary>BGREWRITEAOF: takes a snapshot, after the one in progress if there is one.</summary>
     private static void RewriteLog(ClientConnection client, RespWriter reply, bool isInTransaction)
     {
         RaftHost host = client.Services.Host;
@@ -87,7 +87,7 @@ internal static class SaveCommands
             : "Background append only file rewriting started"u8);
     }
 
-    /// <summary>Whether a snapshot can be taken now; false after an error reply.</summary>
+    /// <summary>Whether a snapshot can be taken now. If not, writes the error reply.</summary>
     private static bool IsReady(ClientConnection client, RespWriter reply)
     {
         RaftHost host = client.Services.Host;

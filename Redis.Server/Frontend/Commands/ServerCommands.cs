@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>The server: https://redis.io/docs/latest/commands/?group=server</summary>
+/// <summary>Server management: https://redis.io/docs/latest/commands/?group=server</summary>
 internal static class ServerCommands
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
@@ -16,7 +16,7 @@ internal static class ServerCommands
         new LocalCommand("info", -1, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Dangerous, Info)
         {
             InScript = (services, args, reply) =>
-                Describe(services.Info.Write(SectionsIn(args), services.Host.IsFollower), reply),
+                WriteText(services.Info.Write(SectionsIn(args), services.Host.IsFollower), reply),
         },
         new LocalCommand("role", 1,
             CommandFlags.Fast | CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale,
@@ -34,7 +34,7 @@ internal static class ServerCommands
         reply.BulkInteger(microseconds % 1_000_000);
     }
 
-    /// <summary>LOLWUT without its pictures.</summary>
+    /// <summary>LOLWUT, with only the version line.</summary>
     private static void Lolwut(ClientServices services, CommandArgs args, RespWriter reply)
     {
         if (args.Count > 2 && args.Is(1, "version"u8) && !Numbers.TryParseInteger(args[2], out _))
@@ -51,7 +51,7 @@ internal static class ServerCommands
         ReportedRole role = client.Services.Role;
         bool isFollower = sections.Contains("replication")
             ? role.Report(session, RoleQuery.Routing) : role.IsFollower(session, RoleQuery.Topology);
-        Describe(client.Services.Info.Write(sections, isFollower, session.ModulePort), reply);
+        WriteText(client.Services.Info.Write(sections, isFollower, session.ModulePort), reply);
     }
 
     private static HashSet<string> SectionsIn(CommandArgs args)
@@ -62,20 +62,20 @@ internal static class ServerCommands
         return sections;
     }
 
-    private static void Describe(string info, RespWriter reply) => reply.VerbatimString("txt"u8, ByteText.Bytes(info));
+    private static void WriteText(string info, RespWriter reply) => reply.VerbatimString("txt"u8, ByteText.Bytes(info));
 
     /// <summary>
-    /// SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. Everything acknowledged is in the log: SAVE only makes the next
-    /// start quicker. NOW does not wait for another leader.
+    /// SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. Every acknowledged write is in the log, so SAVE only speeds up the
+    /// next start. NOW skips the leadership transfer.
     /// </summary>
     private static bool Shutdown(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        bool saves = false, savesNot = false, isHurried = false, isForced = false, aborts = false;
+        bool saves = false, skipsSave = false, isNow = false, isForced = false, aborts = false;
         for (int i = 1; i < args.Count; i++)
         {
             saves |= args.Is(i, "save"u8);
-            savesNot |= args.Is(i, "nosave"u8);
-            isHurried |= args.Is(i, "now"u8);
+            skipsSave |= args.Is(i, "nosave"u8);
+            isNow |= args.Is(i, "now"u8);
             isForced |= args.Is(i, "force"u8);
             aborts |= args.Is(i, "abort"u8);
             if (!(args.Is(i, "save"u8) || args.Is(i, "nosave"u8) || args.Is(i, "now"u8) || args.Is(i, "force"u8)
@@ -86,7 +86,7 @@ internal static class ServerCommands
             }
         }
 
-        if ((saves && savesNot) || (aborts && (saves || savesNot || isHurried || isForced)))
+        if ((saves && skipsSave) || (aborts && (saves || skipsSave || isNow || isForced)))
         {
             reply.Error(Errors.Syntax);
             return true;
@@ -98,17 +98,17 @@ internal static class ServerCommands
             return true;
         }
 
-        if (!savesNot && client.Services.Scripts.Watch.BusyError is { } busy)
+        if (!skipsSave && client.Services.Scripts.Watch.BusyError is { } busy)
         {
             reply.Raw(busy);
             return true;
         }
 
-        _ = EndAsync(client, saves, isHurried, isForced);
-        return false; // the client sees the end of its connection instead
+        _ = EndAsync(client, saves, isNow, isForced);
+        return false; // on success the connection closes without a reply
     }
 
-    private static async Task EndAsync(ClientConnection client, bool saves, bool isHurried, bool isForced)
+    private static async Task EndAsync(ClientConnection client, bool saves, bool isNow, bool isForced)
     {
         ClientServices services = client.Services;
         if (saves && services.Host.Consensus.IsStarted
@@ -120,7 +120,7 @@ internal static class ServerCommands
             return;
         }
 
-        services.RequestShutdown(isHurried);
+        services.RequestShutdown(isNow);
     }
 
     private static void Role(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>What commands about the node keep for it.</summary>
+/// <summary>The per-node objects behind INFO.</summary>
 internal static class ServerParts
 {
     extension(ClientServices services)

@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>SLOWLOG: the commands that took long on this node.</summary>
+/// <summary>SLOWLOG and its subcommands, which cover this node only.</summary>
 internal static class SlowLogCommands
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.Loading | CommandFlags.Stale;

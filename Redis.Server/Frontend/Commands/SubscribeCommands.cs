@@ -1,7 +1,8 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// SUBSCRIBE and its variants, the same on every node. https://redis.io/docs/latest/develop/interact/pubsub/
+/// SUBSCRIBE, UNSUBSCRIBE and their variants, which work on any node.
+/// https://redis.io/docs/latest/develop/interact/pubsub/
 /// </summary>
 internal static class SubscribeCommands
 {
@@ -10,16 +11,16 @@ internal static class SubscribeCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        Begins("subscribe", SubscriptionKind.Channel),
-        Begins("psubscribe", SubscriptionKind.Pattern),
-        Begins("ssubscribe", SubscriptionKind.ShardChannel, Keys.Range(1, -1, KeyFlags.NotKey)),
-        Ends("unsubscribe", SubscriptionKind.Channel),
-        Ends("punsubscribe", SubscriptionKind.Pattern),
-        Ends("sunsubscribe", SubscriptionKind.ShardChannel, Keys.Range(1, -1, KeyFlags.NotKey)),
+        SubscribeRow("subscribe", SubscriptionKind.Channel),
+        SubscribeRow("psubscribe", SubscriptionKind.Pattern),
+        SubscribeRow("ssubscribe", SubscriptionKind.ShardChannel, Keys.Range(1, -1, KeyFlags.NotKey)),
+        UnsubscribeRow("unsubscribe", SubscriptionKind.Channel),
+        UnsubscribeRow("punsubscribe", SubscriptionKind.Pattern),
+        UnsubscribeRow("sunsubscribe", SubscriptionKind.ShardChannel, Keys.Range(1, -1, KeyFlags.NotKey)),
     ];
 
-    /// <summary>SUBSCRIBE and its variants are answered when the subscription begins.</summary>
-    private static LocalCommand Begins(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
+    /// <summary>The reply is deferred until the node has caught up and the subscription is active.</summary>
+    private static LocalCommand SubscribeRow(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
         new(name, -2, Flags | CommandFlags.DenyOom, AclCategories.None,
             (client, args, reply) => Begin(client, args, reply, kind), keys)
         {
@@ -28,7 +29,7 @@ internal static class SubscribeCommands
             Traits = CommandTraits.NamesChannels | (kind == SubscriptionKind.Pattern ? CommandTraits.NamesPatterns : 0),
         };
 
-    private static LocalCommand Ends(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
+    private static LocalCommand UnsubscribeRow(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
         new(name, -1, Flags, AclCategories.None, (client, args, reply) => End(client, args, reply, kind), keys)
         { IsAllowedToSubscribers = true };
 
@@ -53,7 +54,7 @@ internal static class SubscribeCommands
         if (client.Session.ModulePort is not null)
         {
             // Messages on a module's port do not come from the log, so there is no need to catch up.
-            Tell(client, reply, () => Subscribe(client, names, reply, kind));
+            WriteUnmuted(client, reply, () => Subscribe(client, names, reply, kind));
             return true;
         }
 
@@ -62,12 +63,15 @@ internal static class SubscribeCommands
             if (LateRefusal(client, names, kind) is { } error)
                 late.Error(error);
             else
-                Tell(client, late, () => Subscribe(client, names, late, kind));
+                WriteUnmuted(client, late, () => Subscribe(client, names, late, kind));
         });
         return false;
     }
 
-    /// <summary>Users may have changed while the node caught up, and messages are not checked one by one.</summary>
+    /// <summary>
+    /// Checks permissions again: they may have changed while the node caught up, and messages are not checked
+    /// individually.
+    /// </summary>
     private static string? LateRefusal(ClientConnection client, byte[][] names, SubscriptionKind kind)
     {
         if (client.Services.Users.Shared.LocksOut(client.Session.AdmittedAt))
@@ -86,12 +90,12 @@ internal static class SubscribeCommands
         byte[][] names = new byte[args.Count - 1][];
         for (int i = 0; i < names.Length; i++)
             names[i] = args[i + 1].ToArray();
-        Tell(client, reply, () => Unsubscribe(client, names, reply, kind));
+        WriteUnmuted(client, reply, () => Unsubscribe(client, names, reply, kind));
         return true;
     }
 
-    /// <summary>Writes messages, which CLIENT REPLY OFF does not hold back.</summary>
-    private static void Tell(ClientConnection client, RespWriter reply, Action write)
+    /// <summary>Writes confirmations, which CLIENT REPLY OFF does not suppress.</summary>
+    private static void WriteUnmuted(ClientConnection client, RespWriter reply, Action write)
     {
         if (!client.Requests.HasEnded)
         {

@@ -30,9 +30,9 @@ internal static class TrackingCommands
         {
             reply.Error(Errors.Syntax);
         }
-        else if (Objection(client.Requests.Tracking, modes, prefixes) is { } objection)
+        else if (Conflict(client.Requests.Tracking, modes, prefixes) is { } conflict)
         {
-            reply.Error(objection);
+            reply.Error(conflict);
         }
         else if ((modes & TrackingModes.Broadcast) != 0 && client.Services.Topology is { Groups.Count: > 1 }
             && client.Services.Options.Raft.FollowerProxy)
@@ -105,8 +105,10 @@ internal static class TrackingCommands
         return false;
     }
 
-    /// <summary>Why these options do not go together, or not with those the client has; null when they do.</summary>
-    private static string? Objection(TrackingSession? before, TrackingModes modes, List<byte[]> prefixes)
+    /// <summary>
+    /// The error if the options conflict with each other or with the client's current ones; else null.
+    /// </summary>
+    private static string? Conflict(TrackingSession? before, TrackingModes modes, List<byte[]> prefixes)
     {
         const TrackingModes choices = TrackingModes.OptIn | TrackingModes.OptOut;
         bool broadcasts = (modes & TrackingModes.Broadcast) != 0;

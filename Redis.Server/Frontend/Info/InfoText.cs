@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>The formats of INFO.</summary>
+/// <summary>Formats the sections, fields and numbers of INFO.</summary>
 internal static class InfoText
 {
     public static void Section(StringBuilder text, string title,
@@ -30,10 +30,10 @@ internal static class InfoText
         _ => Scaled(bytes, 1L << 40, "T"),
     };
 
-    /// <summary>A text from outside, without characters that have a meaning in INFO.</summary>
+    /// <summary>Replaces the characters that delimit INFO's fields and sections.</summary>
     public static string Plain(string word) => string.Join('_', word.Split('#', ':', '\r', '\n'));
 
-    /// <summary>Two decimals.</summary>
+    /// <summary>Formats a number with two decimals.</summary>
     public static string Decimal(double value) => value.ToString("0.00", CultureInfo.InvariantCulture);
 
     public static string Ratio(long part, long whole) => Decimal(whole == 0 ? 0 : (double)part / whole);

@@ -2,14 +2,14 @@ using System.Text;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>MEMORY DOCTOR: comments on unusual figures, in Redis's words.</summary>
+/// <summary>MEMORY DOCTOR: reports unusual memory figures, with Redis's texts.</summary>
 internal static class MemoryDoctor
 {
-    private const long LittleData = 5L << 20;
+    private const long MinUsedBytes = 5L << 20;
 
     public static string Report(MemoryFigures memory)
     {
-        if (memory.Used < LittleData)
+        if (memory.Used < MinUsedBytes)
         {
             return "Hi Sam, this instance is empty or is using very little memory, my issues detector can't be used in these conditions. " +
                 "Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be back to our programming as soon as I finished rebooting.\n";

@@ -3,9 +3,9 @@ using System.Diagnostics;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The memory of the node at one moment. What Redis calls used memory is what maxmemory limits: here keys, values and
-/// their tables, scripts and functions. The rest of the process (garbage, log cache, buffers, runtime) shows in the
-/// allocator's fields.
+/// A sample of the node's memory use, in bytes. Redis's "used memory" is what maxmemory limits: here keys, values,
+/// their tables, scripts and functions. The rest of the process (garbage, log cache, buffers, runtime) appears in the
+/// allocator fields.
 /// </summary>
 internal sealed class MemoryFigures
 {
@@ -29,47 +29,47 @@ internal sealed class MemoryFigures
         Functions = services.Scripts.Libraries.Bytes;
     }
 
-    /// <summary>What maxmemory limits.</summary>
+    /// <summary>The memory that maxmemory limits.</summary>
     public long Used { get; }
 
-    /// <summary>The part of it that is tables, scripts, functions and stored answers.</summary>
+    /// <summary>The part of <see cref="Used"/> taken by tables, scripts, functions and stored replies.</summary>
     public long Overhead { get; }
 
-    /// <summary>The part of it that is stored answers to requests with a token.</summary>
+    /// <summary>The part of <see cref="Used"/> taken by the stored replies of RAFT.ONCE.</summary>
     public long OnceAnswers { get; }
 
-    /// <summary>The part of it that is keys and values.</summary>
+    /// <summary>The part of <see cref="Used"/> taken by keys and values.</summary>
     public long Dataset => Used - Overhead;
 
-    /// <summary>The most it ever was.</summary>
+    /// <summary>The highest value of <see cref="Used"/> since startup.</summary>
     public long Peak { get; }
 
     public long Keys { get; }
 
-    /// <summary>The process's share of physical memory.</summary>
+    /// <summary>The resident set size of the process.</summary>
     public long Resident { get; }
 
     /// <summary>Objects on the managed heap, including garbage.</summary>
     public long Allocated { get; }
 
-    /// <summary>What the managed heap has taken from the operating system.</summary>
+    /// <summary>The memory that the managed heap has committed.</summary>
     public long Committed { get; }
 
-    /// <summary>Memory this process may use on this machine.</summary>
+    /// <summary>The memory available to the process.</summary>
     public long System { get; }
 
-    /// <summary>Buffers of the clients' connections.</summary>
+    /// <summary>The buffers of client connections.</summary>
     public long Clients { get; }
 
-    /// <summary>Log entries kept in memory.</summary>
+    /// <summary>The log entries cached in memory.</summary>
     public long LogCache { get; }
 
     /// <summary>maxmemory.</summary>
     public long Limit { get; }
 
-    /// <summary>Scripts known by their SHA-1.</summary>
+    /// <summary>The script cache.</summary>
     public long CachedScripts { get; }
 
-    /// <summary>Libraries of functions.</summary>
+    /// <summary>The function libraries.</summary>
     public long Functions { get; }
 }

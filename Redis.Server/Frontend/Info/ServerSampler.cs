@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Samples of the node, for the rates and peaks of INFO.</summary>
+/// <summary>Samples the node's counters, for the rates and peaks in INFO.</summary>
 internal sealed class ServerSampler(ClientRegistry clients, CommandMeter meter, Func<long> usedMemory)
 {
     private long _sampledAt = Stopwatch.GetTimestamp();
@@ -17,22 +17,22 @@ internal sealed class ServerSampler(ClientRegistry clients, CommandMeter meter, 
 
     public Rate BytesOut { get; } = new();
 
-    /// <summary>Answers to clients.</summary>
+    /// <summary>Requests answered.</summary>
     public Rate Requests { get; } = new();
 
-    /// <summary>Turns of the threads that serve sockets.</summary>
-    public Rate Turns { get; } = new();
+    /// <summary>Iterations of the socket event loops.</summary>
+    public Rate LoopIterations { get; } = new();
 
-    /// <summary>Microseconds that they took.</summary>
+    /// <summary>Microseconds spent in those iterations.</summary>
     public Rate BusyTime { get; } = new();
 
-    /// <summary>The most memory the data has taken.</summary>
+    /// <summary>The highest sampled memory use of the data.</summary>
     public long PeakMemory { get; private set; }
 
-    /// <summary>When that was, in Unix milliseconds.</summary>
+    /// <summary>The Unix time of that peak, in milliseconds.</summary>
     public long PeakMemoryAt { get; private set; } = RaftClock.Now;
 
-    /// <summary>Takes one. Called about ten times a second, one call at a time.</summary>
+    /// <summary>Takes a sample. Called about ten times a second, never concurrently.</summary>
     public void Sample()
     {
         TimeSpan elapsed = Stopwatch.GetElapsedTime(_sampledAt);
@@ -42,8 +42,8 @@ internal sealed class ServerSampler(ClientRegistry clients, CommandMeter meter, 
         BytesIn.Sample(traffic.BytesIn, elapsed);
         BytesOut.Sample(traffic.BytesOut, elapsed);
         Requests.Sample(traffic.Requests, elapsed);
-        (long turns, TimeSpan busy) = SocketLoop.Statistics;
-        Turns.Sample(turns, elapsed);
+        (long iterations, TimeSpan busy) = SocketLoop.Statistics;
+        LoopIterations.Sample(iterations, elapsed);
         BusyTime.Sample((long)busy.TotalMicroseconds, elapsed);
         if (usedMemory() is var used && used > PeakMemory)
             (PeakMemory, PeakMemoryAt) = (used, RaftClock.Now);

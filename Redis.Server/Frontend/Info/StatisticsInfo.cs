@@ -12,9 +12,9 @@ internal static class StatisticsInfo
         Traffic traffic = services.Clients.Traffic;
         ServerSampler sampler = services.Sampler;
         Databases databases = services.Databases;
-        (long turns, TimeSpan busy) = SocketLoop.Statistics;
+        (long iterations, TimeSpan busy) = SocketLoop.Statistics;
         (long Count, long Longest, long Sum) slow = services.Meter.SlowLog.Statistics;
-        double turnsPerSecond = sampler.Turns.PerSecond;
+        double iterationsPerSecond = sampler.LoopIterations.PerSecond;
         InfoText.Section(text, "Stats",
             ("total_connections_received", services.Clients.Accepted),
             ("total_commands_processed", services.Meter.Statistics.Processed),
@@ -73,12 +73,12 @@ internal static class StatisticsInfo
             ("client_output_buffer_limit_disconnections", services.Clients.CutOffForOutput),
             ("reply_buffer_shrinks", 0),
             ("reply_buffer_expands", 0),
-            ("eventloop_cycles", turns),
+            ("eventloop_cycles", iterations),
             ("eventloop_duration_sum", (long)busy.TotalMicroseconds),
             ("eventloop_duration_cmd_sum", services.Meter.Statistics.Records.Sum(record => record.Nanoseconds) / 1000),
-            ("instantaneous_eventloop_cycles_per_sec", (long)turnsPerSecond),
+            ("instantaneous_eventloop_cycles_per_sec", (long)iterationsPerSecond),
             ("instantaneous_eventloop_duration_usec",
-                (long)(turnsPerSecond > 0 ? sampler.BusyTime.PerSecond / turnsPerSecond : 0)),
+                (long)(iterationsPerSecond > 0 ? sampler.BusyTime.PerSecond / iterationsPerSecond : 0)),
             ("total_client_processing_events", traffic.Reads),
             ("avg_pipeline_length_sum", traffic.Requests),
             ("avg_pipeline_length_cnt", traffic.Reads),

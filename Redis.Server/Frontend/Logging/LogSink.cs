@@ -6,18 +6,17 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Writes log lines to standard output or the log file, in Redis's format <c>pid:role DD Mon YYYY HH:MM:SS.mmm level
-/// message</c>. The file is opened for each line, as in Redis, so that logrotate may move it away at any time. A
-/// separate thread writes, because a disk that does not answer must not stop consensus, which then hands leadership
-/// over.
+/// message</c>. As in Redis, the file is reopened for each line, so logrotate can move it at any time. Writing has its
+/// own thread, so that a stalled disk cannot block consensus from transferring leadership.
 /// </summary>
 internal sealed class LogSink : IDisposable
 {
-    private const int MostWaiting = 10_000;
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+    private const int MaxQueuedLines = 10_000;
+    private static readonly TimeSpan FlushTimeout = TimeSpan.FromSeconds(1);
 
-    private static readonly byte[] EndOfStart = [];
+    private static readonly byte[] StartupFinished = [];
 
-    private readonly BlockingCollection<byte[]> _lines = new(MostWaiting);
+    private readonly BlockingCollection<byte[]> _lines = new(MaxQueuedLines);
     private readonly Thread _thread;
     private readonly string? _path;
     private readonly Stream? _output;
@@ -25,9 +24,11 @@ internal sealed class LogSink : IDisposable
     private Stream? _starter;
     private readonly TimeProvider _clock;
 
-    /// <summary>Logs to the options' log file, or to standard output.</summary>
-    /// <param name="options">The options.</param>
-    /// <param name="starter">Gets the same lines until <see cref="LeaveStarter"/>.</param>
+    /// <summary>Logs to the configured log file, or to standard output.</summary>
+    /// <param name="options">The node's options.</param>
+    /// <param name="starter">
+    /// The process that launched a daemon; it gets a copy of the lines until <see cref="LeaveStarter"/>.
+    /// </param>
     public LogSink(ServerOptions options, Stream? starter = null)
         : this(options.LogFile.Length > 0 ? options.PathOf(options.LogFile) : null, TimeProvider.System, starter,
             SystemLog.Open(options.Syslog))
@@ -43,15 +44,15 @@ internal sealed class LogSink : IDisposable
         if (path is null)
             _output = Console.OpenStandardOutput();
         else
-            OpenFile(path).Dispose(); // a log file that cannot be written is an error at the start
+            OpenFile(path).Dispose(); // fail at startup if the file is not writable
         _thread = new Thread(Run) { Name = "log", IsBackground = true };
         _thread.Start();
     }
 
     /// <summary>
-    /// Checks whether the log file can be written, without creating it: it would belong to the user who checks.
+    /// Checks the log file's path without creating the file, which would then belong to the user who ran the check.
     /// </summary>
-    /// <exception cref="ConfigurationException">Its directory is missing, or it is one itself.</exception>
+    /// <exception cref="ConfigurationException">The path is a directory, or its directory is missing.</exception>
     public static void Check(ServerOptions options)
     {
         if (options.LogFile.Length == 0)
@@ -64,7 +65,7 @@ internal sealed class LogSink : IDisposable
         }
     }
 
-    /// <summary>The letter after the process id: M leads, S follows, C neither (starting, or no member yet).</summary>
+    /// <summary>The letter after the process id: M for a leader, S for a follower, C before either.</summary>
     public char Role { get; set; } = 'C';
 
     public void Write(LogVerbosity verbosity, string message)
@@ -75,22 +76,22 @@ internal sealed class LogSink : IDisposable
         byte[] line = Encoding.UTF8.GetBytes($"{Environment.ProcessId}:{Role} {time} {Letter(verbosity)} {message}\n");
         try
         {
-            _lines.TryAdd(line); // dropped if thousands wait: then the disk is the problem, as they say
+            _lines.TryAdd(line); // dropped if the queue is full, because logging must not block
         }
         catch (InvalidOperationException)
         {
-            // A thread logs something while the process ends.
+            // The sink was disposed: the process is exiting.
         }
     }
 
-    /// <summary>The node has started: whoever waited for that sees no more lines.</summary>
-    public void LeaveStarter() => _lines.TryAdd(EndOfStart);
+    /// <summary>Tells the launching process that startup has finished, and stops copying lines to it.</summary>
+    public void LeaveStarter() => _lines.TryAdd(StartupFinished);
 
-    /// <summary>Writes the remaining lines, if possible.</summary>
+    /// <summary>Flushes the queued lines, waiting at most a second.</summary>
     public void Dispose()
     {
         _lines.CompleteAdding();
-        if (_thread.Join(Patience))
+        if (_thread.Join(FlushTimeout))
             _output?.Dispose();
         _system?.Dispose();
     }
@@ -105,14 +106,14 @@ internal sealed class LogSink : IDisposable
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                // A full disk or a closed terminal must not stop the server, and this cannot be logged.
+                // A full disk or a closed terminal must not stop the server, and there is nowhere to report it.
             }
         }
     }
 
     private void WriteLine(byte[] line)
     {
-        if (line == EndOfStart)
+        if (line == StartupFinished)
         {
             Stream? starter = _starter;
             _starter = null;

@@ -4,21 +4,21 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Microsoft.Extensions.Logging in Redis's format and with Redis's levels: Trace is debug, Debug verbose, Information
-/// notice, everything above warning. loglevel and raft.loglevel take effect as soon as they are set.
+/// Adapts Microsoft.Extensions.Logging to Redis's format and levels: Trace is debug, Debug is verbose, Information is
+/// notice, and everything higher is warning. Changes to loglevel and raft.loglevel apply immediately.
 /// </summary>
 internal sealed class RedisLogProvider(ServerOptions options, LogSink sink) : ILoggerProvider
 {
     /// <summary>A factory whose loggers write to <paramref name="sink"/>; it does not own the sink.</summary>
     public static ILoggerFactory CreateFactory(ServerOptions options, LogSink sink) =>
-        // LoggerFactory.Create would begin with a container of services: a tenth of the time to start.
+        // LoggerFactory.Create would build a service container, which costs a tenth of the startup time.
         new LoggerFactory([new RedisLogProvider(options, sink)], new LoggerFilterOptions { MinLevel = LogLevel.Trace });
 
     public ILogger CreateLogger(string categoryName) => new Logger(options, sink, IsConsensus(categoryName));
 
     public void Dispose()
     {
-        // The sink belongs to whoever made it.
+        // The caller owns the sink.
     }
 
     private static bool IsConsensus(string category) => category.StartsWith("Raft.", StringComparison.Ordinal);

@@ -4,18 +4,16 @@ using System.Text;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>
-/// Sends log lines to the system's log as syslog(3) does: a datagram each, which is lost if nobody takes it.
-/// </summary>
+/// <summary>Sends log lines to the system log as syslog(3) does: one datagram per line, without retries.</summary>
 internal sealed class SystemLog(SyslogSection options, string path) : IDisposable
 {
-    private readonly UnixDomainSocketEndPoint _place = new(path);
+    private readonly UnixDomainSocketEndPoint _endpoint = new(path);
     private readonly Socket _socket = new(AddressFamily.Unix, SocketType.Dgram, ProtocolType.Unspecified)
     {
         Blocking = false,
     };
 
-    /// <summary>Null if it is not enabled.</summary>
+    /// <summary>Returns null if syslog is disabled or unavailable on this platform.</summary>
     public static SystemLog? Open(SyslogSection options) => options.Enabled && !OperatingSystem.IsWindows()
         ? new SystemLog(options, OperatingSystem.IsMacOS() ? "/var/run/syslog" : "/dev/log") : null;
 
@@ -32,11 +30,11 @@ internal sealed class SystemLog(SyslogSection options, string path) : IDisposabl
             $"<{options.Facility * 8 + severity}>{time:MMM} {time.Day,2} {time:HH:mm:ss} {options.Ident}[{Environment.ProcessId}]: {message}");
         try
         {
-            _socket.SendTo(Encoding.UTF8.GetBytes(line), _place);
+            _socket.SendTo(Encoding.UTF8.GetBytes(line), _endpoint);
         }
         catch (Exception exception) when (exception is SocketException or ObjectDisposedException)
         {
-            // There is no such log, it is busy, or the process ends.
+            // No syslog daemon is listening, its queue is full, or the process is exiting.
         }
     }
 

@@ -7,19 +7,19 @@ internal sealed class CommandRecord(Command command)
 
     public Command Command { get; } = command;
 
-    /// <summary>How often it ran.</summary>
+    /// <summary>The number of executions.</summary>
     public long Calls { get; private set; }
 
-    /// <summary>How long all runs took together.</summary>
+    /// <summary>Their total duration.</summary>
     public long Nanoseconds { get; private set; }
 
-    /// <summary>How often it ran and answered an error.</summary>
+    /// <summary>Executions that replied with an error.</summary>
     public long Failed { get; private set; }
 
-    /// <summary>How often it was refused before it ran.</summary>
+    /// <summary>Calls that were refused before execution.</summary>
     public long Rejected { get; private set; }
 
-    /// <summary>The durations; null when none was tracked.</summary>
+    /// <summary>The distribution of durations; null if none was tracked.</summary>
     public LatencyHistogram? Histogram => _histogram;
 
     public void Ran(long nanoseconds, bool failed, bool isTracked)

@@ -1,28 +1,28 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// INFO commandstats, errorstats and latencystats: counted on the application's turn, where commands run one at a time.
+/// The counters of INFO commandstats, errorstats and latencystats. Apply thread only, so no locks are needed.
 /// </summary>
 internal sealed class CommandStatistics
 {
-    // Scripts can invent any number of error codes.
-    private const int MostErrorCodes = 128;
-    private const int LongestErrorCode = 30;
+    // Limited, because scripts can invent any number of error codes.
+    private const int MaxErrorCodes = 128;
+    private const int MaxErrorCodeLength = 30;
 
     private readonly Dictionary<string, long> _errors = [];
     private CommandRecord?[] _records = new CommandRecord?[512];
     private long _processed;
 
-    /// <summary>Commands run since start. Any thread.</summary>
+    /// <summary>Commands executed since startup. Any thread.</summary>
     public long Processed => Volatile.Read(ref _processed);
 
-    /// <summary>Error replies since start.</summary>
+    /// <summary>Error replies since startup.</summary>
     public long Errors { get; private set; }
 
-    /// <summary>The commands that were called, in the order of their rows.</summary>
+    /// <summary>The commands that were called, in the order of the command table.</summary>
     public IEnumerable<CommandRecord> Records => _records.OfType<CommandRecord>();
 
-    /// <summary>Error codes and how often each was answered.</summary>
+    /// <summary>The number of replies with each error code.</summary>
     public IEnumerable<KeyValuePair<string, long>> ErrorCodes =>
         _errors.OrderBy(error => error.Key, StringComparer.Ordinal);
 
@@ -36,19 +36,18 @@ internal sealed class CommandStatistics
 
     public void Rejected(Command command) => RecordOf(command).CountRejected();
 
-    /// <summary>A command that ran without an error, and waited since, has got one.</summary>
+    /// <summary>Counts the failure of a blocking command whose call was already recorded.</summary>
     public void FailedLate(Command command) => RecordOf(command).CountFailed();
 
     /// <summary>
-    /// Counts an error reply by its code, the first word; without a space near its beginning it has none, and counts as
-    /// ERR.
+    /// Counts an error reply by its code, which is the first word. A reply without a short first word counts as ERR.
     /// </summary>
     public void CountError(ReadOnlySpan<byte> text)
     {
         Errors++;
-        int end = text[..Math.Min(text.Length, LongestErrorCode + 1)].IndexOf((byte)' ');
+        int end = text[..Math.Min(text.Length, MaxErrorCodeLength + 1)].IndexOf((byte)' ');
         string code = end < 0 ? "ERR" : ByteText.Of(text[..end]);
-        if (_errors.TryGetValue(code, out long count) || _errors.Count < MostErrorCodes)
+        if (_errors.TryGetValue(code, out long count) || _errors.Count < MaxErrorCodes)
             _errors[code] = count + 1;
     }
 

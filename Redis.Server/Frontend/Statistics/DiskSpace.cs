@@ -5,7 +5,7 @@ namespace Redis.Server.Frontend;
 /// <summary>Free space on the disk of the data directory.</summary>
 internal static class DiskSpace
 {
-    /// <summary>Free bytes; -1 if the system does not tell.</summary>
+    /// <summary>Returns the free bytes, or -1 if the file system does not report them.</summary>
     public static long FreeBytes(string directory) =>
         new PosixDisk().FreeBytes(directory) is var free and < long.MaxValue ? free : -1;
 }

@@ -2,35 +2,35 @@ using System.Collections;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>What HOTKEYS START is called with.</summary>
+/// <summary>The arguments of HOTKEYS START.</summary>
 internal sealed class HotKeyOptions
 {
-    private const int MostKeys = 64;
-    private const long LongestDuration = 1_000_000;
+    private const int MaxKeys = 64;
+    private const long MaxDuration = 1_000_000;
 
     public bool CountsTime { get; private set; }
 
     public bool CountsBytes { get; private set; }
 
-    /// <summary>COUNT: how many keys are shown.</summary>
+    /// <summary>COUNT: the number of keys to report.</summary>
     public int Count { get; private set; } = 10;
 
-    /// <summary>DURATION: it ends by itself after that; 0: it does not.</summary>
+    /// <summary>DURATION: seconds until tracking stops by itself; 0 for no limit.</summary>
     public long Seconds { get; private set; }
 
-    /// <summary>SAMPLE: one of so many commands counts.</summary>
+    /// <summary>SAMPLE: one in this many commands is counted.</summary>
     public long Ratio { get; private set; } = 1;
 
-    /// <summary>SLOTS: only their keys count; null: those of all slots.</summary>
+    /// <summary>SLOTS: the slots whose keys are counted; null for all.</summary>
     public BitArray? Slots { get; private set; }
 
     public bool Has(int slot) => Slots is null || Slots[slot];
 
-    /// <summary>Null after an error reply.</summary>
+    /// <summary>Parses the command; returns null after writing an error reply.</summary>
     /// <param name="args">The whole command.</param>
-    /// <param name="sharesSlots">Whether slots mean something here.</param>
-    /// <param name="reply">Gets the error.</param>
-    public static HotKeyOptions? Parse(CommandArgs args, bool sharesSlots, RespWriter reply)
+    /// <param name="isSharded">Whether SLOTS is allowed.</param>
+    /// <param name="reply">Receives the error.</param>
+    public static HotKeyOptions? Parse(CommandArgs args, bool isSharded, RespWriter reply)
     {
         HotKeyOptions options = new();
         if (args.Count < 4 || !args.Is(2, "metrics"u8))
@@ -40,7 +40,7 @@ internal sealed class HotKeyOptions
         }
 
         int at = 3;
-        if (!options.TryMetrics(args, ref at, reply))
+        if (!options.TryParseMetrics(args, ref at, reply))
             return null;
         for (; at < args.Count; at += 2)
         {
@@ -50,23 +50,23 @@ internal sealed class HotKeyOptions
                 return null;
             }
 
-            if (args.Is(at, "slots"u8) && !sharesSlots)
+            if (args.Is(at, "slots"u8) && !isSharded)
             {
                 reply.Error("ERR SLOTS parameter cannot be used in non-cluster mode"u8);
                 return null;
             }
 
-            if (args.Is(at, "slots"u8) ? !options.TrySlots(args, ref at, reply) : !options.TryNumber(args, at, reply))
+            if (args.Is(at, "slots"u8) ? !options.TryParseSlots(args, ref at, reply) : !options.TryParseNumericOption(args, at, reply))
                 return null;
         }
 
         return options;
     }
 
-    /// <summary>The slots as ranges: one number, or the first and the last.</summary>
+    /// <summary>Writes the selected slots as ranges, each a single slot or a first and last one.</summary>
     public void WriteSlots(RespWriter reply)
     {
-        int place = reply.BeginDeferred();
+        int header = reply.BeginDeferred();
         int ranges = 0;
         for (int first = 0; first < KeySlot.Count; first++)
         {
@@ -83,7 +83,7 @@ internal sealed class HotKeyOptions
             ranges++;
         }
 
-        reply.EndDeferred(place, '*', ranges);
+        reply.EndDeferred(header, '*', ranges);
     }
 
     private static bool TryRead(ReadOnlySpan<byte> text, long min, long max, RespWriter reply, ReadOnlySpan<byte> error,
@@ -95,7 +95,7 @@ internal sealed class HotKeyOptions
         return false;
     }
 
-    private bool TryMetrics(CommandArgs args, ref int at, RespWriter reply)
+    private bool TryParseMetrics(CommandArgs args, ref int at, RespWriter reply)
     {
         if (!TryRead(args[at++], 1, 2, reply, "ERR METRICS count must be > 0 and <= 2"u8, out long count))
             return false;
@@ -122,36 +122,36 @@ internal sealed class HotKeyOptions
         return false;
     }
 
-    private bool TryNumber(CommandArgs args, int at, RespWriter reply)
+    private bool TryParseNumericOption(CommandArgs args, int at, RespWriter reply)
     {
         ReadOnlySpan<byte> operand = args[at + 1];
         if (args.Is(at, "count"u8))
         {
-            bool isRead = TryRead(operand, 1, MostKeys, reply, "ERR COUNT must be between 1 and 64"u8, out long count);
+            bool isValid = TryRead(operand, 1, MaxKeys, reply, "ERR COUNT must be between 1 and 64"u8, out long count);
             Count = (int)count;
-            return isRead;
+            return isValid;
         }
 
         if (args.Is(at, "duration"u8))
         {
-            bool isRead = TryRead(operand, 1, LongestDuration, reply, "ERR DURATION must be between 1 and 1000000"u8,
+            bool isValid = TryRead(operand, 1, MaxDuration, reply, "ERR DURATION must be between 1 and 1000000"u8,
                 out long seconds);
             Seconds = seconds;
-            return isRead;
+            return isValid;
         }
 
         if (args.Is(at, "sample"u8))
         {
-            bool isRead = TryRead(operand, 1, int.MaxValue, reply, "ERR SAMPLE ratio must be positive"u8, out long ratio);
+            bool isValid = TryRead(operand, 1, int.MaxValue, reply, "ERR SAMPLE ratio must be positive"u8, out long ratio);
             Ratio = ratio;
-            return isRead;
+            return isValid;
         }
 
         reply.Error(Errors.Syntax);
         return false;
     }
 
-    private bool TrySlots(CommandArgs args, ref int at, RespWriter reply)
+    private bool TryParseSlots(CommandArgs args, ref int at, RespWriter reply)
     {
         if (Slots is not null)
         {

@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// HOTKEYS START: which keys cost most time, or most bytes on the network, on this node. The cost of a command that
-/// names several keys is shared among them. Application's turn only.
+/// A HOTKEYS session, which finds the keys that cost this node the most CPU time or network bytes. A command's cost is
+/// divided among its keys. Apply thread only.
 /// </summary>
 internal sealed class HotKeySearch
 {
@@ -28,7 +28,7 @@ internal sealed class HotKeySearch
         _bytes = options.CountsBytes ? new TopKeys() : null;
     }
 
-    /// <summary>Whether it goes on: neither stopped, nor over by itself.</summary>
+    /// <summary>Whether tracking is still running. Reading it stops a session whose duration has elapsed.</summary>
     public bool IsActive
     {
         get
@@ -41,7 +41,7 @@ internal sealed class HotKeySearch
         private set;
     } = true;
 
-    /// <summary>Keeps what has been found.</summary>
+    /// <summary>Stops tracking and keeps the results.</summary>
     public void Stop()
     {
         _duration = Platform.ElapsedSince(_started);
@@ -49,7 +49,7 @@ internal sealed class HotKeySearch
         IsActive = false;
     }
 
-    /// <summary>A command ran.</summary>
+    /// <summary>Records an executed command.</summary>
     public void Ran(Command command, CommandArgs args, long nanoseconds, long bytes)
     {
         if (!IsActive)
@@ -79,23 +79,23 @@ internal sealed class HotKeySearch
         bool isActive = IsActive;
         Environment.ProcessCpuUsage used = isActive ? Environment.CpuUsage : _used;
         TimeSpan duration = isActive ? Platform.ElapsedSince(_started) : _duration;
-        bool tellsSlots = _options.Slots is not null, tellsSample = tellsSlots && _options.Ratio > 1;
+        bool hasSlots = _options.Slots is not null, isSampled = hasSlots && _options.Ratio > 1;
         reply.ArrayHeader(1);
-        int place = reply.BeginDeferred();
+        int header = reply.BeginDeferred();
         int fields = 0;
         Field("tracking-active"u8, isActive ? 1 : 0);
         Field("sample-ratio"u8, _options.Ratio);
         reply.BulkString("selected-slots"u8);
         _options.WriteSlots(reply);
         fields++;
-        if (tellsSample)
+        if (isSampled)
             Field("sampled-commands-selected-slots-us"u8, _sampled.Microseconds);
-        if (tellsSlots)
+        if (hasSlots)
             Field("all-commands-selected-slots-us"u8, _selected.Microseconds);
         Field("all-commands-all-slots-us"u8, _all.Microseconds);
-        if (tellsSample)
+        if (isSampled)
             Field("net-bytes-sampled-commands-selected-slots"u8, _sampled.Bytes);
-        if (tellsSlots)
+        if (hasSlots)
             Field("net-bytes-all-commands-selected-slots"u8, _selected.Bytes);
         Field("net-bytes-all-commands-all-slots"u8, _all.Bytes);
         Field("collection-start-time-unix-ms"u8, _startedAt);
@@ -108,7 +108,7 @@ internal sealed class HotKeySearch
             Keys("by-cpu-time-us"u8, _times, 1000);
         if (_bytes is not null)
             Keys("by-net-bytes"u8, _bytes, 1);
-        reply.EndDeferred(place, '%', fields);
+        reply.EndDeferred(header, '%', fields);
 
         void Field(ReadOnlySpan<byte> name, long value)
         {

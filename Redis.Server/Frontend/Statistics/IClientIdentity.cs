@@ -1,21 +1,21 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>A client as the slow log and MONITOR show it.</summary>
+/// <summary>A client as the slow log and MONITOR identify it.</summary>
 internal interface IClientIdentity
 {
-    /// <summary>host:port, or the Unix socket's path with :0.</summary>
+    /// <summary>host:port, or the Unix socket's path followed by :0.</summary>
     string Address { get; }
 
-    /// <summary>The database of its command.</summary>
+    /// <summary>The database of its current command.</summary>
     int Database { get; }
 
-    /// <summary>CLIENT SETNAME; empty without.</summary>
+    /// <summary>The name from CLIENT SETNAME, or empty.</summary>
     string Name { get; }
 
-    /// <summary>Whether its last MULTI or EXEC was in lower case: MONITOR shows those as they were written.</summary>
+    /// <summary>Whether its last MULTI or EXEC was in lower case. MONITOR shows those as they were sent.</summary>
     bool WritesLowerCase { get; }
 
-    /// <summary>Reports how long a command of the client ran.</summary>
+    /// <summary>Reports the duration of one of the client's commands.</summary>
     void Took(long nanoseconds)
     {
     }

@@ -89,7 +89,7 @@ internal static class LatencyCommands
     {
         CommandStatistics statistics = client.Services.Meter.Statistics;
         IEnumerable<CommandRecord?> chosen = args.Count == 2
-            ? statistics.Records : Chosen(client.Services.Commands, args).Select(statistics.Find);
+            ? statistics.Records : NamedCommands(client.Services.Commands, args).Select(statistics.Find);
         CommandRecord[] records = [.. chosen.OfType<CommandRecord>().Where(record => record.Histogram is not null)];
         reply.MapHeader(records.Length);
         foreach (CommandRecord record in records)
@@ -100,9 +100,9 @@ internal static class LatencyCommands
     }
 
     /// <summary>
-    /// The commands that the arguments name; a container stands for its subcommands, and unknown names are ignored.
+    /// The commands named by the arguments. A container includes its subcommands; unknown names are ignored.
     /// </summary>
-    private static List<Command> Chosen(CommandTable table, CommandArgs args)
+    private static List<Command> NamedCommands(CommandTable table, CommandArgs args)
     {
         List<Command> chosen = [];
         for (int i = 2; i < args.Count; i++)

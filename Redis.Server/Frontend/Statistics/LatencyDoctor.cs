@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>LATENCY DOCTOR: the events in numbers, and advice, in Redis's words.</summary>
+/// <summary>LATENCY DOCTOR: a summary of the latency events and advice, with Redis's texts.</summary>
 internal static class LatencyDoctor
 {
     public static string Report(LatencyEvents events, bool isMonitored)

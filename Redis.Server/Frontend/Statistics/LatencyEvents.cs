@@ -3,8 +3,7 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// LATENCY: the samples of each class of events that took longer than latency-monitor-threshold. Application's turn
-/// only.
+/// The latency monitor: for each kind of event, the samples that reached latency-monitor-threshold. Apply thread only.
 /// </summary>
 internal sealed class LatencyEvents
 {
@@ -22,10 +21,10 @@ internal sealed class LatencyEvents
         series.Add(Platform.UtcNow.ToUnixTimeSeconds(), milliseconds);
     }
 
-    /// <summary>Forgets one class; false when there is none.</summary>
+    /// <summary>Removes the samples of one event; false if it has none.</summary>
     public bool Remove(string name) => _series.Remove(name);
 
-    /// <summary>Forgets all and returns how many there were.</summary>
+    /// <summary>Removes all samples and returns the number of events that had some.</summary>
     public int Clear()
     {
         int count = _series.Count;

@@ -3,9 +3,7 @@ using System.Text;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>
-/// LATENCY GRAPH: the samples as a filled line of characters, each with its age below, as Redis draws it.
-/// </summary>
+/// <summary>LATENCY GRAPH: an ASCII chart of the samples, each labeled with its age, as Redis draws it.</summary>
 internal static class LatencyGraph
 {
     private const int Columns = 80;

@@ -3,30 +3,30 @@ using System.Numerics;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// How long the calls of a command took: an HDR histogram from 1 ns to 1 s with two significant digits, like Redis's,
-/// so that percentiles and buckets are the same.
+/// A command's durations in an HDR histogram from 1 ns to 1 s with two significant digits. The layout is Redis's, so
+/// percentiles and buckets match.
 /// </summary>
 internal sealed class LatencyHistogram
 {
-    private const long Longest = 1_000_000_000;
+    private const long MaxNanoseconds = 1_000_000_000;
     private const int SubBuckets = 256;
     private const int Half = SubBuckets / 2;
     private const int Buckets = 23;
 
     private readonly long[] _counts = new long[(Buckets + 1) * Half];
 
-    /// <summary>Durations recorded.</summary>
+    /// <summary>The number of recorded durations.</summary>
     public long Count { get; private set; }
 
     public void Record(long nanoseconds)
     {
-        _counts[IndexOf(Math.Clamp(nanoseconds, 1, Longest))]++;
+        _counts[IndexOf(Math.Clamp(nanoseconds, 1, MaxNanoseconds))]++;
         Count++;
     }
 
     /// <summary>
-    /// The longest duration, in nanoseconds, that counts as equal to the one at this percentile, or at 0 the shortest; 0
-    /// when nothing was recorded.
+    /// The duration at a percentile, in nanoseconds: the upper bound of its bucket, or the lower bound for percentile
+    /// 0. Returns 0 if the histogram is empty.
     /// </summary>
     public long ValueAt(double percentile)
     {
@@ -43,8 +43,7 @@ internal sealed class LatencyHistogram
     }
 
     /// <summary>
-    /// How many took at most so many microseconds, at 1, 2, 4, … of them (LATENCY HISTOGRAM); steps without any are
-    /// left out.
+    /// The cumulative counts at 1, 2, 4, … microseconds, for LATENCY HISTOGRAM. Steps that add nothing are omitted.
     /// </summary>
     public IEnumerable<(long Microseconds, long Cumulative)> Distribution()
     {

@@ -1,19 +1,19 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>The worst latency of each of the last seconds in which there was one.</summary>
+/// <summary>The recent samples of one latency event. Each second keeps only its worst.</summary>
 internal sealed class LatencySeries
 {
-    private const int Kept = 160;
+    private const int Capacity = 160;
 
     private readonly Queue<(long Time, long Milliseconds)> _samples = new();
     private (long Time, long Milliseconds) _latest;
 
-    /// <summary>Oldest first; Unix seconds and milliseconds.</summary>
+    /// <summary>Oldest first. The time is in Unix seconds.</summary>
     public IEnumerable<(long Time, long Milliseconds)> Samples => _latest.Time == 0 ? [] : _samples.Append(_latest);
 
     public (long Time, long Milliseconds) Latest => _latest;
 
-    /// <summary>The worst one ever, also when its second is forgotten.</summary>
+    /// <summary>The all-time maximum, which outlives its sample.</summary>
     public long Worst { get; private set; }
 
     public void Add(long time, long milliseconds)
@@ -28,7 +28,7 @@ internal sealed class LatencySeries
         if (_latest.Time != 0)
             _samples.Enqueue(_latest);
 
-        if (_samples.Count == Kept)
+        if (_samples.Count == Capacity)
             _samples.Dequeue();
 
         _latest = (time, milliseconds);

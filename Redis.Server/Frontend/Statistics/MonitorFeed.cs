@@ -3,13 +3,13 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// MONITOR: shows the commands that this node's clients run, as they run, to those who asked. Application's turn only.
+/// MONITOR: streams the commands of this node's clients to the monitoring clients. Apply thread only.
 /// </summary>
 internal sealed class MonitorFeed(SecretArguments secrets) : ICallWitness
 {
     private readonly HashSet<ISubscriber> _monitors = [];
 
-    /// <summary>The line that is being written.</summary>
+    /// <summary>A reused buffer for the current line.</summary>
     private RespWriter Line { get; } = new();
 
     public int Count => _monitors.Count;
@@ -20,11 +20,11 @@ internal sealed class MonitorFeed(SecretArguments secrets) : ICallWitness
 
     public bool Contains(ISubscriber monitor) => _monitors.Contains(monitor);
 
-    /// <summary>Shows a command that ran, unless it is one for administrators only.</summary>
+    /// <summary>Shows an executed command, unless it is an administrative one.</summary>
     public void Show(Command command, CommandArgs args, IClientIdentity client) =>
         Show(command, args, client.Database, client.Address, client.WritesLowerCase);
 
-    /// <summary>A script begins, and is shown before the commands that it calls.</summary>
+    /// <summary>Shows a script when it starts, so that it precedes the commands that it calls.</summary>
     public void ShowScript(Command command, CommandArgs args, IClientIdentity client) =>
         Write(command, args, client.Database, client.Address, isLowerCase: false);
 
@@ -44,7 +44,7 @@ internal sealed class MonitorFeed(SecretArguments secrets) : ICallWitness
         Line.Raw(System.Text.Encoding.Latin1.GetBytes($"+{microseconds / 1_000_000}.{microseconds % 1_000_000:000000} [{database} {address}]"));
         if (args.Count == 0)
         {
-            // A command that stands for several (EXEC), or one that was answered without being looked at again (MULTI).
+            // EXEC and MULTI are not parsed again after the network thread, so only their name is known.
             Quote(command.FullNameIn(isLowerCase));
         }
 
@@ -56,7 +56,7 @@ internal sealed class MonitorFeed(SecretArguments secrets) : ICallWitness
             monitor.Push(Line.Written);
     }
 
-    /// <summary>As Redis's sdscatrepr: printable bytes as they are, the others escaped.</summary>
+    /// <summary>Quotes an argument as Redis's sdscatrepr does, escaping unprintable bytes.</summary>
     private void Quote(ReadOnlySpan<byte> argument)
     {
         Line.Raw(" \""u8);

@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>What INFO raft tells of proxied requests. Any thread.</summary>
+/// <summary>The counters of forwarded requests in INFO raft. Thread-safe.</summary>
 internal sealed class ProxyCounters
 {
     private long _requests;
@@ -8,16 +8,16 @@ internal sealed class ProxyCounters
     private long _failedResponses;
     private long _outstanding;
 
-    /// <summary>Requests passed on, or tried to.</summary>
+    /// <summary>Requests forwarded, including failed attempts.</summary>
     public long Requests => Volatile.Read(ref _requests);
 
-    /// <summary>Requests that could not be passed on.</summary>
+    /// <summary>Requests that could not be sent.</summary>
     public long FailedRequests => Volatile.Read(ref _failedRequests);
 
-    /// <summary>Requests that were passed on and never answered.</summary>
+    /// <summary>Requests that were sent but got no reply.</summary>
     public long FailedResponses => Volatile.Read(ref _failedResponses);
 
-    /// <summary>Requests that wait for the leader's answer.</summary>
+    /// <summary>Requests that are waiting for a reply.</summary>
     public long Outstanding => Volatile.Read(ref _outstanding);
 
     public void Asked(int requests)
@@ -26,7 +26,7 @@ internal sealed class ProxyCounters
         Interlocked.Add(ref _outstanding, requests);
     }
 
-    /// <summary>Requests that this node answers itself, once the leader has had its part.</summary>
+    /// <summary>Counts requests that involve the leader but whose reply this node produces.</summary>
     public void Forwarded(int requests) => Interlocked.Add(ref _requests, requests);
 
     public void Answered() => Interlocked.Decrement(ref _outstanding);

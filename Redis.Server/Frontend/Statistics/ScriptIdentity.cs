@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>To the slow log a script is a client of its own, without an address or a name, as in Redis.</summary>
+/// <summary>The client that the slow log shows for a script's calls. As in Redis, it has no address or name.</summary>
 internal sealed class ScriptIdentity : IClientIdentity
 {
     public static ScriptIdentity Instance { get; } = new();

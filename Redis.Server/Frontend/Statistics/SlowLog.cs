@@ -3,19 +3,17 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>One command that took long.</summary>
-/// <param name="Id">Rising, never used again.</param>
-/// <param name="Time">When it ended, Unix seconds.</param>
-/// <param name="Microseconds">How long it took.</param>
-/// <param name="Arguments">The command, shortened.</param>
+/// <summary>A command in the slow log.</summary>
+/// <param name="Id">A unique, increasing number.</param>
+/// <param name="Time">When the command finished, in Unix seconds.</param>
+/// <param name="Microseconds">Its duration.</param>
+/// <param name="Arguments">Its arguments, truncated.</param>
 /// <param name="Address">The client's host:port; empty for an entry that another node proposed.</param>
 /// <param name="Name">The client's name.</param>
 internal sealed record SlowLogEntry(long Id, long Time, long Microseconds, IReadOnlyList<byte[]> Arguments,
     string Address, string Name);
 
-/// <summary>
-/// SLOWLOG: the latest commands that ran longer than slowlog-log-slower-than. Application's turn only.
-/// </summary>
+/// <summary>SLOWLOG: the latest commands that ran longer than slowlog-log-slower-than. Apply thread only.</summary>
 internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secrets)
 {
     private readonly LinkedList<SlowLogEntry> _entries = new();
@@ -23,7 +21,7 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
 
     public int Count => _entries.Count;
 
-    /// <summary>All commands that were added since the start or CONFIG RESETSTAT; times are microseconds.</summary>
+    /// <summary>Totals since startup or CONFIG RESETSTAT. Times are in microseconds.</summary>
     public (long Count, long Longest, long Sum) Statistics { get; set; }
 
     /// <summary>Newest first.</summary>
