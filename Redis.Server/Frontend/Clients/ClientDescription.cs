@@ -6,13 +6,14 @@ namespace Redis.Server.Frontend;
 /// <summary>A client's line in CLIENT LIST. https://redis.io/docs/latest/commands/client-list/</summary>
 internal static class ClientDescription
 {
-    // Redis has a buffer of this size for replies and a list for what goes beyond it: obl and omem. Ours is one queue.
+    // Redis reports a fixed reply buffer of this size (obl) and an overflow list (omem). Our one queue is split to
+    // match.
     private const int ReplyBuffer = 16 * 1024;
 
-    /// <summary>Shows the last command that was read from the client.</summary>
+    /// <summary>Describes a client, with the last command received from it.</summary>
     public static string Of(ClientConnection client) => Of(client, client.Session.LastCommand);
 
-    /// <summary>Shows the command that runs now; the client may have sent others behind it.</summary>
+    /// <summary>Describes a client, with the command being executed instead of any pipelined after it.</summary>
     public static string AtItsTurn(ClientConnection client) =>
         Of(client, client.Requests.Head?.Command?.FullName ?? client.Session.LastCommand);
 
@@ -25,7 +26,7 @@ internal static class ClientDescription
         (int used, int free) = client.QueryBuffer;
         Traffic traffic = client.Traffic;
         long waiting = client.Output.Waiting;
-        long beyond = Math.Max(0, waiting - ReplyBuffer);
+        long overflow = Math.Max(0, waiting - ReplyBuffer);
         (int multi, long multiBytes) = transaction.IsOpen
             ? (transaction.Frames.Count, transaction.Bytes) : transaction.UnderWay;
         return string.Create(CultureInfo.InvariantCulture,
@@ -33,15 +34,15 @@ internal static class ClientDescription
             $"idle={(now - session.LastActiveAt) / 1000} flags={Flags(client)} db={client.Requests.Database} sub={subscriptions.Count(SubscriptionKind.Channel)} " +
             $"psub={subscriptions.Count(SubscriptionKind.Pattern)} ssub={subscriptions.Count(SubscriptionKind.ShardChannel)} multi={multi} " +
             $"watch={client.Requests.Watches?.Count ?? 0} qbuf={used} qbuf-free={free} argv-mem={client.Local.ArgumentBytes} multi-mem={multiBytes} rbs={ReplyBuffer} rbp={Math.Min(waiting, ReplyBuffer)} " +
-            $"obl={Math.Min(waiting, ReplyBuffer)} oll={(beyond + ReplyBuffer - 1) / ReplyBuffer} omem={beyond} " +
-            $"omem-shared=0 omem-unshared={beyond} tot-mem={client.MemoryBytes} events={(waiting > 0 ? "rw" : "r")} " +
+            $"obl={Math.Min(waiting, ReplyBuffer)} oll={(overflow + ReplyBuffer - 1) / ReplyBuffer} omem={overflow} " +
+            $"omem-shared=0 omem-unshared={overflow} tot-mem={client.MemoryBytes} events={(waiting > 0 ? "rw" : "r")} " +
             $"cmd={command} user={session.User.Name} redir={client.Requests.Tracking?.Redirect ?? -1} " +
             $"resp={client.Requests.ProtocolVersion} lib-name={session.LibraryName} lib-ver={session.LibraryVersion} " +
             $"io-thread=0 tot-net-in={traffic.BytesIn} tot-net-out={traffic.BytesOut} tot-cmds={traffic.Requests} " +
             $"read-events={traffic.Reads} avg-pipeline-len-sum={traffic.Requests} avg-pipeline-len-cnt={traffic.Reads}");
     }
 
-    /// <summary>In Redis's order.</summary>
+    /// <summary>The flags field, in Redis's order.</summary>
     private static string Flags(ClientConnection client)
     {
         string flags = string.Concat(

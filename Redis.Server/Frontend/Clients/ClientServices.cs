@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend;
 internal sealed class ClientServices
 {
     // So much may wait behind MULTI even where maxmemory is smaller.
-    private const long LeastQueue = 16 << 20;
+    private const long MinQueueLimit = 16 << 20;
 
     public required ServerOptions Options { get; init; }
 
@@ -148,7 +148,7 @@ internal sealed class ClientServices
     public bool HasQueuedTooMuch(Command command, bool mayHaveRun) => Options.Data.MaxMemory is > 0 and long limit
         && (command.Has(CommandFlags.DenyOom) && !mayHaveRun
             ? UsedMemory + Clients.QueuedBytes > limit
-            : Clients.QueuedBytes > Math.Max(limit, LeastQueue));
+            : Clients.QueuedBytes > Math.Max(limit, MinQueueLimit));
 
     /// <summary>The limits for a script that begins now.</summary>
     public ScriptLimits ScriptLimits =>

@@ -14,7 +14,7 @@ internal sealed class ClientUpkeep(
     ILogger logger)
     : IDisposable
 {
-    private const int RoundsASecond = 10;
+    private const int TicksPerSecond = 10;
     private const int QuietMilliseconds = 2000;
 
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
@@ -23,21 +23,21 @@ internal sealed class ClientUpkeep(
     private INodeClock? _clock;
     private int _ticks;
 
-    public void Start() => _clock = RaftClock.Start(static () => Interval, LookAfterAll, "upkeep");
+    public void Start() => _clock = RaftClock.Start(static () => Interval, OnTick, "upkeep");
 
     public void Dispose() => _clock?.Dispose();
 
-    private void LookAfterAll()
+    private void OnTick()
     {
         sample();
         _eviction.Run();
         subscriptions.LookAgain();
         role.OnTick();
-        if (++_ticks % RoundsASecond == 0)
-            EndIdleAndSlow();
+        if (++_ticks % TicksPerSecond == 0)
+            CloseIdleAndSlow();
     }
 
-    private void EndIdleAndSlow()
+    private void CloseIdleAndSlow()
     {
         long idle = (long)options.ClientTimeout.TotalMilliseconds;
         long now = Platform.TickCount;

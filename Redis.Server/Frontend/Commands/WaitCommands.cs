@@ -3,9 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// WAIT and WAITAOF. A write is answered once a majority has it on disk; these tell, or wait for, how many others have
-/// what was applied when they were called: nodes on disk, learners too, and the plain replicas of this one in memory.
-/// They are those that INFO replication and ROLE list.
+/// WAIT and WAITAOF. A write is acknowledged once a majority has it on disk; these commands wait until more replicas
+/// have everything that was applied when they were called. They count the replicas that INFO replication lists: other
+/// members, including learners, and this node's external replicas.
 /// </summary>
 internal static class WaitCommands
 {
@@ -26,8 +26,8 @@ internal static class WaitCommands
     ];
 
     /// <summary>
-    /// CLIENT UNBLOCK: ends the client's WAIT, also one that is still behind unanswered writes. False if there is none.
-    /// Application's turn.
+    /// CLIENT UNBLOCK: ends a client's WAIT, even one still queued after its writes. Returns false if there is none.
+    /// Apply thread only.
     /// </summary>
     public static bool End(RequestStream client, UnblockReason reason)
     {
@@ -50,7 +50,7 @@ internal static class WaitCommands
         return true;
     }
 
-    /// <summary>Inside MULTI nothing waits.</summary>
+    /// <summary>Inside MULTI the command replies immediately.</summary>
     private static bool WaitInTransaction(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (TryParse(client, args, reply, out Wanted wanted))
@@ -125,8 +125,8 @@ internal static class WaitCommands
     }
 
     /// <summary>
-    /// What is waited for: so many nodes that have the entry with this index on disk, or plain replicas that have come
-    /// to the offset behind it.
+    /// The condition to wait for: enough members have the entry at Index on disk, or external replicas have reached
+    /// Offset.
     /// </summary>
     private readonly record struct Wanted(WaitArguments Arguments, long Deadline, long Index, long Offset)
     {

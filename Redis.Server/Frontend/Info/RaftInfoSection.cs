@@ -16,7 +16,7 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, Info
         Field(text, "version", ServerVersion.Text);
         Field(text, "git_sha1", ServerVersion.GitSha1);
         if (!host.Consensus.Read((server, log) => WriteMember(text, server, log), false))
-            WriteStranger(text);
+            WriteNonMember(text);
 
         Section(text, "clients");
         ProxyCounters proxied = host.ProxyCounters;
@@ -45,7 +45,7 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, Info
         rows.Write("raft_stats", text);
     }
 
-    /// <summary>RedisRaft is a module, and a module's sections begin with its name.</summary>
+    /// <summary>RedisRaft is a Redis module, so its section names are prefixed with the module's name.</summary>
     private static void Section(StringBuilder text, string name) =>
         text.Append(CultureInfo.InvariantCulture, $"\r\n# raft_{name}\r\n");
 
@@ -89,7 +89,7 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, Info
         if (options.Raft.ClusterName.Length > 0)
             Field(text, "cluster_name", options.Raft.ClusterName);
 
-        int number = 0; // of the line, not of the node
+        int number = 0; // counts the lines; it is not the node id
         foreach (Raft.Core.Member member in members.Where(m => m.Id != host.Self.NodeId))
             WritePeer(text, ++number, member);
 
@@ -141,8 +141,8 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, Info
         Field(text, "snapshot_in_progress_last_term", taking.InProgress.Term);
     }
 
-    /// <summary>Before INIT or JOIN.</summary>
-    private void WriteStranger(StringBuilder text)
+    /// <summary>The fields of a node that has not yet run INIT or JOIN.</summary>
+    private void WriteNonMember(StringBuilder text)
     {
         Section(text, "general");
         Field(text, "dbid", host.Self.ClusterId);

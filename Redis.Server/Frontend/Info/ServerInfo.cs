@@ -9,10 +9,12 @@ namespace Redis.Server.Frontend;
 /// <summary>A section of INFO. A default one is included when the client names none.</summary>
 internal sealed record InfoSection(string Name, bool IsDefault, Action<StringBuilder> Write);
 
-/// <summary>INFO: Redis's sections and field names in Redis's order, and raft. Application's turn only.</summary>
+/// <summary>
+/// INFO, with Redis's sections and fields in Redis's order, followed by the raft section. Apply thread only.
+/// </summary>
 internal sealed class ServerInfo
 {
-    // As in Redis, a client counts as active for so long after a request.
+    // As in Redis, a client counts as active for this long after a request.
     private const int ActiveMilliseconds = 512;
 
     private readonly InfoSection[] _sections;
@@ -50,9 +52,11 @@ internal sealed class ServerInfo
         ];
     }
 
-    /// <param name="wanted">Section names; none, or "default", for the default ones; "all" or "everything" for
-    /// all.</param>
-    /// <param name="asFollower">Whether the node is described as a replica of the leader.</param>
+    /// <summary>Formats the requested sections.</summary>
+    /// <param name="wanted">
+    /// Section names. None or "default" selects the default ones, "all" or "everything" all.
+    /// </param>
+    /// <param name="asFollower">Whether to describe the node as a replica of the leader.</param>
     /// <param name="port">The module's port on which the request arrived, if any.</param>
     public string Write(HashSet<string> wanted, bool asFollower, IModulePort? port = null)
     {
@@ -76,7 +80,7 @@ internal sealed class ServerInfo
         return text.ToString();
     }
 
-    /// <summary>As uname says it: system, release, machine.</summary>
+    /// <summary>System, release and machine, as uname prints them.</summary>
     private static string OperatingSystemName { get; } = OperatingSystem.IsLinux()
         ? $"Linux {File.ReadAllText("/proc/sys/kernel/osrelease").Trim()} {(RuntimeInformation.ProcessArchitecture == Architecture.X64 ? "x86_64" : "aarch64")}"
         : RuntimeInformation.OSDescription;
@@ -114,7 +118,7 @@ internal sealed class ServerInfo
         InfoText.Fields(text, ("redis_on_raft_version", ServerVersion.Text));
     }
 
-    /// <summary>Where clients can connect.</summary>
+    /// <summary>The values of the listenerN fields.</summary>
     private static IEnumerable<string> Listeners(ServerOptions options)
     {
         string bind = string.Concat(options.Bind.Select(address => $",bind={address}"));
@@ -131,7 +135,7 @@ internal sealed class ServerInfo
     private void WriteClients(StringBuilder text)
     {
         (long input, long output) = _services.Clients.LargestBuffers;
-        // Those who wait at the leader are known to all nodes.
+        // Blocked clients are replicated state, so only a node that has some of its own reports them.
         BlockedClients? waiting = _services.Host.Application.BlockedClients > 0 ? _services.Databases.Blocked : null;
         InfoText.Section(text, "Clients",
             ("connected_clients", _services.Clients.Count),

@@ -4,13 +4,13 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Measures each command for the statistics, the slow log and latency events. If one command follows another at once,
-/// the end of the first is the start of the second, which saves reading the clock. Application's turn only.
+/// Times each command for the statistics, the slow log and the latency monitor. When commands run back to back, the end
+/// of one is the start of the next, which saves a clock read. Apply thread only.
 /// </summary>
 internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICallMeter
 {
     private readonly DiagnosticsSection _options = options.Diagnostics;
-    private long _ended;
+    private long _lastEnd;
 
     public CommandStatistics Statistics { get; } = new();
 
@@ -18,38 +18,38 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
 
     public LatencyEvents Latency { get; } = new();
 
-    /// <summary>Which keys cost most, since somebody wants to know; null: nobody does.</summary>
+    /// <summary>The current or last HOTKEYS session; null if there is none.</summary>
     public HotKeySearch? HotKeys { get; set; }
 
     public MonitorFeed Monitors { get; } = new(new SecretArguments(options.Table));
 
-    /// <summary>The time before a command runs.</summary>
-    public long Start() => _ended != 0 ? _ended : Platform.Timestamp;
+    /// <summary>The start timestamp for the next command.</summary>
+    public long Start() => _lastEnd != 0 ? _lastEnd : Platform.Timestamp;
 
-    /// <summary>Work that follows is not part of a command's time.</summary>
-    public void Pause() => _ended = 0;
+    /// <summary>Excludes the work that follows from the next command's time.</summary>
+    public void Pause() => _lastEnd = 0;
 
-    /// <summary>Records a command that ran.</summary>
-    /// <param name="command">Its row.</param>
+    /// <summary>Records an executed command.</summary>
+    /// <param name="command">The command.</param>
     /// <param name="args">Its arguments, for the slow log.</param>
-    /// <param name="started">What <see cref="Start"/> read.</param>
-    /// <param name="failed">Whether it answered an error.</param>
-    /// <param name="client">Who asked; null when another node did.</param>
-    /// <param name="replyBytes">How long its answer is.</param>
+    /// <param name="started">The result of <see cref="Start"/>.</param>
+    /// <param name="failed">Whether it replied with an error.</param>
+    /// <param name="client">The client; null if the command came from another node.</param>
+    /// <param name="replyBytes">The length of the reply.</param>
     public void Ran(Command command, CommandArgs args, long started, bool failed, IClientIdentity? client,
         long replyBytes = 0)
     {
         if (Monitors.Count > 0 && client is not null)
             Monitors.Show(command, args, client);
 
-        _ended = Platform.Timestamp;
-        long nanoseconds = (_ended - started) * (1_000_000_000 / Stopwatch.Frequency);
+        _lastEnd = Platform.Timestamp;
+        long nanoseconds = (_lastEnd - started) * (1_000_000_000 / Stopwatch.Frequency);
         Statistics.Ran(command.Form?.Of ?? command, nanoseconds, failed, _options.LatencyTracking);
         client?.Took(nanoseconds);
         if (HotKeys is not null && args.Count > 0)
             HotKeys.Ran(command, args, nanoseconds, client is null ? 0 : args.Frame.Length + replyBytes);
         long microseconds = nanoseconds / 1000;
-        NoteIfSlow(command, args, microseconds, client);
+        LogIfSlow(command, args, microseconds, client);
         if (_options.LatencyMonitorThreshold is > 0 and long threshold && microseconds / 1000 >= threshold)
             Latency.Add(command.Has(CommandFlags.Fast) ? "fast-command" : "command", microseconds / 1000);
     }
@@ -76,7 +76,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
 
         long nanoseconds = (Platform.Timestamp - started) * (1_000_000_000 / Stopwatch.Frequency);
         Statistics.Ran(command, nanoseconds, reply is [(byte)'-', ..], _options.LatencyTracking);
-        NoteIfSlow(command, args, nanoseconds / 1000, ScriptIdentity.Instance);
+        LogIfSlow(command, args, nanoseconds / 1000, ScriptIdentity.Instance);
     }
 
     void ICallMeter.Refused(Command? command, ReadOnlySpan<byte> error)
@@ -113,15 +113,15 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         else
         {
             Statistics.Ran(command, 0, failed, _options.LatencyTracking);
-            NoteIfSlow(command, default, 0, client);
+            LogIfSlow(command, default, 0, client);
             if (Monitors.Count > 0)
                 Monitors.Show(command, default, client);
         }
     }
 
-    private void NoteIfSlow(Command command, CommandArgs args, long microseconds, IClientIdentity? client)
+    private void LogIfSlow(Command command, CommandArgs args, long microseconds, IClientIdentity? client)
     {
-        // Compared as unsigned numbers, so that -1 turns it off.
+        // The unsigned comparison makes -1 disable the slow log.
         if ((ulong)_options.SlowLogSlowerThanMicroseconds <= (ulong)microseconds
             && !command.Has(CommandFlags.SkipSlowlog))
         {
