@@ -70,7 +70,7 @@ internal sealed class AppendOnlyTests() : FreshCluster(0)
         string dump = Path.Combine(Directory, "dump.rdb");
         WriteDump(dump, "key", "saved", DateTimeOffset.UtcNow.AddDays(-1));
         TestNode node = await StartAsync();
-        Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("-ERR there are '")
+        Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("-ERR cannot tell whether '")
             .And.Contain("copying lost their timestamps").And.Contain("CONFIG GET appendonly"));
 
         System.IO.Directory.Move(Folder, $"{Folder}.old");
