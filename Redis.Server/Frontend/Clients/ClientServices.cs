@@ -5,15 +5,15 @@ using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>What all connections of a node share.</summary>
+/// <summary>The services that all connections, node-local commands and modules of a node share.</summary>
 internal sealed class ClientServices
 {
-    // So much may wait behind MULTI even where maxmemory is smaller.
+    // Transactions may queue this much even if maxmemory is smaller.
     private const long MinQueueLimit = 16 << 20;
 
     public required ServerOptions Options { get; init; }
 
-    /// <summary>The commands, under the names that rename-command gave them.</summary>
+    /// <summary>The commands, with rename-command applied.</summary>
     public required CommandTable Commands { get; init; }
 
     public required RaftHost Host { get; init; }
@@ -43,7 +43,7 @@ internal sealed class ClientServices
 
     public required Channels Channels { get; init; }
 
-    /// <summary>Subscriptions that are about to begin.</summary>
+    /// <summary>Subscriptions that wait for the node to catch up.</summary>
     public SubscriptionStarts SubscriptionStarts =>
         field ??= new SubscriptionStarts(Host.Application, Host.Consensus, () => Options.Raft.ProxyResponseTimeout);
 
@@ -75,15 +75,15 @@ internal sealed class ClientServices
 
     public required ILogger Logger { get; init; }
 
-    /// <summary>Asks the process to end (SHUTDOWN); true: at once, without handing leadership over.</summary>
+    /// <summary>Stops the process (SHUTDOWN). The argument skips the leadership transfer.</summary>
     public required Action<bool> RequestShutdown { get; init; }
 
-    /// <summary>Compares what the nodes demand of clients, such as passwords.</summary>
+    /// <summary>Compares the nodes' authentication settings.</summary>
     public required AccessComparison Access { get; init; }
 
     public required ClusterMembership Membership { get; init; }
 
-    /// <summary>What the folders above keep for this node.</summary>
+    /// <summary>The per-node objects of modules and other optional parts.</summary>
     public PartsOf<ClientServices> Parts => field ??= new PartsOf<ClientServices>(this);
 
     public CommandMeter Meter => Host.Meter;
@@ -98,20 +98,20 @@ internal sealed class ClientServices
 
     public NodeLogin NodeLogin => field ??= new NodeLogin(Options.Raft, Users);
 
-    /// <summary>ACL SETUSER and DELUSER in the form in which they enter the log.</summary>
+    /// <summary>Converts ACL SETUSER and DELUSER to log entries.</summary>
     public required UserEntries UserEntries { get; init; }
 
-    /// <summary>Whether changes of users concern the whole cluster.</summary>
+    /// <summary>Whether changes to users are replicated.</summary>
     public bool SharesUsers => !Users.UsesFile && Host.Admission.State != NodeState.Uninitialized;
 
     /// <summary>
-    /// Whether there are other nodes in the cluster. A member that still reads its log does not know, and must not lock
-    /// them out.
+    /// Whether the cluster has other nodes. True while a member is still reading its log and cannot know, so that it
+    /// does not lock them out.
     /// </summary>
     public bool HasPeers =>
         Host.Mesh.Links.Count > 0 || (Host.Admission.State == NodeState.Loading && !Host.Consensus.IsStarted);
 
-    /// <summary>Logs a new or reset connection in if, as far as this node knows, that needs no password.</summary>
+    /// <summary>Authenticates a new or reset connection if, as far as this node knows, no password is needed.</summary>
     public void Admit(ClientSession session)
     {
         session.IsAuthenticated = Users.LetsAnyoneIn;
@@ -130,27 +130,29 @@ internal sealed class ClientServices
 
     public long StartedAt { get; } = RaftClock.Now;
 
-    /// <summary>For local commands, which run one at a time on the application's turn.</summary>
+    /// <summary>Parses node-local commands. Apply thread only.</summary>
     public RequestParser LocalParser { get; } = new() { MaxBulkLength = int.MaxValue };
 
-    /// <summary>What maxmemory limits: keys, values and their tables, scripts and functions.</summary>
+    /// <summary>The memory that maxmemory limits: keys, values, their tables, scripts and functions.</summary>
     public long UsedMemory => Host.UsedMemory;
 
-    /// <summary>Whether that exceeds maxmemory.</summary>
+    /// <summary>Whether the used memory exceeds maxmemory.</summary>
     public bool IsOutOfMemory => Host.IsOutOfMemory;
 
     /// <summary>
-    /// Whether MULTI may not queue the command, as memory is short: one that may add data when the data would exceed
-    /// maxmemory with all that clients have queued; any other when what they have queued is as large by itself.
+    /// Whether MULTI must refuse to queue a command for lack of memory. One that can add data is refused if the data
+    /// and all queued commands together exceed maxmemory; any other only if the queued commands alone do.
     /// </summary>
     /// <param name="command">The command.</param>
-    /// <param name="mayHaveRun">Its transaction may have taken place before: what it would add counts later.</param>
+    /// <param name="mayHaveRun">
+    /// Whether the transaction is an idempotent retry, whose growth is checked when it is applied.
+    /// </param>
     public bool HasQueuedTooMuch(Command command, bool mayHaveRun) => Options.Data.MaxMemory is > 0 and long limit
         && (command.Has(CommandFlags.DenyOom) && !mayHaveRun
             ? UsedMemory + Clients.QueuedBytes > limit
             : Clients.QueuedBytes > Math.Max(limit, MinQueueLimit));
 
-    /// <summary>The limits for a script that begins now.</summary>
+    /// <summary>The limits for a script that starts now.</summary>
     public ScriptLimits ScriptLimits =>
         new(Options.Data.ScriptMaxInstructions, Options.Data.ScriptMaxMemory, IsOutOfMemory);
 }

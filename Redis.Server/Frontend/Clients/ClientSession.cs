@@ -2,19 +2,19 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>What CLIENT LIST tells of a connection besides its traffic.</summary>
+/// <summary>The identity, authentication and settings of a client connection.</summary>
 internal sealed class ClientSession
 {
     private bool _lastInfoWasReplication;
     private bool _hasStackExchangeHandshake;
 
-    /// <summary>CLIENT ID: rising, never used again.</summary>
+    /// <summary>CLIENT ID: unique and increasing.</summary>
     public required long Id { get; init; }
 
-    /// <summary>host:port of the client, or the Unix socket's path with :0.</summary>
+    /// <summary>The client's host:port, or the Unix socket's path followed by :0.</summary>
     public required string Address { get; init; }
 
-    /// <summary>host:port of this end.</summary>
+    /// <summary>The server's host:port on this connection.</summary>
     public required string LocalAddress { get; init; }
 
     public long CreatedAt { get; } = Platform.TickCount;
@@ -31,14 +31,14 @@ internal sealed class ClientSession
 
     public string LastCommand { get; set; } = "NULL";
 
-    /// <summary>How it logged in.</summary>
+    /// <summary>The credentials with which it authenticated.</summary>
     public required ClientLogin Login { get; set; }
 
-    /// <summary>The user whose rights count.</summary>
+    /// <summary>The user whose permissions apply.</summary>
     public AclUser User => Login.User;
 
     /// <summary>
-    /// Set if it logged in with this node's own raft.cluster-user and password: then it may also do what nodes do.
+    /// Set if it authenticated with this node's raft.cluster-user and password, which also allows peer commands.
     /// </summary>
     public AclUser? Node { get; set; }
 
@@ -46,21 +46,22 @@ internal sealed class ClientSession
     public bool IsAuthenticated { get; set; }
 
     /// <summary>
-    /// When it was logged in without a password, by the leader's clock (<see cref="SharedUsers.LocksOut"/>); else 0.
+    /// When it was admitted without a password, by the leader's clock (<see cref="SharedUsers.LocksOut"/>); otherwise
+    /// 0.
     /// </summary>
     public long AdmittedAt { get; set; }
 
     /// <summary>
-    /// ACL rules with the hash of a password, as they stand in the log, and as its last ACL SETUSER had them.
+    /// Maps the hashed password rules of its last ACL SETUSER back to what it typed, for error replies.
     /// </summary>
     public Dictionary<string, string> HiddenRules { get; set; } = [];
 
     public bool IsExemptFromEviction { get; set; }
 
-    /// <summary>The role that it was last told; null: it never asked. Apply thread only.</summary>
+    /// <summary>The role last reported to it; null if it never asked. Apply thread only.</summary>
     public (RoleQuery Query, bool IsMaster)? ReportedRole { get; set; }
 
-    /// <summary>It has got the nodes and their roles from CLUSTER NODES, SLOTS or SHARDS.</summary>
+    /// <summary>Whether it has learned the nodes' roles from CLUSTER NODES, SLOTS or SHARDS.</summary>
     public bool KnowsTopology { get; set; }
 
     /// <summary>Whether the client is StackExchange.Redis, by its library name or by its handshake.</summary>
@@ -73,7 +74,7 @@ internal sealed class ClientSession
     /// <summary>What modules keep for this connection. Apply thread only.</summary>
     public PartsOf<ClientSession> Parts => field ??= new PartsOf<ClientSession>(this);
 
-    /// <summary>It came over the Unix socket.</summary>
+    /// <summary>Whether it connected over the Unix socket.</summary>
     public bool IsOnUnixSocket { get; init; }
 
     /// <summary>

@@ -4,10 +4,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Looks after all connections. Ten times a second: whether they take more memory than maxmemory-clients, and whether
-/// subscriptions that wait for a leader can begin; INFO's samples share the timer. Once a second: ends those that have
-/// been idle for longer than `timeout`, and those whose output has been beyond its soft limit for too long although
-/// nothing new came for them; takes the buffers of those that are quiet.
+/// Periodic maintenance of client connections. Ten times a second it enforces maxmemory-clients, retries subscriptions
+/// that wait for a leader, and takes INFO's samples. Once a second it closes connections that have exceeded the idle
+/// timeout or the soft output limit, and releases the buffers of quiet ones.
 /// </summary>
 internal sealed class ClientUpkeep(
     ClientRegistry clients, SubscriptionStarts subscriptions, ReportedRole role, Action sample, ServerOptions options,

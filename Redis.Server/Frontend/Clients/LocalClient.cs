@@ -3,8 +3,8 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A client of this node as the application knows it: what concerns this node or the connection runs here, and replies
-/// and messages leave. Application's turn, where nothing else is said.
+/// The apply thread's view of a client connection: it executes node-local commands, and delivers replies and push
+/// messages. Apply thread only, unless a member says otherwise.
 /// </summary>
 internal sealed class LocalClient(ClientServices services, ClientConnection connection) : IRequester, ISubscriber
 {
@@ -29,19 +29,19 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
 
     public Subscriptions Subscriptions { get; } = new();
 
-    /// <summary>Where it subscribes.</summary>
+    /// <summary>The channels that it can subscribe to.</summary>
     public Channels Channels => connection.Session.ModulePort?.Channels ?? services.Channels;
 
-    /// <summary>Whether it sees what others ask (MONITOR).</summary>
+    /// <summary>Whether it has sent MONITOR.</summary>
     public bool IsMonitor { get; set; }
 
-    /// <summary>Whether it gets messages that are no replies: a subscriber or a monitor. Any thread.</summary>
+    /// <summary>Whether it is a subscriber or a monitor, and so receives unsolicited messages. Any thread.</summary>
     public bool Listens => Subscriptions.Total > 0 || IsMonitor;
 
-    /// <summary>Bytes of the request that runs at the moment; 0 when there is none.</summary>
+    /// <summary>The length of the request being executed, or 0.</summary>
     public int RequestBytes { get; private set; }
 
-    /// <summary>Bytes of its arguments.</summary>
+    /// <summary>The total length of that request's arguments.</summary>
     public int ArgumentBytes { get; private set; }
 
     private RequestStream Requests => connection.Requests;
@@ -68,13 +68,13 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         bool hasFailed = reply.ErrorCount > 0 || reply.Head is [(byte)'-', ..];
         services.Meter.Ran(request.Command!, args, started, hasFailed, Requests);
         if (wasCachingGiven && request.Command!.Container?.Name != "client")
-            Requests.Tracking?.IsCachingGiven = false; // CLIENT CACHING counts for one command
+            Requests.Tracking?.IsCachingGiven = false; // CLIENT CACHING applies to one command
 
         return isAnswered;
     }
 
     /// <summary>
-    /// Runs a command on this node alone: one that concerns it, or a data command past the log (raft.ignored-commands).
+    /// Executes a node-local command, or a data command that bypasses the log (raft.ignored-commands).
     /// </summary>
     public bool Run(Command command, CommandArgs args, RespWriter reply)
     {
@@ -103,8 +103,8 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     }
 
     /// <summary>
-    /// The leader that answered for this client is lost. Its connection ends after the replies that it has, as if a
-    /// single Redis had died. A subscriber stays, and gets an error.
+    /// Handles the loss of the leader that had this client's request. The connection closes after the replies so far,
+    /// as if a single Redis had crashed. A subscriber stays connected and gets an error.
     /// </summary>
     public void LoseLeader()
     {
@@ -147,7 +147,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     public void Dismiss() => connection.Output.ShutdownWhenSent();
 
     /// <summary>
-    /// Ends the connection once all requests are answered. Subscribers and monitors stay.
+    /// Closes the connection once all its requests are answered, unless it is a subscriber or a monitor.
     /// </summary>
     public void DismissWhenIdle()
     {
@@ -155,7 +155,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         LeaveIfIdle();
     }
 
-    /// <summary>Nothing will be pushed to this client any more.</summary>
+    /// <summary>Ends its subscriptions, monitoring and tracking.</summary>
     public void EndPushes()
     {
         Channels.UnsubscribeAll(this);
@@ -176,7 +176,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
 
     public bool MayReceive(long bytes) => connection.Output.Waiting + bytes <= OutputLimit.MostAtOnce;
 
-    /// <summary>Ends a connection whose output waits for the client beyond client-output-buffer-limit.</summary>
+    /// <summary>Closes the connection if its unsent output exceeds client-output-buffer-limit.</summary>
     /// <remarks>Any thread.</remarks>
     public void KillIfTooSlow()
     {

@@ -3,12 +3,12 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// How long clients wait for replies, from a request's arrival until its reply is on its way: also for a majority, which
-/// the times of commands do not include. A few requests a second are measured, so the others cost nothing. Any thread.
+/// Samples the latency from a request's arrival to its reply, which unlike command times includes replication. Only a
+/// few requests per second are measured, so the others cost nothing. Thread-safe.
 /// </summary>
 internal sealed class ReplyTimes
 {
-    /// <summary>The latest ones count when there are more.</summary>
+    /// <summary>The number of most recent samples that are kept.</summary>
     public const int Kept = 256;
 
     private readonly Lock _lock = new();
@@ -16,32 +16,30 @@ internal sealed class ReplyTimes
     private long _count;
     private volatile bool _isDue;
 
-    /// <summary>Whether the next request is to be measured.</summary>
+    /// <summary>Whether the next request should be measured.</summary>
     public bool IsDue => _isDue;
 
-    /// <summary>The next request is to be measured.</summary>
+    /// <summary>Requests a measurement of the next request.</summary>
     public void Ask() => _isDue = true;
 
-    /// <summary>A request that is measured has arrived.</summary>
+    /// <summary>Starts measuring a request, and returns its start timestamp.</summary>
     public long Begin()
     {
         _isDue = false;
         return Platform.Timestamp;
     }
 
-    /// <summary>It is answered.</summary>
+    /// <summary>Records the reply to a measured request.</summary>
     public void End(long begun) => Add((long)Platform.ElapsedSince(begun).TotalMicroseconds);
 
-    /// <summary>One time, in microseconds.</summary>
+    /// <summary>Records a latency in microseconds.</summary>
     public void Add(long time)
     {
         lock (_lock)
             _times[_count++ % Kept] = time;
     }
 
-    /// <summary>
-    /// What half of the replies took at most, and what 99 of 100 did, in microseconds; 0 where none was measured.
-    /// </summary>
+    /// <summary>The p50 and p99 latency in microseconds; zeros if there are no samples.</summary>
     public (long Median, long Slow) Sum()
     {
         lock (_lock)
