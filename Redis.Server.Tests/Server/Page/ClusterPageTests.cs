@@ -68,7 +68,7 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
         TestNode leader = await Cluster.LeaderAsync();
         await SlowAsync(leader);
         string dom = await ShowAsync(browser, $"http://127.0.0.1:{leader.SecondPort}/");
-        Assert.That(dom, Does.Contain("<title>All is well – Redis on Raft</title>"));
+        Assert.That(dom, Does.Contain("<title>The cluster is healthy – Redis on Raft</title>"));
         Assert.That(dom, Does.Contain("&lt;img src=x onerror=").And.Not.Contain("<img").And.Not.Contain("<b>"));
         Assert.That(dom, Does.Contain("Node 1").And.Contain("Node 2").And.Contain("Node 3"));
         Assert.That(dom, Does.Match("no backup yet|last backup \\d+ \\w+ ago"));

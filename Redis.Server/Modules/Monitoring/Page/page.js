@@ -123,7 +123,7 @@ function slowTable(slow) {
   return [element("div", "card", element("table", "",
     element("thead", "", row("th", ["Ago", "number"], ["Took", "number"], ["Command and first key", "most"], ["Node", "number"])),
     element("tbody", "", ...slow.map(({ ago, took, name, key, node }) => row("td", [ago, "number"], [took, "number"],
-      [element("span", "", element("code", "", name.rebyId("|", " ").toUpperCase()), " ",
+      [element("span", "", element("code", "", name.replace("|", " ").toUpperCase()), " ",
         element("code", "theirs", key))], [`${node}`, "number"])))))];
 }
 

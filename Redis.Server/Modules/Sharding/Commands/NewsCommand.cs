@@ -1,5 +1,4 @@
 using System.Text;
-using Redis.Server.Modules.Monitoring;
 
 namespace Redis.Server.Modules.Sharding;
 

@@ -3,7 +3,6 @@ using System.Text;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.Monitoring;
 
 namespace Redis.Server.Modules.Sharding;
 
