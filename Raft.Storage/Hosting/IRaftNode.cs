@@ -3,10 +3,10 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// What a program calls of a <see cref="RaftNode{TResult}"/>, so that its tests can put something else in the node's
-/// place. Members that later releases add have a body, so that what implements this goes on to compile.
+/// The interface of <see cref="RaftNode{TResult}"/>, for dependency injection and test doubles. Members that later
+/// releases add have default implementations, so existing implementations keep compiling.
 /// </summary>
-/// <typeparam name="TResult">What an entry answers.</typeparam>
+/// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public interface IRaftNode<TResult>
 {
     /// <inheritdoc cref="RaftNode{TResult}.Completion"/>

@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage;
 
 /// <summary>
-/// Settings of a node that runs with its host (<see cref="RaftServiceCollectionExtensions"/>), in forms that
-/// configuration has: text, numbers, lists. Where one has no value, that of <see cref="RaftNodeOptions"/> holds.
+/// Settings of a hosted node (<see cref="RaftServiceCollectionExtensions"/>), in types that can be bound from
+/// configuration. Unset ones have the defaults of <see cref="RaftNodeOptions"/>.
 /// </summary>
 public sealed class RaftHostOptions
 {
@@ -20,8 +20,8 @@ public sealed class RaftHostOptions
     public string Address { get; set; } = "";
 
     /// <summary>
-    /// As <see cref="RaftNodeOptions.Members"/>, but never empty: a cluster of this node alone has its own address. A
-    /// list that was misspelt in the configuration would begin one cluster a node.
+    /// As <see cref="RaftNodeOptions.Members"/>, but required: a single-node cluster lists its own address. Otherwise a
+    /// misspelled configuration key would make each node bootstrap its own cluster.
     /// </summary>
     public string[] Members { get; set; } = [];
 
@@ -40,7 +40,7 @@ public sealed class RaftHostOptions
     /// <inheritdoc cref="RaftNodeOptions.AllowDowngrade"/>
     public bool AllowDowngrade { get; set; }
 
-    /// <summary>Where it listens, as a network address and port. Default: as <see cref="Address"/> says.</summary>
+    /// <summary>The IP address and port to listen on. Default: derived from <see cref="Address"/>.</summary>
     public string? Listen { get; set; }
 
     /// <inheritdoc cref="RaftNodeOptions.Timeout"/>
@@ -64,24 +64,24 @@ public sealed class RaftHostOptions
 
     /// <summary>
     /// A PEM file with <see cref="RaftNodeOptions.Certificate"/>, followed by its intermediate certificates if it has
-    /// any. Needed with the two others; default: no TLS.
+    /// any. TLS needs all three files. Default: no TLS.
     /// </summary>
     public string? CertificateFile { get; set; }
 
-    /// <summary>The PEM file with its key.</summary>
+    /// <summary>A PEM file with the certificate's private key.</summary>
     public string? KeyFile { get; set; }
 
     /// <summary>A PEM file with <see cref="RaftNodeOptions.Authorities"/>.</summary>
     public string? AuthoritiesFile { get; set; }
 
     /// <summary>
-    /// Whether the host ends when the node cannot go on: what runs the host then throws what stopped the node, and the
-    /// process can be started again. Otherwise the log and <see cref="RaftHealthCheck{TResult}"/> tell. Default true.
+    /// Whether a failure of the node stops the host, whose Run then throws the cause, so that the process can be
+    /// restarted. Otherwise only the log and <see cref="RaftHealthCheck{TResult}"/> report it. Default: true.
     /// </summary>
     public bool StopsHost { get; set; } = true;
 
-    /// <summary>Changes a setting that is not here, on what the others have given.</summary>
-    /// <param name="change">Returns what is to hold: <c>node => node with { … }</c>.</param>
+    /// <summary>Changes the resulting <see cref="RaftNodeOptions"/>, for settings that this class lacks.</summary>
+    /// <param name="change">Returns the options to use: <c>node => node with { … }</c>.</param>
     public void Adjust(Func<RaftNodeOptions, RaftNodeOptions> change)
     {
         ArgumentNullException.ThrowIfNull(change);
@@ -151,7 +151,7 @@ public sealed class RaftHostOptions
         IPEndPoint.TryParse(text, out IPEndPoint? endpoint) && endpoint.Port > 0 ? endpoint
             : throw Wrong(nameof(Listen), $"'{text}' is not a network address and port, such as 0.0.0.0:7000");
 
-    /// <summary>In configuration "10" are ten days, which nobody means here.</summary>
+    /// <summary>Configuration parses "10" as ten days, which is certainly a mistake here.</summary>
     private static TimeSpan? Time(TimeSpan? time, string option) => time is null || time < TimeSpan.FromDays(1) ? time
         : throw Wrong(option, $"{time} is a day or more; ten seconds are 00:00:10");
 

@@ -7,12 +7,12 @@ namespace Raft.Storage;
 public static class RaftNode
 {
     /// <summary>
-    /// Starts a node: restores its state and begins to listen. It takes up its place in the cluster by itself, whenever
-    /// the others are there; calls wait for that.
+    /// Starts a node: restores its state and begins to listen. It bootstraps or joins its cluster in the background,
+    /// and calls wait for that.
     /// </summary>
-    /// <param name="options">Settings.</param>
-    /// <param name="stateMachine">What is replicated, as it is before the first entry.</param>
-    /// <param name="cancellationToken">Gives up.</param>
+    /// <param name="options">The node's settings.</param>
+    /// <param name="stateMachine">The state machine, in its initial state.</param>
+    /// <param name="cancellationToken">Cancels the start.</param>
     /// <exception cref="ArgumentException">A setting is out of its range.</exception>
     /// <exception cref="StorageException">The directory is in use, damaged, or cannot be used.</exception>
     /// <exception cref="System.Net.Sockets.SocketException">The address is not this machine's, or in use.</exception>
@@ -48,15 +48,15 @@ public static class RaftNode
         StartAsync(options, new NoState(), cancellationToken);
 
     /// <summary>
-    /// Makes the first node of a new cluster that begins with a backup. Start it then with the same options; the others
-    /// begin with empty directories, as always.
+    /// Restores a backup as the first node of a new cluster. Then start that node with the same options, and the others
+    /// with empty directories.
     /// </summary>
-    /// <param name="options">Of the node. Its directory is empty.</param>
+    /// <param name="options">The node's settings. Its directory must be empty.</param>
     /// <param name="backup">What <see cref="RaftNode{TResult}.BackupAsync"/> wrote. If it cannot seek, such as the
     /// body of a request, it is copied to a temporary file first.</param>
-    /// <param name="cancellationToken">Ends the waiting, not what was begun.</param>
-    /// <exception cref="InvalidOperationException">The directory belongs to a node.</exception>
-    /// <exception cref="SnapshotDamagedException">It is no backup, or not all of it is there.</exception>
+    /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
+    /// <exception cref="InvalidOperationException">The directory already belongs to a node.</exception>
+    /// <exception cref="SnapshotDamagedException">The stream is not a complete backup.</exception>
     /// <exception cref="StorageException">The directory cannot be used.</exception>
     public static Task RestoreAsync(
         RaftNodeOptions options, Stream backup, CancellationToken cancellationToken = default)
@@ -69,14 +69,13 @@ public static class RaftNode
 }
 
 /// <summary>
-/// A member of a cluster that agrees on the entries of a state machine, over the network and on disk. An entry is
-/// answered once a majority has it on disk. Any member takes proposals and reads; all methods may be called by any
-/// thread.
+/// A member of a Raft cluster that replicates a state machine. A proposal is acknowledged once a majority has synced it
+/// to disk. Leader and followers both accept proposals and reads. All members are thread-safe.
 /// </summary>
-/// <typeparam name="TResult">What an entry answers.</typeparam>
+/// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 {
-    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
 
     private readonly RaftNodeOptions _options;
     private readonly IStateMachine<TResult> _stateMachine;
@@ -113,21 +112,21 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _stopping = _stop.Token;
         _member.Replica.StartClock();
         _meter = new NodeMeter(options, () => Status, () => _member.Replica.Files?.Log?.FileSize ?? 0);
-        _ending = EndWaitingAsync();
+        _ending = OnStoppedAsync();
         (stateMachine as INodeBound<TResult>)?.Bind(this);
     }
 
     /// <summary>
-    /// Ends when this node has stopped: after <see cref="LeaveAsync"/> or <see cref="DisposeAsync"/>, or with an
-    /// exception when it cannot go on, because its disk failed, the state machine threw
-    /// (<see cref="RaftEntryFailedException"/>), or others removed it. Dispose of it then.
+    /// Completes when this node has stopped, after <see cref="LeaveAsync"/> or <see cref="DisposeAsync"/>. It faults if
+    /// the disk has failed, the state machine has thrown (<see cref="RaftEntryFailedException"/>), or the node was
+    /// removed. The node must still be disposed.
     /// </summary>
     public Task Completion => _member.Ended;
 
-    /// <summary>Own id in the cluster; 0 until it belongs to one.</summary>
+    /// <summary>This node's id; 0 until it has joined a cluster.</summary>
     public int NodeId => _member.Identity.NodeId;
 
-    /// <summary>Whether this node leads, as far as it knows.</summary>
+    /// <summary>Whether this node is the leader, as far as it knows.</summary>
     public bool IsLeader => _member.State.Role == RaftRole.Leader;
 
     /// <summary>
@@ -139,7 +138,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public IReadOnlyList<Member> Members =>
         _member.Look(server => server.Configuration, ClusterConfiguration.Empty).Members;
 
-    /// <summary>What an operator wants to know; null until it belongs to a cluster, and when it has stopped.</summary>
+    /// <summary>
+    /// Role, term, log indexes and members; null before the node has joined and after it has stopped.
+    /// </summary>
     public RaftStatus? Status => _member.Look<RaftStatus?>(server => server.Status(), null);
 
     internal NodeMember Member => _member;
@@ -149,16 +150,15 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>Completes at the first call that needs the node to be open.</summary>
     internal Task Called => _called.Task;
 
-    /// <summary>Proposes an entry, through the leader wherever that is.</summary>
+    /// <summary>Proposes an entry. A follower forwards it to the leader.</summary>
     /// <param name="payload">The entry: any bytes. They are copied.</param>
-    /// <param name="cancellationToken">Ends the waiting. The entry may be applied all the same.</param>
-    /// <returns>What the state machine of this node answered, once a majority has the entry on disk and it is applied
-    /// here.</returns>
-    /// <exception cref="ArgumentException">It is larger than <see cref="RaftOptions.MaxEntryBytes"/>.</exception>
-    /// <exception cref="RaftUnavailableException">Nobody took it within <see cref="RaftNodeOptions.Timeout"/>, or this
-    /// node has stopped: it did nothing.</exception>
-    /// <exception cref="RaftOutcomeUnknownException">It was taken, and nobody can tell what became of it.</exception>
-    /// <exception cref="Exception">The state machine refused it by this
+    /// <param name="cancellationToken">Cancels the wait. The entry may still be applied.</param>
+    /// <returns>The result of this node's state machine, once a majority has the entry on disk.</returns>
+    /// <exception cref="ArgumentException">The entry exceeds <see cref="RaftOptions.MaxEntryBytes"/>.</exception>
+    /// <exception cref="RaftUnavailableException">No leader accepted the entry within
+    /// <see cref="RaftNodeOptions.Timeout"/>, or this node has stopped. Nothing was done.</exception>
+    /// <exception cref="RaftOutcomeUnknownException">The entry may or may not be applied.</exception>
+    /// <exception cref="Exception">The state machine refused the entry with this exception
     /// (<see cref="IStateMachine{TResult}.IsRefusal"/>).</exception>
     public Task<TResult> ProposeAsync(ReadOnlyMemory<byte> payload, CancellationToken cancellationToken = default) =>
         ProposeEntryAsync(payload, token: null, cancellationToken);
@@ -169,56 +169,54 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// </summary>
     /// <param name="payload">The entry: any bytes. They are copied.</param>
     /// <param name="token">Identifies this entry, such as a <see cref="Guid.NewGuid"/>.</param>
-    /// <param name="cancellationToken">Ends the waiting. The entry may be applied all the same.</param>
-    /// <returns>What the state machine answered when it was applied.</returns>
+    /// <param name="cancellationToken">Cancels the wait. The entry may still be applied.</param>
+    /// <returns>The state machine's result from when the entry was applied.</returns>
     /// <exception cref="ArgumentException">The token is <see cref="Guid.Empty"/>, or the entry too large.</exception>
     /// <exception cref="NotSupportedException">The state machine does not implement
     /// <see cref="IResultFormat{TResult}"/>.</exception>
     /// <exception cref="RaftUnavailableException">This call did nothing.</exception>
-    /// <exception cref="RaftOutcomeUnknownException">It may be applied. Propose it again, with its token.</exception>
+    /// <exception cref="RaftOutcomeUnknownException">The entry may be applied. Retry with the same token.</exception>
     public Task<TResult> ProposeAsync(ReadOnlyMemory<byte> payload, Guid token, CancellationToken cancellationToken) =>
         ProposeEntryAsync(payload, token, cancellationToken);
 
     /// <summary>
-    /// Reads the state machine, linearizably and on any node: the function sees every entry whose proposal was answered
-    /// before this call, wherever that was.
+    /// Reads the state machine linearizably, on any node: the function sees every entry that any node acknowledged
+    /// before this call.
     /// </summary>
-    /// <param name="read">Reads and returns at once; no entry is applied meanwhile. What it returns must not change
-    /// with the state.</param>
-    /// <param name="cancellationToken">Ends the waiting.</param>
-    /// <exception cref="RaftUnavailableException">No majority confirmed it within
+    /// <param name="read">Must be quick, because no entry is applied meanwhile, and must return nothing that later
+    /// entries mutate.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <exception cref="RaftUnavailableException">No majority confirmed the read within
     /// <see cref="RaftNodeOptions.Timeout"/>, or this node has stopped.</exception>
     public Task<T> ReadAsync<T>(Func<T> read, CancellationToken cancellationToken = default) =>
         _meter.IsObserved ? MeasureReadAsync(read, cancellationToken) : QueueReadAsync(read, false, cancellationToken);
 
     /// <summary>
-    /// Reads the state machine of this node as it is, without asking the others: what they have acknowledged since may
-    /// be missing.
+    /// Reads this node's state machine without contacting the others, so the result may be stale.
     /// </summary>
     /// <param name="read">As in <see cref="ReadAsync"/>.</param>
-    /// <param name="cancellationToken">Ends the waiting.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
     /// <exception cref="RaftUnavailableException">This node has stopped, or belongs to no cluster within
     /// <see cref="RaftNodeOptions.Timeout"/>.</exception>
     public Task<T> ReadLocalAsync<T>(Func<T> read, CancellationToken cancellationToken = default) =>
         QueueReadAsync(read, isLocal: true, cancellationToken);
 
     /// <summary>
-    /// Tells every entry that this node applies from now on, in order. If it is called by a function that
-    /// <see cref="ReadAsync"/> or <see cref="ReadLocalAsync"/> runs, the first one is the next after the state that the
-    /// function sees.
+    /// Streams every entry that this node applies from now on, in order. Called within the function of
+    /// <see cref="ReadAsync"/> or <see cref="ReadLocalAsync"/>, it begins right after the state that the function sees.
     /// </summary>
-    /// <param name="cancellationToken">Ends it.</param>
-    /// <returns>To be enumerated once: leaving the loop ends the subscription. It throws a
-    /// <see cref="RaftWatchEndedException"/> when entries are missing.</returns>
+    /// <param name="cancellationToken">Ends the subscription.</param>
+    /// <returns>A stream that can be enumerated once; leaving the loop ends the subscription. It throws a
+    /// <see cref="RaftWatchEndedException"/> rather than skip entries.</returns>
     public IAsyncEnumerable<AppliedEntry<TResult>> Watch(CancellationToken cancellationToken = default)
     {
         EnsureRuns();
         return _watchers.Add(cancellationToken);
     }
 
-    /// <summary>Waits until this node leads.</summary>
-    /// <param name="cancellationToken">Ends the waiting.</param>
-    /// <returns>Its leadership, which may have ended by then.</returns>
+    /// <summary>Waits until this node is the leader.</summary>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>The leadership, which may already have ended.</returns>
     /// <exception cref="RaftUnavailableException">This node has stopped.</exception>
     public async Task<RaftLeadership> LeadAsync(CancellationToken cancellationToken = default)
     {
@@ -228,10 +226,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         return Completion.IsCompleted ? throw Stopped() : await taken.ConfigureAwait(false);
     }
 
-    /// <summary>Lets another member lead; returns when this one does not.</summary>
-    /// <param name="cancellationToken">Ends the waiting. Another one may take over all the same.</param>
-    /// <exception cref="RaftUnavailableException">Nobody took over within <see cref="RaftNodeOptions.Timeout"/>, or this
-    /// node has stopped.</exception>
+    /// <summary>Transfers leadership to another member. Returns once this node is not the leader.</summary>
+    /// <param name="cancellationToken">Cancels the wait, but not a transfer that has begun.</param>
+    /// <exception cref="RaftUnavailableException">No member took over within <see cref="RaftNodeOptions.Timeout"/>, or
+    /// this node has stopped.</exception>
     public async Task HandOverAsync(CancellationToken cancellationToken = default)
     {
         EnsureRuns();
@@ -279,11 +277,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             : throw new ArgumentOutOfRangeException(nameof(role));
 
     /// <summary>
-    /// Leaves the cluster for good and stops: the others go on without this node, whose directory is of no more use.
+    /// Removes this node from the cluster permanently, and stops it. Its directory cannot be used again.
     /// </summary>
-    /// <param name="cancellationToken">Ends the waiting. The others may let it go all the same.</param>
-    /// <exception cref="RaftUnavailableException">It is the only one that votes, or has stopped; or no leader let it go
-    /// in time.</exception>
+    /// <param name="cancellationToken">Cancels the wait. The node may still be removed.</param>
+    /// <exception cref="RaftUnavailableException">This node is the only voter or has stopped, or no leader accepted the
+    /// removal in time.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time.</exception>
     public async Task LeaveAsync(CancellationToken cancellationToken = default)
     {
@@ -302,22 +300,22 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member.Fail(null);
     }
 
-    /// <summary>Removes a member for good, such as one whose machine is lost.</summary>
-    /// <param name="nodeId">Its id (<see cref="Members"/>).</param>
-    /// <param name="cancellationToken">Ends the waiting. It may be removed all the same.</param>
-    /// <exception cref="RaftUnavailableException">It never was a member or is the only one that votes; or no leader let
-    /// it go in time.</exception>
+    /// <summary>Removes a member permanently, such as one whose machine is lost.</summary>
+    /// <param name="nodeId">The id of the member (<see cref="Members"/>).</param>
+    /// <param name="cancellationToken">Cancels the wait. The member may still be removed.</param>
+    /// <exception cref="RaftUnavailableException">The id is unknown or that of the only voter, or no leader accepted
+    /// the removal in time.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time. It is safe to
     /// call this again.</exception>
     public Task RemoveAsync(int nodeId, CancellationToken cancellationToken = default) =>
         ChangeAsync(new(MembershipChange.Remove, nodeId), $"The removal of node {nodeId}", cancellationToken);
 
     /// <summary>
-    /// Goes on as the only member, when the others are lost for good and with them the majority. All that this node's disk
-    /// holds counts from now on. What only the lost ones held is gone; they must never come back, and new nodes join with
-    /// empty directories. Of several nodes that are left, take the one whose log ends last (<see cref="Status"/>).
+    /// Makes this node the only member, after the majority is permanently lost. Its whole log becomes committed, and
+    /// writes that only the lost nodes had are gone. Those nodes must never return; new ones join with empty
+    /// directories. If several nodes remain, choose the one with the most recent log (<see cref="Status"/>).
     /// </summary>
-    /// <param name="cancellationToken">Ends the waiting, not what was begun.</param>
+    /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
     /// <exception cref="RaftUnavailableException">This node has stopped, or belongs to no cluster.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The recovery was begun, but has not finished in time.</exception>
     public async Task RecoverAloneAsync(CancellationToken cancellationToken = default)
@@ -336,22 +334,22 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 });
             }
 
-            // Its term begins with an entry, which is applied behind all others.
+            // The new term's first entry is applied after all recovered ones.
             if (isMember && Status is { Role: RaftRole.Leader } status && _loop.AppliedIndex >= status.Cursors.Last)
                 return;
         }
         while (await MayRetryAsync(patience).ConfigureAwait(false));
 
-        throw isMember ? OutcomeUnknown("The recovery") : Unavailable("this node could not go on alone");
+        throw isMember ? OutcomeUnknown("The recovery") : Unavailable("the recovery could not begin");
     }
 
     /// <summary>
-    /// Writes a copy of the whole state, as it is after every entry that was answered before this call. A new cluster can
-    /// begin with it (<see cref="RaftNode.RestoreAsync"/>). Entries go on meanwhile if the state machine gives a view of
-    /// its state (<see cref="IStateMachine{TResult}.Capture"/>).
+    /// Writes a backup for <see cref="RaftNode.RestoreAsync"/>, with every entry acknowledged before this call. The
+    /// node pauses meanwhile, unless the state machine provides a point-in-time view
+    /// (<see cref="IStateMachine{TResult}.Capture"/>).
     /// </summary>
     /// <remarks><see cref="RaftNodeOptions.Timeout"/> limits the wait for a leader, not the writing.</remarks>
-    /// <param name="destination">Is only written, asynchronously, and not after the call has ended.</param>
+    /// <param name="destination">Written asynchronously, and never after the call has ended.</param>
     /// <param name="cancellationToken">Abandons the backup.</param>
     /// <exception cref="RaftUnavailableException">No majority confirmed the state, or this node has stopped. Nothing
     /// was written.</exception>
@@ -401,7 +399,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     }
 
     /// <summary>
-    /// Stops. What waits is told; what was acknowledged is on disk. The cluster counts on this node to come back.
+    /// Stops the node and fails its pending calls. It remains a member, so the cluster expects it back.
     /// </summary>
     public async ValueTask DisposeAsync()
     {
@@ -437,8 +435,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         }
     }
 
-    /// <summary>Ends what waits for the node as soon as it stops, which may be long before it is disposed of.</summary>
-    private async Task EndWaitingAsync()
+    /// <summary>
+    /// Ends watches and background work as soon as the node stops, which may be long before disposal.
+    /// </summary>
+    private async Task OnStoppedAsync()
     {
         await Completion.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (_isDisposed == 0)
@@ -516,13 +516,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private Exception DescribeFailure(Request request) => request switch
     {
         { IsLocal: true } => Unavailable("the state could not be read"),
-        { IsRead: true } => Unavailable("the read was not answered"),
+        { IsRead: true } => Unavailable("no majority confirmed the read"),
         { MayBeApplied: true } => OutcomeUnknown("The entry"),
         { Reason: ProposeResult.NoRoom } => new RaftUnavailableException(
             "The cluster's disks are nearly full: nothing was done. Free some space; reads continue.", null),
         { Reason: ProposeResult.TooLarge } => TooLarge(request.Entry),
-        { Reason: ProposeResult.Overloaded } => Unavailable("too much waits to be committed"),
-        _ => Unavailable("no leader took it"),
+        { Reason: ProposeResult.Overloaded } => Unavailable("the backlog of uncommitted entries did not shrink"),
+        _ => Unavailable("no leader accepted the entry"),
     };
 
     private ArgumentException TooLarge(ReadOnlySpan<byte> payload) => new(
@@ -549,10 +549,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         if (_stateMachine is not IResultFormat<TResult>)
         {
             throw new NotSupportedException(
-                $"For entries with a token the state machine has to implement IResultFormat<{typeof(TResult).Name}>.");
+                $"For entries with a token, the state machine must implement IResultFormat<{typeof(TResult).Name}>.");
         }
 
-        // Unrelated entries whose token was left unset would be taken for repetitions of the first.
+        // Unrelated entries whose token was left unset would be treated as retries of the first.
         return given == Guid.Empty || given == TokenEntry.NoToken
             ? throw new ArgumentException($"{given} is not a token. Give each entry a Guid of its own.", nameof(token))
             : TokenEntry.Wrap(given, payload);
@@ -596,7 +596,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             : Unavailable(reason);
     }
 
-    /// <summary>From the disk to a running server.</summary>
+    /// <summary>Opens the log and starts Raft, once the node has a cluster id and a node id.</summary>
     private void EnterCluster()
     {
         MemberFiles files = _member.Replica.Files!;
@@ -617,11 +617,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _meter.Dispose();
     }
 
-    /// <summary>Pauses before another attempt; false when the time is up or the node has stopped.</summary>
+    /// <summary>Waits before another attempt; false if the deadline has passed or the node has stopped.</summary>
     private async Task<bool> MayRetryAsync(Patience patience) =>
-        !Completion.IsCompleted && await patience.RestAsync(Rest).ConfigureAwait(false) && !Completion.IsCompleted;
+        !Completion.IsCompleted && await patience.RestAsync(RetryPause).ConfigureAwait(false) && !Completion.IsCompleted;
 
-    /// <summary>At the start of a call. One that is already waiting never gets an ObjectDisposedException.</summary>
+    /// <summary>Checked only when a call begins: a pending call never gets an ObjectDisposedException.</summary>
     private void EnsureRuns()
     {
         ObjectDisposedException.ThrowIf(_isDisposed != 0, this);

@@ -10,7 +10,7 @@ namespace Raft.Storage;
 /// <summary>Settings of a <see cref="RaftNode{TResult}"/>.</summary>
 public sealed record RaftNodeOptions
 {
-    private const long LargestEntry = 1L << 30; // what fits into a frame
+    private const long LargestEntry = 1L << 30; // the limit of a frame
     private const long DefaultMaxEntryBytes = 16 * 1024 * 1024;
     private const long DefaultMaxUncommittedBytes = 64 * 1024 * 1024;
     private const int MaxClusterNameLength = 255;
@@ -21,19 +21,19 @@ public sealed record RaftNodeOptions
 
     private readonly long? _snapshotInterval;
 
-    /// <summary>Where it keeps its files: a directory of its own, made where it is missing.</summary>
+    /// <summary>The node's own data directory. It is created if necessary.</summary>
     public required string Directory { get; init; }
 
     /// <summary>
-    /// Where the others reach it, as host:port. It may be another one at the next start: the cluster notes it, if a member
-    /// is where this node knew it, or where <see cref="Members"/> says.
+    /// The host:port at which other nodes reach this one. It may change between starts, as long as the node can reach a
+    /// member at its last known address or at one in <see cref="Members"/>.
     /// </summary>
     public required string Address { get; init; }
 
     /// <summary>
-    /// Only asked while <see cref="Directory"/> is empty. For a new cluster: the addresses of all nodes that begin it,
-    /// the same on each of them, and all have to be up once. For a node that joins: addresses of members, without its
-    /// own. Empty, the default: a cluster of this node alone.
+    /// The seed addresses, for a node whose <see cref="Directory"/> is empty. To bootstrap a cluster, give all initial
+    /// nodes the same list of all their addresses; it starts once all are up. To join one, list existing members only.
+    /// Default: empty, which bootstraps a single-node cluster.
     /// </summary>
     public IReadOnlyList<string> Members { get; init; } = [];
 
@@ -51,8 +51,8 @@ public sealed record RaftNodeOptions
     public MemberRole Role { get; init; }
 
     /// <summary>
-    /// The address of the member that should lead whenever it is healthy; the same on all nodes. It gets leadership back
-    /// after three election timeouts, and waits twice as long each time it loses it again. Default: none.
+    /// The address of the member that should lead whenever it is healthy; the same on all nodes. It gets leadership
+    /// back after three election timeouts, and waits twice as long each time it loses it again. Default: none.
     /// </summary>
     public string? PreferredLeader { get; init; }
 
@@ -69,8 +69,9 @@ public sealed record RaftNodeOptions
     public bool AllowDowngrade { get; init; }
 
     /// <summary>
-    /// Where it listens. Default: at the port of <see cref="Address"/>, on the network address that its host resolves
-    /// to; on all addresses if the host is this machine's name and resolves to a loopback address, as on Debian.
+    /// The endpoint to listen on. Default: the port of <see cref="Address"/>, on the network address that its host
+    /// resolves to; on all addresses if the host is this machine's name and resolves to a loopback address, as on
+    /// Debian.
     /// </summary>
     public IPEndPoint? Listen { get; init; }
 
@@ -80,9 +81,9 @@ public sealed record RaftNodeOptions
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Bytes that the log grows by until a snapshot replaces it. The nodes save theirs one after the other, so it can
-    /// be more for a while; where the disk is small it is less. 1 or more. Unless it is set: 64 MiB, or a quarter of the
-    /// latest snapshot if that is more, so that a large state is not written again and again for a few changes.
+    /// The log growth in bytes that triggers a snapshot; at least 1. Nodes take snapshots in turn, so the log may grow
+    /// further for a while; low disk space triggers one earlier. Default: 64 MiB or a quarter of the latest snapshot,
+    /// whichever is more, so that a large state is not rewritten for a few changes.
     /// </summary>
     public long SnapshotInterval
     {
@@ -117,9 +118,9 @@ public sealed record RaftNodeOptions
     } = new() { MaxEntryBytes = DefaultMaxEntryBytes, MaxUncommittedBytes = DefaultMaxUncommittedBytes };
 
     /// <summary>
-    /// With it nodes talk by TLS: it is shown to the others and has to name the host of <see cref="Address"/>. A node
-    /// is both server and client, so an extended key usage must allow serverAuth and clientAuth. Without a certificate
-    /// everybody who reaches the port can read and change what is replicated.
+    /// Enables mutual TLS. The certificate must name the host of <see cref="Address"/>. A node
+    /// is both server and client, so an extended key usage must allow serverAuth and clientAuth. Without TLS, anyone
+    /// who reaches the port can read and change the replicated state.
     /// </summary>
     public X509Certificate2? Certificate { get; init; }
 
@@ -129,19 +130,19 @@ public sealed record RaftNodeOptions
     public X509Certificate2Collection? CertificateChain { get; init; }
 
     /// <summary>
-    /// Who has to have signed the certificates of the other nodes. Needed with <see cref="Certificate"/>.
+    /// The authorities that are trusted to sign the other nodes' certificates. Required with <see cref="Certificate"/>.
     /// </summary>
     public X509Certificate2Collection? Authorities { get; init; }
 
-    /// <summary>Hears what an operator wants to know. Default: nobody.</summary>
+    /// <summary>Receives the node's log messages. Default: none are written.</summary>
     public ILoggerFactory LoggerFactory { get; init; } = NullLoggerFactory.Instance;
 
     /// <summary>The default of <see cref="SnapshotInterval"/> while the state is small.</summary>
     internal long LeastInterval { get; init; } = 64 * 1024 * 1024;
 
     /// <summary>
-    /// The time by which elections are held, calls wait and entries are stamped. A test may drive it. Default: the
-    /// system's, which goes on while the machine sleeps.
+    /// The clock for elections, timeouts, timers and entry timestamps, which a test may control. Default: a system
+    /// clock that keeps running while the machine is suspended.
     /// </summary>
     public TimeProvider TimeProvider { get; init; } = BootClock.Instance;
 
@@ -160,7 +161,7 @@ public sealed record RaftNodeOptions
     /// <summary>Lets a simulator adjust the settings of the log.</summary>
     internal Func<RaftLogOptions, RaftLogOptions>? ConfigureLog { get; init; }
 
-    /// <summary>Whether it runs for the compiler's sake alone: see <see cref="Rehearsal{TResult}"/>.</summary>
+    /// <summary>Whether the node runs only to warm up the JIT compiler: see <see cref="Rehearsal{TResult}"/>.</summary>
     internal bool IsRehearsal { get; init; }
 
     /// <summary>The protocol version that the node offers; a test may set that of an earlier release.</summary>
@@ -174,12 +175,12 @@ public sealed record RaftNodeOptions
     internal IDisk? Disk { get; init; }
 
     /// <summary>
-    /// Bytes that the log grows by behind a snapshot of some size (thesis, 5.1.2). With all of that size less was
-    /// written, but pauses were longer.
+    /// The log growth that triggers the next snapshot after one of this size (thesis, 5.1.2). Waiting for the
+    /// snapshot's full size wrote less in measurements, but made pauses longer.
     /// </summary>
     internal long IntervalAfter(long snapshot) => _snapshotInterval ?? Math.Max(LeastInterval, snapshot / 4);
 
-    /// <summary>Bytes that the log may have behind it while this node waits for its turn to save the next one.</summary>
+    /// <summary>The most that the log may grow while this node waits for its turn to take a snapshot.</summary>
     internal long MostLogAfter(long snapshot) => 10 * Math.Min(IntervalAfter(snapshot), long.MaxValue / 10);
 
     /// <exception cref="StorageException">The directory is in use, damaged, or cannot be used.</exception>
