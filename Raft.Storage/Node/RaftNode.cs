@@ -258,7 +258,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftUnavailableException">The member cannot lead, or did not take over in time.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The transfer was requested, but not confirmed in time.</exception>
     public Task HandOverToAsync(int nodeId, CancellationToken cancellationToken = default) => ChangeAsync(
-        new(MembershipChange.TransferLeadership, nodeId), $"The transfer of leadership to node {nodeId}", cancellationToken);
+        new(MembershipChange.TransferLeadership, nodeId), $"The transfer of leadership to node {nodeId}",
+        cancellationToken);
 
     /// <summary>
     /// Makes a learner a voter, or a voter a learner. A new voter gets its vote later, once it has caught up. A member
@@ -273,7 +274,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public Task ChangeRoleAsync(int nodeId, MemberRole role, CancellationToken cancellationToken = default) =>
         Enum.IsDefined(role)
             ? ChangeAsync(
-                new(MembershipChange.SetRole, nodeId) { Role = role }, $"The role change of node {nodeId}", cancellationToken)
+                new(MembershipChange.SetRole, nodeId) { Role = role }, $"The role change of node {nodeId}",
+                cancellationToken)
             : throw new ArgumentOutOfRangeException(nameof(role));
 
     /// <summary>
@@ -577,7 +579,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             if (members.Length > 0)
             {
                 await patience.WaitAsync(async limit =>
-                    reply = await client.SendUntilSettledAsync(members, limit).ConfigureAwait(false)).ConfigureAwait(false);
+                    reply = await client.SendUntilSettledAsync(members, limit).ConfigureAwait(false))
+                    .ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException)
@@ -619,7 +622,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     /// <summary>Waits before another attempt; false if the deadline has passed or the node has stopped.</summary>
     private async Task<bool> MayRetryAsync(Patience patience) =>
-        !Completion.IsCompleted && await patience.RestAsync(RetryPause).ConfigureAwait(false) && !Completion.IsCompleted;
+        !Completion.IsCompleted && await patience.RestAsync(RetryPause).ConfigureAwait(false)
+        && !Completion.IsCompleted;
 
     /// <summary>Checked only when a call begins: a pending call never gets an ObjectDisposedException.</summary>
     private void EnsureRuns()

@@ -4,6 +4,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Batching, pooling and the shared deadline timer change no call's order, result or outcome.</summary>
+[NonParallelizable] // a test that listens to the meter makes every call allocate
 public sealed class RequestQueueTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
@@ -90,6 +91,23 @@ public sealed class RequestQueueTests
                 .With.Property(nameof(OperationCanceledException.CancellationToken)).EqualTo(source.Token));
             Assert.That(call.IsCanceled);
         }
+    }
+
+    [Test]
+    public async Task A_proposal_allocates_little_more_than_its_task_and_its_payload()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(1);
+        byte[] entry = TestCounters.Add(0, 1);
+        long[] bytes = new long[21];
+        for (int call = 0; call < bytes.Length; call++)
+        {
+            long before = GC.GetAllocatedBytesForCurrentThread();
+            Task proposal = cluster[0].ProposeAsync(entry);
+            bytes[call] = GC.GetAllocatedBytesForCurrentThread() - before;
+            await proposal;
+        }
+
+        Assert.That(bytes.Order().ElementAt(bytes.Length / 2), Is.LessThan(200));
     }
 
     private Task<RaftTestCluster<long>> StartAsync(int nodes) =>
