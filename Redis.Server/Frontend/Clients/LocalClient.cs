@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend;
 internal sealed class LocalClient(ClientServices services, ClientConnection connection) : IRequester, ISubscriber
 {
     private readonly OutputSlowness _slowness = new();
-    private bool _leavesWhenIdle;
+    private bool _closesWhenIdle;
 
     public string Address => connection.Session.Address;
 
@@ -132,7 +132,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     public void Answered()
     {
         connection.Pipeline.OnAnswered();
-        LeaveIfIdle();
+        CloseIfIdle();
         KillIfTooSlow();
     }
 
@@ -151,8 +151,8 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     /// </summary>
     public void DismissWhenIdle()
     {
-        _leavesWhenIdle = true;
-        LeaveIfIdle();
+        _closesWhenIdle = true;
+        CloseIfIdle();
     }
 
     /// <summary>Ends its subscriptions, monitoring and tracking.</summary>
@@ -200,9 +200,9 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         connection.Kill();
     }
 
-    private void LeaveIfIdle()
+    private void CloseIfIdle()
     {
-        if (_leavesWhenIdle && Requests.InFlight == 0 && !connection.IsHeldBack && !Listens)
+        if (_closesWhenIdle && Requests.InFlight == 0 && !connection.IsHeldBack && !Listens)
             Dismiss();
     }
 }

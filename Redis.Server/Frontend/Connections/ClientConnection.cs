@@ -5,12 +5,12 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// One client: receives bytes, stages the requests in them, hands them to consensus in one go, and goes on while the
-/// replies come back in their order.
+/// One client connection and its life cycle. Its loop alternates between reading from the <see cref="ClientSocket"/>
+/// and submitting batches through the <see cref="RequestPipeline"/>, while the apply thread sends the replies.
 /// </summary>
 internal sealed class ClientConnection
 {
-    // The objects of an idle connection, roughly.
+    // The approximate memory of an idle connection's objects.
     private const int BaseBytes = 2 * 1024;
 
     // How long a client whose user was deleted may take to read its last replies.
@@ -20,7 +20,7 @@ internal sealed class ClientConnection
     private readonly ClientSocket _socket;
     private volatile bool _hasLostUser;
     private bool _closing;
-    private bool _hasNoPlace;
+    private bool _isOverLimit;
     private PeerIntroduction? _peer;
     private ReplicaHandler? _replica;
 
@@ -37,7 +37,7 @@ internal sealed class ClientConnection
 
     public ClientSession Session { get; }
 
-    /// <summary>Its requests that are not answered yet, and how it wants replies.</summary>
+    /// <summary>Its unanswered requests.</summary>
     public RequestStream Requests { get; }
 
     /// <summary>Parses, checks and submits its requests.</summary>
@@ -49,16 +49,16 @@ internal sealed class ClientConnection
     /// <summary>Whether the user that it logged in as has been deleted.</summary>
     public bool HasLostUser => Session.User.IsDeleted || _hasLostUser;
 
-    /// <summary>The client as the application sees it.</summary>
+    /// <summary>The side of the connection that the apply thread uses.</summary>
     public LocalClient Local { get; }
 
     public ClientServices Services => _services;
 
-    /// <summary>Whether the client is among those that an option such as enable-debug-command names.</summary>
+    /// <summary>Whether an option such as enable-debug-command admits this client.</summary>
     public bool Has(CommandAccess access) => access == CommandAccess.Yes
         || (access == CommandAccess.Local && ProtectedMode.IsLocal(_socket.Transport.Remote));
 
-    /// <summary>What the connection itself proves about the other side.</summary>
+    /// <summary>What TLS proves about the other side.</summary>
     public (bool IsEncrypted, bool ShowedCertificate) Proof =>
         (_socket.Transport.IsEncrypted, _socket.Transport.HasPeerCertificate);
 
@@ -68,7 +68,7 @@ internal sealed class ClientConnection
     /// </summary>
     public int NextDatabase { get; set; }
 
-    /// <summary>The database of the request that runs now.</summary>
+    /// <summary>The database of the running request.</summary>
     public Keyspace Keyspace => _services.Databases[Requests.Database];
 
     /// <summary>Commands queued by MULTI.</summary>
@@ -77,11 +77,11 @@ internal sealed class ClientConnection
     /// <summary>The commands that it can call.</summary>
     public CommandTable Commands => Session.ModulePort?.Commands ?? _services.Commands;
 
-    /// <summary>Set by ASKING: another group has sent the client here with its next request.</summary>
+    /// <summary>Set by ASKING: another group has redirected the client's next request here.</summary>
     public bool IsAsking { get; set; }
 
     /// <summary>
-    /// Whether it belongs to a class of CLIENT LIST TYPE and KILL TYPE, in lower case: monitors count as normal.
+    /// Whether it has a lower-case type of CLIENT LIST TYPE and CLIENT KILL TYPE. Monitors count as normal.
     /// </summary>
     public bool IsOfType(string type) =>
         (type == "slave" ? "replica" : type)
@@ -104,11 +104,11 @@ internal sealed class ClientConnection
 
     public long Handle => _socket.Transport.Handle;
 
-    /// <summary>What went over this connection.</summary>
+    /// <summary>The connection's traffic counters.</summary>
     public Traffic Traffic =>
         new(_socket.Bytes, Output.BytesSent, _socket.Reads, Output.Sends, Requests.Taken);
 
-    /// <summary>Bytes received and not yet run, and the free bytes behind them.</summary>
+    /// <summary>The bytes received and not yet run, and the free space after them.</summary>
     public (int Used, int Free) QueryBuffer =>
         (_socket.Length + Local.RequestBytes, Math.Max(0, _socket.Capacity - _socket.Length - Local.RequestBytes));
 
@@ -120,14 +120,14 @@ internal sealed class ClientConnection
     /// <param name="isOverLimit">Whether maxclients was reached, so that it may stay only if it is a node.</param>
     public async Task RunAsync(bool isOverLimit)
     {
-        _hasNoPlace = isOverLimit;
+        _isOverLimit = isOverLimit;
         try
         {
             await ServeAsync().ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
         {
-            // The client is gone; there is nobody to tell.
+            // The client has disconnected.
         }
         catch (OutOfMemoryException)
         {
@@ -148,8 +148,8 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// Ends the connection behind the last replies, where there are to be any. Until they are sent the client counts for
-    /// maxclients, and its output limit holds; when it sees the end it is not among the clients any more.
+    /// Closes the connection after its last replies. Until they are sent it counts for maxclients and its output limit
+    /// applies. It leaves the client list before the client can see the end of the stream.
     /// </summary>
     private async ValueTask CloseAsync()
     {
@@ -160,11 +160,13 @@ internal sealed class ClientConnection
         _socket.Close(isGraceful: _closing);
     }
 
-    /// <summary>Whether it has asked nothing that is not answered yet, and is told nothing of its own accord.</summary>
+    /// <summary>
+    /// Whether it has no unanswered request and gets no push messages, so that a reply can bypass the apply loop.
+    /// </summary>
     public bool IsIdle => Pipeline.IsEmpty && !Requests.WantsNoReply && !Local.Listens
         && !Transaction.IsOpen && Requests.Tracking is null;
 
-    /// <summary>Answers an idle client past the application.</summary>
+    /// <summary>Answers an idle client from the network thread.</summary>
     public void AnswerAtOnce(ReadOnlySpan<byte> reply)
     {
         Output.Append(reply);
@@ -180,8 +182,8 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// The client's user was deleted: it has no rights any more, and its connection ends after the replies that are
-    /// ready. Application's turn.
+    /// Revokes all permissions because the client's user was deleted, and closes the connection after the queued
+    /// replies. Apply thread only.
     /// </summary>
     public void LoseUser()
     {
@@ -212,21 +214,21 @@ internal sealed class ClientConnection
     /// <summary>Ends the connection after the reply to the command that runs now.</summary>
     public void CloseAfterReply() => _closing = true;
 
-    /// <summary>Whether it is a plain replica. Any thread.</summary>
+    /// <summary>Whether it is a Redis replica that has sent SYNC or PSYNC. Any thread.</summary>
     public bool IsReplica => _replica is not null;
 
-    /// <summary>The other side is a node: from here on this is a link between nodes, not a client.</summary>
+    /// <summary>Turns the connection into a link from another node.</summary>
     public void BecomePeer(PeerIntroduction introduction) => _peer = introduction;
 
-    /// <summary>From SYNC or PSYNC on this client is a plain replica.</summary>
+    /// <summary>Turns the connection into a replication stream, after SYNC or PSYNC.</summary>
     public void BecomeReplica(ReplicaHandler handler) => _replica = handler;
 
-    /// <summary>Says that the connection ends because this process has no memory for something. Any thread.</summary>
+    /// <summary>Logs that the connection is closed for lack of memory. Any thread.</summary>
     public void LackMemory(string something) => _services.Logger.LogWarning(
         "Client {Id} at {Address} closed: this node has no memory left for its {Something}. INFO memory shows what it may use as total_system_memory",
         Session.Id, Session.Address, something);
 
-    /// <summary>Its request exceeds client-query-buffer-limit.</summary>
+    /// <summary>Closes the connection because a request exceeds client-query-buffer-limit.</summary>
     public void EndForInput()
     {
         _services.Logger.LogWarning("Client {Id} at {Address} closed: its request exceeds client-query-buffer-limit",
@@ -236,7 +238,7 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// The client sends no more. It may still read its replies, but its blocked command stops waiting.
+    /// The client has closed its sending side. It may still read its replies, but its blocked command stops waiting.
     /// </summary>
     public void OnInputEnded()
     {
@@ -265,7 +267,7 @@ internal sealed class ClientConnection
         {
             await _socket.GoOnAsync().ConfigureAwait(false);
             bool needsInput = Pipeline.SubmitBatch();
-            _closing |= needsInput && _hasNoPlace && _peer is null;
+            _closing |= needsInput && _isOverLimit && _peer is null;
             if (IsEnding)
             {
                 await Pipeline.DrainAsync(continuesInline: false).ConfigureAwait(false);

@@ -1,11 +1,11 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Checks the rights of a client whose user may not do everything. Network thread only.</summary>
+/// <summary>Checks a client's ACL permissions when a request arrives. Network thread only.</summary>
 internal sealed class AccessCheck(AclLog log, ClientConnection client)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 
-    /// <summary>Adds the caller's rights to the payloads of commands that must know them.</summary>
+    /// <summary>Adds a restricted user's rules to the payload of a command that needs them, such as a script.</summary>
     public static ReadOnlyMemory<byte> OnBehalf(ClientConnection client, ReadOnlyMemory<byte> payload)
     {
         AclUser user = client.Session.User;
@@ -26,8 +26,8 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     }
 
     /// <summary>
-    /// Before EXEC, if the user's rights have changed since commands were queued: a command that is refused by now
-    /// answers an error.
+    /// Called before EXEC. If the user's permissions have changed since MULTI, each queued command that is now denied
+    /// is replaced by its error.
     /// </summary>
     public void RecheckQueued()
     {

@@ -1,52 +1,50 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The client behind a <see cref="RequestStream"/>: of this node, or of another one that passes its requests on. On the
-/// application's turn.
+/// The client of a <see cref="RequestStream"/>: a connection to this node, or a session that another node relays.
+/// Called on the apply thread.
 /// </summary>
 internal interface IRequester : IDenialWitness
 {
     /// <summary>host:port, or the Unix socket's path with :0.</summary>
     string Address { get; }
 
-    /// <summary>CLIENT SETNAME; empty without.</summary>
+    /// <summary>The name from CLIENT SETNAME; empty if there is none.</summary>
     string Name { get; }
 
-    /// <summary>As whom it is authenticated.</summary>
+    /// <summary>The user that it is logged in as.</summary>
     string UserName { get; }
 
-    /// <summary>How it logged in; null if only the other node knows.</summary>
+    /// <summary>Its credentials; null for a relayed session.</summary>
     ClientLogin? Login { get; }
 
-    /// <summary>Whether it is connected to another node.</summary>
+    /// <summary>Whether it is a relayed session.</summary>
     bool IsProxied { get; }
 
-    /// <summary>Where messages go that it did not ask for; null if the other node sends them.</summary>
+    /// <summary>Receives push messages; null for a relayed session, whose own node sends them.</summary>
     ISubscriber? Subscriber { get; }
 
-    /// <summary>
-    /// Runs a local command whose turn has come and writes its reply, or defers it (then answers false).
-    /// </summary>
+    /// <summary>Runs a local command and writes its reply. Returns false if the reply is deferred.</summary>
     bool ExecuteLocal(ClientRequest request, RespWriter reply);
 
-    /// <summary>Runs a local command that was queued by MULTI; only the client's own node does.</summary>
+    /// <summary>Runs a local command that was queued by MULTI.</summary>
     void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply);
 
-    /// <summary>Whether a reply that is being made may have so many bytes.</summary>
+    /// <summary>Whether the output limit allows a reply of this length.</summary>
     bool MayReceive(long bytes);
 
-    /// <summary>
-    /// The reply to the request whose turn it is has become longer than <see cref="MayReceive"/> allows.
-    /// </summary>
-    /// <param name="lacksMemory">Instead, this node has no memory for it.</param>
+    /// <summary>Called instead of <see cref="Respond"/> if the reply has exceeded <see cref="MayReceive"/>.</summary>
+    /// <param name="lacksMemory">Whether the reply was dropped for lack of memory instead.</param>
     void CutOff(bool lacksMemory);
 
-    /// <summary>Sends the reply to the request whose turn it is, and leaves the writer empty or to be cleared.</summary>
+    /// <summary>
+    /// Queues the reply to the request at the head. The caller clears the writer before its next use.
+    /// </summary>
     void Respond(RespWriter reply);
 
-    /// <summary>The leader that had its requests is gone, or does not lead any more: the next replies say so.</summary>
+    /// <summary>The connection to the shard group that had its requests was lost.</summary>
     void LoseLeader();
 
-    /// <summary>A request was answered.</summary>
+    /// <summary>Called after each request has left the stream.</summary>
     void Answered();
 }

@@ -1,25 +1,21 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>A command between MULTI and EXEC that concerns the client's own node.</summary>
-/// <param name="Position">Its place among the queued commands.</param>
-/// <param name="Command">Its row.</param>
-/// <param name="Frame">Its request.</param>
+/// <summary>A local command in a transaction.</summary>
+/// <param name="Position">Its index among the queued commands.</param>
+/// <param name="Command">Its row of the command table.</param>
+/// <param name="Frame">The request as the client sent it.</param>
 internal readonly record struct LocalPart(int Position, Command Command, byte[] Frame);
 
 /// <summary>
-/// The parts of a transaction that the client's own node answers, because the log must not contain passwords. If the
-/// transaction is passed on, the leader leaves gaps in its reply; they are filled when the reply's turn has come, after
-/// everything that the transaction did. SELECT runs on both nodes, here only if it succeeded there.
+/// The local commands of a transaction. They may contain passwords, so the log has redacted copies, and only the
+/// client's own node keeps and runs the originals.
 /// </summary>
 internal sealed class LocalParts(IReadOnlyList<LocalPart> parts)
 {
     /// <summary>The commands, in the order of their positions.</summary>
     public IReadOnlyList<LocalPart> Parts => parts;
 
-    /// <summary>
-    /// The request at this place among the queued commands, as the client sent it; null: it stands in the log as it
-    /// was.
-    /// </summary>
+    /// <summary>The original request at a position; null if the command there is not local.</summary>
     public byte[]? At(int position)
     {
         foreach (LocalPart part in parts)

@@ -2,7 +2,9 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>What requests with a token (RAFT.ONCE) may be, and how they enter the log. Network thread only.</summary>
+/// <summary>
+/// Decides which requests may have an idempotency token (RAFT.ONCE), and encodes them for the log. Network thread only.
+/// </summary>
 internal static class OnceRules
 {
     private static readonly byte[] TokenLength = "-ERR a token has 1 to 255 bytes\r\n"u8.ToArray();
@@ -13,10 +15,10 @@ internal static class OnceRules
     private static readonly byte[] Watching =
         "-ERR a transaction with a token cannot depend on WATCH: use EXEC with IFEQ or the like\r\n"u8.ToArray();
 
-    /// <summary>Why the request cannot have a token; null: it can.</summary>
-    /// <param name="client">Who asks.</param>
-    /// <param name="args">All arguments.</param>
-    /// <param name="inside">The command inside, if it is known.</param>
+    /// <summary>The error reply if the request cannot have a token; otherwise null.</summary>
+    /// <param name="client">The sender.</param>
+    /// <param name="args">The request, including RAFT.ONCE and the token.</param>
+    /// <param name="inside">The wrapped command; null if there is none, or it is unknown.</param>
     public static byte[]? Refusal(ClientConnection client, CommandArgs args, Command? inside)
     {
         if (args[1].Length is 0 or > OnceAnswers.MostTokenBytes)
@@ -36,16 +38,15 @@ internal static class OnceRules
             : null;
     }
 
-    /// <summary>
-    /// Commands that one node carries out, and that change data or membership: no entry would record their token.
-    /// </summary>
+    /// <summary>Whether a local command changes data or membership. No entry would record its token.</summary>
     private static bool ChangesClusterFromNode(Command command) => command is LocalCommand local
         && (command.IsWrite || command == ClientCommands.Unblock || local.MayChangeCluster
             || (command.Has(CommandFlags.Admin) && command.OwnName.StartsWith("raft."u8)
                 && command.Name != "raft.config"));
 
     /// <summary>
-    /// Why a transaction with a token cannot run: all nodes store its answer, so no part of it may come from one alone.
+    /// The error reply if a transaction with a token has a node-specific reply. Every node stores the reply, so it must
+    /// be the same on all.
     /// </summary>
     public static byte[]? RefusalOfExec(TransactionQueue queue) => queue.HasToken
         && queue.Frames.FirstOrDefault(static queued => queued.Command is LocalCommand { Handler: null }
@@ -54,7 +55,7 @@ internal static class OnceRules
     private static byte[] NotFor(Command command) =>
         System.Text.Encoding.ASCII.GetBytes($"-ERR '{command.FullName}' cannot have a token\r\n");
 
-    /// <summary>The request as it enters the log.</summary>
+    /// <summary>The payload of a request with a token.</summary>
     public static ReadOnlyMemory<byte> InLog(ClientConnection client, CommandArgs args, Command inside,
         ReadOnlyMemory<byte> frame)
     {
@@ -64,7 +65,9 @@ internal static class OnceRules
         return WithProtocol(client, frame);
     }
 
-    /// <summary>The same of a request that was rewritten for the log, and has lost its token by that.</summary>
+    /// <summary>
+    /// The payload of a request that was rewritten for the log, and has lost its token in the process.
+    /// </summary>
     public static ReadOnlyMemory<byte> WithToken(ClientConnection client, byte[] token, ReadOnlyMemory<byte> frame)
     {
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
@@ -78,7 +81,10 @@ internal static class OnceRules
         return version == 2 ? frame : OncePayload.Wrap(version, [], frame.Span);
     }
 
-    /// <summary>Of a command that may not run for lack of memory: the log decides whether it has run before.</summary>
+    /// <summary>
+    /// Flags the payload if this node is out of memory. Applying it then returns the stored reply if there is one, and
+    /// OOM otherwise.
+    /// </summary>
     public static ReadOnlyMemory<byte> WithLimits(ClientServices services, Command command,
         ReadOnlyMemory<byte> payload) =>
         command.Has(CommandFlags.DenyOom) && command is not ScriptCommand && services.IsOutOfMemory

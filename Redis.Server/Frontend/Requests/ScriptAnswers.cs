@@ -5,10 +5,13 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The answers in the log to scripts that ask whether they may go on, or something about the node. An answer comes
-/// after the script in the log, so it is taken from what is committed, before its turn to be applied. The application
-/// waits for it in the middle of the script's entry.
+/// Lets all nodes agree on what a running script cannot decide deterministically: whether it may continue, and the
+/// replies of node-local commands. The leader proposes each answer as an entry.
 /// </summary>
+/// <remarks>
+/// That entry follows the script's own in the log, so it cannot wait to be applied. It is picked up when it is
+/// committed, while the apply thread waits in the middle of the script.
+/// </remarks>
 internal sealed class ScriptAnswers(ScriptWatch watch, IRequestHost host)
 {
     private const int WaitInterval = 10;
@@ -16,15 +19,15 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IRequestHost host)
 
     private readonly object _lock = new();
     private readonly Dictionary<(long Entry, int Number), Answer> _answers = [];
-    private bool _isReplaced;
+    private bool _isAbandoned;
 
     /// <summary>
-    /// A script was left in the middle: the state is not to be used until a snapshot's has taken its place.
-    /// Application's turn.
+    /// Whether a script was abandoned halfway, so that the state is unusable until a snapshot replaces it. Apply thread
+    /// only.
     /// </summary>
     public bool IsStale { get; private set; }
 
-    /// <summary>Takes note of a committed entry if it is an answer. Any thread.</summary>
+    /// <summary>Records a committed entry if it is an answer. Any thread.</summary>
     public void OnCommitted(in LogEntry answer)
     {
         if (!IsAnswer(answer))
@@ -38,15 +41,15 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IRequestHost host)
         }
     }
 
-    /// <summary>Waits for the answer; on the leader also gives it. Application's turn.</summary>
+    /// <summary>Waits for the verdict, which the leader also proposes. Apply thread only.</summary>
     public ScriptVerdict Await(long entry, int number) => Await(entry, number, []).Verdict;
 
     /// <summary>
-    /// Waits for the leader's reply; null: there is none, and the script does not count. Application's turn.
+    /// Waits for the leader's reply to a node-local command; null if the script is abandoned. Apply thread only.
     /// </summary>
-    /// <param name="entry">The script's entry.</param>
-    /// <param name="number">Of the question.</param>
-    /// <param name="own">What this node says, if it leads.</param>
+    /// <param name="entry">The index of the script's entry.</param>
+    /// <param name="number">The number of the question within the script.</param>
+    /// <param name="own">This node's reply, which it proposes if it leads.</param>
     public byte[]? AwaitReply(long entry, int number, byte[] own) => Await(entry, number, own).Reply;
 
     private Answer Await(long entry, int number, byte[] reply)
@@ -62,11 +65,11 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IRequestHost host)
                 if (proposedAt > 0 && !isLifted)
                 {
                     isLifted = true;
-                    host.LiftBound(true); // the answer may be behind much that waits to be applied
+                    host.LiftBound(true); // the answer may be queued after many unapplied entries
                 }
 
                 proposedAt = now;
-                // Where this node does not lead another one does, and takes this up where the old leader left it.
+                // This fails on a follower. It is repeated in case this node becomes the leader.
                 host.Consensus.ProposePayload(
                     ScriptAnswerPayload.Build(entry, number, watch.Wish, reply), static _ => { });
                 continue;
@@ -86,30 +89,30 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IRequestHost host)
     }
 
     /// <summary>
-    /// A snapshot is about to replace the state, or the node stops: nobody waits any longer. Any thread.
+    /// Ends the wait, because a snapshot is about to replace the state or the node stops. Any thread.
     /// </summary>
     public void Abandon()
     {
         lock (_lock)
         {
-            _isReplaced = true;
+            _isAbandoned = true;
             Monitor.PulseAll(_lock);
         }
     }
 
-    /// <summary>No snapshot is on its way any longer. Application's turn.</summary>
-    /// <param name="isStateComplete">Whether no script was left in the middle of the state that there is now.</param>
+    /// <summary>Called when a snapshot was installed or rejected. Apply thread only.</summary>
+    /// <param name="isStateComplete">False if the state still holds half of an abandoned script.</param>
     public void Resume(bool isStateComplete)
     {
         if (!isStateComplete)
         {
             throw new InvalidOperationException(
-                "The state needs a snapshot and did not get it: the node has to start again.");
+                "A script was abandoned for a snapshot that was then rejected. Restart the node.");
         }
 
         lock (_lock)
         {
-            _isReplaced = false;
+            _isAbandoned = false;
             _answers.Clear();
         }
 
@@ -117,8 +120,8 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IRequestHost host)
     }
 
     /// <summary>
-    /// An entry had its turn; false when it was left in the middle and does not count. When it is an answer, the script
-    /// it was for has ended.
+    /// Forgets an answer once its own entry is applied. Returns false if the entry was an abandoned script, and does
+    /// not count as applied.
     /// </summary>
     public bool OnApplied(in LogEntry applied)
     {
@@ -139,7 +142,7 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IRequestHost host)
     {
         lock (_lock)
         {
-            return _isReplaced ? new Answer(ScriptVerdict.Abandoned, null)
+            return _isAbandoned ? new Answer(ScriptVerdict.Abandoned, null)
                 : _answers.TryGetValue((entry, number), out Answer answer) ? answer
                 : null;
         }

@@ -1,14 +1,14 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Lets questions about slots wait until this node has once been as far as its cluster. While a node that has started
-/// applies its log again, it would claim slots that other groups have.
+/// Delays replies about hash slots until this node has caught up once after its start. While it replays its log, it
+/// would claim slots that have moved to other groups.
 /// </summary>
 internal sealed class SlotQuestions(IApplyLoop application, IConsensus consensus, Func<bool> isSharded)
 {
     private volatile bool _wasCaughtUp;
 
-    /// <summary>Answers now, and returns true; or later.</summary>
+    /// <summary>Writes the reply and returns true, or defers it and returns false.</summary>
     public bool Answer(ClientConnection client, RespWriter reply, Action<RespWriter> answer)
     {
         if (_wasCaughtUp || !isSharded())

@@ -4,8 +4,8 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// What a follower answers: MOVED with the slot of the request's first key and who has it, so that a client corrects
-/// the right line of its map. Without a key it is slot 0. Under the consensus lock.
+/// Puts the hash slot of a request's first key, and the node that serves it, into a follower's MOVED reply, so that the
+/// client corrects the right entry of its slot map. Without a key the slot stays 0. Called under the consensus lock.
 /// </summary>
 internal sealed class SlotRedirection(Func<ITopology?> topology, CommandTable table)
 {

@@ -3,26 +3,26 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Begins subscriptions only once this node is as far as the cluster: a node that lags, or applies its log again after
-/// a start, would deliver messages from before the subscription. During an election a client waits, for as long as the
-/// leader's answer may take. Application's turn, unless said otherwise.
+/// Starts subscriptions after a read barrier. A node that lags, or replays its log after a start, would otherwise
+/// deliver messages that were published before the subscription. During an election a client waits for up to
+/// raft.proxy-response-timeout. Apply thread only, unless stated otherwise.
 /// </summary>
-internal sealed class SubscriptionStarts(IApplyLoop application, IConsensus consensus, Func<TimeSpan> patience)
+internal sealed class SubscriptionStarts(IApplyLoop application, IConsensus consensus, Func<TimeSpan> timeout)
 {
     private readonly List<Start> _waiting = [];
-    private readonly List<Start> _asked = [];
+    private readonly List<Start> _inBarrier = [];
     private volatile bool _isAnyWaiting;
 
     /// <summary>Calls <paramref name="subscribe"/>, which writes the reply, when the subscription can begin.</summary>
     public void Add(ClientConnection client, Action<RespWriter> subscribe)
     {
-        _waiting.Add(new Start(client, subscribe, Platform.TickCount + (long)patience().TotalMilliseconds));
+        _waiting.Add(new Start(client, subscribe, Platform.TickCount + (long)timeout().TotalMilliseconds));
         _isAnyWaiting = true;
-        Ask();
+        RequestBarrier();
     }
 
     /// <summary>
-    /// Asks the leader again, and gives up on clients that have left or waited for too long. Any thread, now and then.
+    /// Retries the barrier, and fails clients that have left or timed out. Called periodically from any thread.
     /// </summary>
     public void LookAgain()
     {
@@ -30,38 +30,38 @@ internal sealed class SubscriptionStarts(IApplyLoop application, IConsensus cons
         {
             application.Post(() =>
             {
-                _waiting.RemoveAll(GaveUp);
-                _asked.RemoveAll(GaveUp);
-                Ask();
+                _waiting.RemoveAll(TryFail);
+                _inBarrier.RemoveAll(TryFail);
+                RequestBarrier();
             });
         }
     }
 
-    /// <summary>Clients that come while a question is under way share the next one.</summary>
-    private void Ask()
+    /// <summary>Clients that arrive while a barrier is in flight share the next one.</summary>
+    private void RequestBarrier()
     {
-        if (_asked.Count == 0 && _waiting.Count > 0 && consensus.CatchUp(Answered))
+        if (_inBarrier.Count == 0 && _waiting.Count > 0 && consensus.CatchUp(OnBarrierPassed))
         {
-            _asked.AddRange(_waiting);
+            _inBarrier.AddRange(_waiting);
             _waiting.Clear();
         }
 
-        _isAnyWaiting = _asked.Count + _waiting.Count > 0;
+        _isAnyWaiting = _inBarrier.Count + _waiting.Count > 0;
     }
 
-    private void Answered(bool isCaughtUp)
+    private void OnBarrierPassed(bool isCaughtUp)
     {
         if (isCaughtUp)
-            _asked.ForEach(start => application.Complete(start.Client.Requests, start.Subscribe));
+            _inBarrier.ForEach(start => application.Complete(start.Client.Requests, start.Subscribe));
         else
-            _waiting.InsertRange(0, _asked); // no leader at the moment: LookAgain repeats the question
+            _waiting.InsertRange(0, _inBarrier); // there is no leader; the next periodic call retries
 
-        _asked.Clear();
+        _inBarrier.Clear();
         if (isCaughtUp)
-            Ask();
+            RequestBarrier();
     }
 
-    private bool GaveUp(Start start)
+    private bool TryFail(Start start)
     {
         if (!start.Client.Requests.HasEnded && Platform.TickCount < start.Deadline)
             return false;

@@ -4,7 +4,7 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// MULTI, EXEC, DISCARD, WATCH and UNWATCH. They take effect when they are staged, because they decide what the
-/// requests behind them mean.
+/// requests pipelined after them mean.
 /// </summary>
 internal static class TransactionControl
 {
@@ -70,9 +70,9 @@ internal static class TransactionControl
         }
     }
 
-    /// <summary>EXEC itself was refused: the transaction ends, and the reply says why.</summary>
-    /// <param name="client">Whose transaction.</param>
-    /// <param name="error">A ready error reply.</param>
+    /// <summary>
+    /// Ends the transaction because EXEC itself was refused, and wraps that error reply in EXECABORT.
+    /// </summary>
     public static void RefuseExec(ClientConnection client, ReadOnlySpan<byte> error)
     {
         string reason = Encoding.Latin1.GetString(error[1..^2]);
@@ -99,7 +99,7 @@ internal static class TransactionControl
 
         (client.Requests.Watches ??= new WatchSet()).OnWatchSent();
         client.Pipeline.Stage(RequestKind.Read, command, frame);
-        client.Pipeline.DrainAfterThis(); // an EXEC behind it depends on its result
+        client.Pipeline.DrainAfterThis(); // a pipelined EXEC depends on its result
     }
 
     private static void StageDiscard(ClientConnection client, TransactionQueue queue)
@@ -114,17 +114,18 @@ internal static class TransactionControl
         End(client);
     }
 
-    /// <summary>ASKING was for the transaction, whatever has become of that.</summary>
+    /// <summary>Closes the transaction. A preceding ASKING ends with it, whether it ran or not.</summary>
     private static void End(ClientConnection client)
     {
         client.IsAsking = false;
         client.Transaction.Close();
     }
 
-    /// <param name="client">Whose transaction.</param>
-    /// <param name="queue">What it has queued.</param>
-    /// <param name="args">EXEC itself.</param>
-    /// <param name="conditions">The same as it enters the log; empty where it asks for nothing.</param>
+    /// <summary>Stages the queued commands as one payload, or the reply that aborts them.</summary>
+    /// <param name="client">The sender.</param>
+    /// <param name="queue">Its transaction.</param>
+    /// <param name="args">The EXEC request.</param>
+    /// <param name="conditions">The frame of an EXEC with conditions such as IFEQ; otherwise empty.</param>
     private static void StageExec(ClientConnection client, TransactionQueue queue, CommandArgs args,
         ReadOnlyMemory<byte> conditions)
     {
@@ -179,9 +180,7 @@ internal static class TransactionControl
         End(client);
     }
 
-    /// <summary>
-    /// Local commands may contain passwords, which must not get into the log: the node runs its own copy.
-    /// </summary>
+    /// <summary>Redacts passwords in local commands, whose originals stay in <see cref="LocalParts"/>.</summary>
     private static byte[] InLog(ClientConnection client, Command command, byte[] frame) =>
         command is LocalCommand ? client.Services.Secrets.Hide(command, frame) : frame;
 

@@ -2,25 +2,25 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>MULTI: the commands a client has queued for EXEC. Network thread only.</summary>
-/// <param name="count">Told how many bytes were added or removed.</param>
+/// <summary>The commands that a client has queued since MULTI. Network thread only.</summary>
+/// <param name="count">Receives each change of <see cref="Bytes"/>.</param>
 internal sealed class TransactionQueue(Action<long> count)
 {
-    // A command is an array in a list.
+    // The memory of a queued command besides its bytes.
     private const int Overhead = 64;
 
     private readonly List<(Command Command, byte[] Frame)> _frames = [];
 
-    /// <summary>Between MULTI and EXEC.</summary>
+    /// <summary>Whether the client is between MULTI and EXEC.</summary>
     public bool IsOpen { get; private set; }
 
-    /// <summary>A command was refused when it was queued: EXEC will be too.</summary>
+    /// <summary>Whether a command was refused when it was queued, so that EXEC will be too.</summary>
     public bool IsBroken { get; set; }
 
-    /// <summary>Whether a queued command changes data.</summary>
+    /// <summary>Whether a queued command needs a log entry.</summary>
     public bool HasWrite { get; private set; }
 
-    /// <summary>Whether a queued command changes keys by itself.</summary>
+    /// <summary>Whether a read-only cluster must refuse a queued command.</summary>
     public bool ChangesKeys { get; private set; }
 
     /// <summary>Whether CLIENT PAUSE WRITE holds EXEC back.</summary>
@@ -32,27 +32,26 @@ internal sealed class TransactionQueue(Action<long> count)
     /// <summary>Whether a queued command may add data.</summary>
     public bool TakesMemory { get; private set; }
 
-    /// <summary>Whether something queued concerns this node or connection alone.</summary>
+    /// <summary>Whether a local command is queued.</summary>
     public bool HasLocal { get; private set; }
 
-    /// <summary>Whether it runs once, however often it comes (RAFT.ONCE).</summary>
+    /// <summary>Whether the transaction has an idempotency token (RAFT.ONCE).</summary>
     public bool HasToken => Token is not null;
 
-    /// <summary>By what its client calls it then.</summary>
     public byte[]? Token { get; set; }
 
     /// <summary>Whether a script is queued.</summary>
     public bool HasScript { get; private set; }
 
-    /// <summary>Whether a queued command has to know what its caller may do.</summary>
+    /// <summary>Whether a queued command needs its caller's permissions.</summary>
     public bool AsksForRights { get; private set; }
 
-    /// <summary>The rights under which the first command was queued.</summary>
+    /// <summary>The user's permissions when the first command was queued.</summary>
     public AclRights? Rights { get; private set; }
 
     public IReadOnlyList<(Command Command, byte[] Frame)> Frames => _frames;
 
-    /// <summary>Bytes of what is queued. Any thread.</summary>
+    /// <summary>The memory of the queued commands. Any thread.</summary>
     public long Bytes
     {
         get;
@@ -63,15 +62,17 @@ internal sealed class TransactionQueue(Action<long> count)
         }
     }
 
-    /// <summary>Commands of the EXEC under way, and their bytes; -1: there is none. Any thread.</summary>
+    /// <summary>
+    /// The number and memory of the commands of the EXEC in flight; a count of -1 if there is none. Any thread.
+    /// </summary>
     public (int Count, long Bytes) UnderWay { get; private set; } = (-1, 0);
 
     public void Open() => IsOpen = true;
 
-    /// <summary>EXEC is under way with the queued commands.</summary>
+    /// <summary>Called when EXEC is staged.</summary>
     public void Depart() => UnderWay = (_frames.Count, Bytes);
 
-    /// <summary>EXEC was answered. Application's turn.</summary>
+    /// <summary>Called on the apply thread when EXEC is answered.</summary>
     public void Arrive() => UnderWay = (-1, 0);
 
     public void Add(Command command, ReadOnlySpan<byte> frame, AclRights rights)
@@ -91,14 +92,14 @@ internal sealed class TransactionQueue(Action<long> count)
 
     public void Replace(int index, byte[] frame) => Replace(index, _frames[index].Command, frame);
 
-    /// <summary>Lets a queued command run as another one.</summary>
+    /// <summary>Replaces a queued command by another one.</summary>
     public void Replace(int index, Command command, byte[] frame)
     {
         HasWrite |= command.EntersLog;
         _frames[index] = (command, frame);
     }
 
-    /// <summary>Ends the transaction, run or not.</summary>
+    /// <summary>Ends the transaction, whether it ran or not.</summary>
     public void Close()
     {
         IsOpen = false;

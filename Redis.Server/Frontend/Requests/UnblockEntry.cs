@@ -5,15 +5,14 @@ using Raft.Core;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// CLIENT UNBLOCK of a client whose command waits in the replicated state, as a log entry: what follows it in a
-/// pipeline or a transaction finds the client unblocked, and the reply says whether it was. Clients cannot call this
-/// command.
+/// The internal command that replaces CLIENT UNBLOCK when its target waits in the replicated state. As a log entry it
+/// takes effect before the rest of its pipeline or transaction, and its reply is exact. Clients cannot call it.
 /// </summary>
 internal static class UnblockEntry
 {
     private static readonly byte[] Name = "raft.unblock"u8.ToArray();
 
-    // Behind the name: term and index of the entry that waits, then what the client called CLIENT UNBLOCK with.
+    // The arguments are the term and index of the blocked entry, and then those of CLIENT UNBLOCK.
     private const int FirstGiven = 3;
 
     public static Command Row { get; } = new("raft.unblock", -FirstGiven - 1,
@@ -36,8 +35,7 @@ internal static class UnblockEntry
     }
 
     /// <summary>
-    /// Does the same with commands queued for EXEC. Those that the client may not call any more have been replaced
-    /// already.
+    /// Rewrites the calls in a transaction. Those that the client may no longer make have been replaced already.
     /// </summary>
     public static void RewriteQueued(ClientServices services, TransactionQueue queue)
     {

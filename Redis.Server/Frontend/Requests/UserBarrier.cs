@@ -3,17 +3,17 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Makes a request wait until this node has applied every acknowledged change of users, where the decision about it is
-/// final on arrival: a login, a refusal, an administrative command, a subscription. Reads and writes that are accepted
-/// need no wait, because they are checked again in log order (<see cref="OrderedRights"/>). A refusal for
-/// lack of memory waits in the same way, for acknowledged deletions. Network thread only.
+/// A read barrier for decisions that are final on arrival: a login, a refusal, an administrative command, a
+/// subscription. The request waits until this node has applied every acknowledged change of users. Accepted reads and
+/// writes need no barrier, because they are checked again in log order (<see cref="OrderedRights"/>). An OOM refusal
+/// waits in the same way, for acknowledged deletions. Network thread only.
 /// </summary>
 /// <remarks>
-/// Without a leader the node decides by what it knows: operators and other nodes must be able to log in then.
+/// Without a leader the node decides by what it knows, because operators and other nodes must be able to log in then.
 /// </remarks>
 internal sealed class UserBarrier(ClientServices services)
 {
-    // Requests that begin before this position in the client's input were sent before the last barrier began.
+    // Requests that end at or before this position in the client's input were sent before the last barrier began.
     private long _coveredBytes;
     private long _position;
 
@@ -30,7 +30,7 @@ internal sealed class UserBarrier(ClientServices services)
             && command != ConnectionCommands.Peer && !IsNodesUser(session.User);
     }
 
-    /// <summary>The next request ends at this position in the client's input.</summary>
+    /// <summary>Records where the next request ends in the client's input.</summary>
     public void Offer(long end) => _position = end;
 
     /// <summary>Asks for a barrier before the request; false if it is to be decided now.</summary>

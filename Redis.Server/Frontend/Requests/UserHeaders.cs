@@ -1,16 +1,16 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Makes the <see cref="UserPayload"/> header of a connection, and keeps it until users change.</summary>
+/// <summary>Builds the <see cref="UserPayload"/> header of a connection, and caches it until users change.</summary>
 internal sealed class UserHeaders(ClientServices services)
 {
     private (string? User, long Revision, long AdmittedAt) _key;
     private byte[]? _header;
 
     /// <summary>
-    /// The header for requests that are checked from now on; null where users are not replicated, or the group does not
-    /// know the header yet.
+    /// The header for the requests that are checked from now on; null if users are not replicated, or the group version
+    /// does not support it.
     /// </summary>
-    /// <param name="user">Whose requests.</param>
+    /// <param name="user">The name of the client's user.</param>
     /// <param name="admittedAt">See <see cref="ClientSession.AdmittedAt"/>.</param>
     public byte[]? Of(string user, long admittedAt = 0)
     {
@@ -34,8 +34,8 @@ internal sealed class UserHeaders(ClientServices services)
     }
 
     /// <summary>
-    /// The header for requests that another node has checked. It may have lagged, so they are always checked again, and
-    /// a user that this node does not know has been deleted.
+    /// The header for relayed requests. Their node may have lagged, so they are always checked again, and a user that
+    /// this node does not know counts as deleted.
     /// </summary>
     public byte[]? OfProxied(string user)
     {

@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Clients that wait keep their place when their user loses the right to do so, and are refused when their turn comes,
-/// as in Redis since 7.2. All nodes have to know that: the leader tells them by entries. Application's turn only.
+/// A blocked client whose user loses the permission keeps its place, and gets the error when it would be served, as in
+/// Redis 7.2. All nodes must agree on that, so its node proposes the verdict as an entry. Apply thread only.
 /// </summary>
 internal sealed class WaiterRights
 {
@@ -20,20 +20,20 @@ internal sealed class WaiterRights
         _users = users;
         _blocked = blocked;
         _host = host;
-        users.Changed += Compare;
+        users.Changed += OnUserChanged;
     }
 
-    /// <summary>A command begins to wait; its user may have changed since it was let in.</summary>
+    /// <summary>Checks a command that has just blocked, because its user may have changed since it arrived.</summary>
     public void OnBlocked(EntryPosition waiter, RequestStream stream)
     {
         if (_users.Find(stream.Client.UserName) is { Rights: { IsUnrestricted: false } rights } user
             && RefusalOf(waiter, user, rights) is { } refusal)
         {
-            Tell(waiter, refusal);
+            ProposeVerdict(waiter, refusal);
         }
     }
 
-    /// <summary>The waiter's turn has come, and it is refused: ACL LOG says so.</summary>
+    /// <summary>Adds the denial to the ACL log when the waiter gets its error.</summary>
     public void LogDenial(RequestStream stream, BlockedClient waiter)
     {
         if (_users.Find(stream.Client.UserName) is { } user
@@ -43,7 +43,7 @@ internal sealed class WaiterRights
         }
     }
 
-    private void Compare(AclUser user, AclRights before)
+    private void OnUserChanged(AclUser user, AclRights before)
     {
         foreach ((EntryPosition waiter, RequestStream stream) in _blocked.Clients)
         {
@@ -52,11 +52,11 @@ internal sealed class WaiterRights
 
             string? refusal = RefusalOf(waiter, user, user.Rights);
             if (refusal != RefusalOf(waiter, user, before))
-                Tell(waiter, refusal ?? "");
+                ProposeVerdict(waiter, refusal ?? "");
         }
     }
 
-    /// <summary>With what the command would be refused by these rights; null: it would not.</summary>
+    /// <summary>The error that these permissions give the blocked command; null if they allow it.</summary>
     private string? RefusalOf(EntryPosition waiter, AclUser user, AclRights rights) =>
         _context.Databases.Blocked.Find(waiter) is { } client
             && Check(client, rights, out Command command, out _) is { IsDenied: true } denial
@@ -70,7 +70,7 @@ internal sealed class WaiterRights
         return rights.Check(command, args);
     }
 
-    private void Tell(EntryPosition waiter, string refusal)
+    private void ProposeVerdict(EntryPosition waiter, string refusal)
     {
         if (_context.Version >= GroupVersion.Streams)
             _host.Consensus.ProposeAnywhere(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });

@@ -4,9 +4,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Compares what the nodes demand of clients. A password on one node alone protects nothing, because the others have
-/// the same data. Each node asks the others now and then, and reports differences in the log and in INFO.
-/// A follower without a password also enforces its leader's (<see cref="RefusalOf"/>).
+/// Compares the nodes' users and passwords. A password on one node alone protects nothing, because the others have the
+/// same data. Each node polls the others, and reports differences in the log and in INFO. A follower without a password
+/// also enforces its leader's (<see cref="RefusalOf"/>).
 /// </summary>
 internal sealed class AccessComparison(
     IConsensus consensus, Admission admission, NodeIdentity self, NodeClient client, UserDirectory users,
@@ -17,19 +17,19 @@ internal sealed class AccessComparison(
         "Give all nodes the same requirepass and users, or the cluster its own: ACL SETUSER default resetpass >PASSWORD";
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan WhenInDoubt = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan ShortInterval = TimeSpan.FromSeconds(1);
 
     private readonly CancellationTokenSource _stop = new();
     private Dictionary<int, string> _found = [];
-    private Dictionary<int, string> _said = [];
+    private Dictionary<int, string> _reported = [];
 
     // The demands of the peers that require a password, by node id; null unless this node lacks one and a peer has one.
     private volatile Dictionary<int, AccessDemand>? _stricterPeers;
 
-    /// <summary>The present differences, in words; empty if there are none. Any thread.</summary>
+    /// <summary>A description of the current differences; empty if there are none. Any thread.</summary>
     public string Warning { get; private set; } = "";
 
-    /// <summary>What this node asks of clients.</summary>
+    /// <summary>What this node requires of clients.</summary>
     public AccessDemand Own => AccessDemand.Of(users, options.Raft, self.ClusterId);
 
     /// <summary>
@@ -65,12 +65,12 @@ internal sealed class AccessComparison(
         {
             while (true)
             {
-                bool isSettled = _found.Count == _said.Count && _stricterPeers is null;
-                await Platform.Delay(isSettled ? Interval : WhenInDoubt, _stop.Token).ConfigureAwait(false);
+                bool isSettled = _found.Count == _reported.Count && _stricterPeers is null;
+                await Platform.Delay(isSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);
                 GroupView group = GroupView.Of(consensus, self);
                 if (admission.State == NodeState.Up && group.Leader is not null)
                 {
-                    await LookAsync([.. group.LeaderFirst.Where(member => member.Id != group.Self)])
+                    await CompareAsync([.. group.LeaderFirst.Where(member => member.Id != group.Self)])
                         .ConfigureAwait(false);
                 }
             }
@@ -81,9 +81,9 @@ internal sealed class AccessComparison(
         }
     }
 
-    private async Task LookAsync(IReadOnlyList<Raft.Core.Member> members)
+    private async Task CompareAsync(IReadOnlyList<Raft.Core.Member> members)
     {
-        AccessDemand?[] demands = await Task.WhenAll(members.Select(AskAsync)).ConfigureAwait(false);
+        AccessDemand?[] demands = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
         AccessDemand own = Own;
         Dictionary<int, AccessDemand> stricter = [];
         Dictionary<int, string> found = [];
@@ -105,14 +105,14 @@ internal sealed class AccessComparison(
             .ToDictionary();
         foreach ((int id, string difference) in lasting)
         {
-            if (_said.GetValueOrDefault(id) != difference)
+            if (_reported.GetValueOrDefault(id) != difference)
                 logger.LogWarning("{Difference}. {Advice}", difference, Advice);
         }
 
-        if (_said.Count > 0 && found.Count == 0)
+        if (_reported.Count > 0 && found.Count == 0)
             logger.LogInformation("All nodes have the same users and passwords for clients again");
 
-        (_found, _said) = (found, lasting);
+        (_found, _reported) = (found, lasting);
         Warning = string.Join("; ", lasting.Values);
     }
 
@@ -123,8 +123,8 @@ internal sealed class AccessComparison(
             ? $"This node asks clients for no password, but node {member.Id} at {member.Address} does: the data is open to everybody here"
         : $"Node {member.Id} at {member.Address} has other users or passwords for clients than this node";
 
-    /// <summary>What another node asks of clients; null if it does not tell.</summary>
-    private async Task<AccessDemand?> AskAsync(Raft.Core.Member member)
+    /// <summary>What another node requires of clients; null if it does not answer.</summary>
+    private async Task<AccessDemand?> QueryAsync(Raft.Core.Member member)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
         Platform.CancelAfter(limit, options.Raft.ResponseTimeout);
