@@ -62,25 +62,33 @@ internal static class Program
                 && ToolContext.SubcommandsOf(ModuleList.All).Exists(subcommand => subcommand.Name == name):
                 return Tools(Console.In, Console.Out).Run(name, rest);
             default:
-                using (EarlyStop stop = new())
-                    return await RunNodeAsync(args, stop).ConfigureAwait(false);
+                return await RunNodeAsync(args, StandardInput).ConfigureAwait(false);
         }
     }
 
-    private static Task<int> RunNodeAsync(string[] args, EarlyStop stop)
+    private static async Task<int> RunNodeAsync(string[] args, WrittenTextReader input)
     {
-        WrittenTextReader input = StandardInput;
+        using EarlyStop stop = new();
         ServerOptions options = CommandLine.Parse(ModuleList.All, args, input);
         HeapShare.Apply(options, HeapShare.Limit);
         foreach (ServerModule module in options.Modules)
             module.OnOptionsLoaded(options);
 
         ChosenHost.Apply(options, Environment.GetEnvironmentVariable(ChosenHost.Variable));
-        if (!Daemon.IsWanted(options))
-            return new NodeProcess(options, CreateNode, stop).RunAsync();
+        if (Daemon.IsWanted(options))
+        {
+            stop.Dispose(); // a launcher that is killed must not report a successful start
+            return Daemon.Launch(args, input.Text, Console.Error);
+        }
 
-        stop.Dispose(); // a launcher that is killed must not report a successful start
-        return Task.FromResult(Daemon.Launch(args, input.Text, Console.Error));
+        NodeProcess process = new(options, CreateNode, stop);
+        int exitCode = await process.RunAsync().ConfigureAwait(false);
+        if (exitCode != ExitCode.Success || !process.MustRestart)
+            return exitCode;
+
+        // The options are parsed again, because the old node has registered its handlers with them.
+        WrittenTextReader again = new("standard input", () => new MemoryStream(ByteText.Bytes(input.Text)));
+        return await RunNodeAsync(args, again).ConfigureAwait(false);
     }
 
     private static WrittenTextReader StandardInput => new("standard input", Console.OpenStandardInput);

@@ -15,13 +15,19 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
     // Probes usually time out after one second.
     private static readonly TimeSpan ReadTimeout = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>A witness serves no reads.</summary>
+    private bool IsWitness => node.Members.Any(member => member.Id == node.NodeId && member.Role == MemberRole.Witness);
+
     /// <inheritdoc/>
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(context);
-        if (!node.Completion.IsCompleted && await CanReadAsync(cancellationToken).ConfigureAwait(false))
+        if (!node.Completion.IsCompleted
+            && (IsWitness ? node.IsReady : await CanReadAsync(cancellationToken).ConfigureAwait(false)))
+        {
             return HealthCheckResult.Healthy();
+        }
 
         if (node.Completion.IsCompleted)
         {

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
@@ -245,7 +246,7 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         GC.SuppressFinalize(this);
     }
 
-    void IDriverOwner.OnSnapshotReceived(SnapshotId id) => Snapshots.OnReceived(id);
+    void IDriverOwner.OnSnapshotReceived(RaftSnapshot snapshot) => Snapshots.OnReceived(snapshot);
 
     void IDriverOwner.OnStateChanged(in RaftChange change) => StateChanged?.Invoke(change);
 
@@ -267,6 +268,15 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
         Snapshots.TakeIfDue();
         Ticked?.Invoke();
+    }
+
+    /// <summary>Replaces the files after a failed start.</summary>
+    internal void Reopen(Func<MemberFiles> open)
+    {
+        Debug.Assert(!IsStarted, "Raft must not have seen the old files.");
+        Files?.Dispose();
+        Files = null;
+        Files = open();
     }
 
     /// <summary>Reports a fault from which the replica cannot recover.</summary>

@@ -120,12 +120,12 @@ internal sealed class SnapshotManager
     });
 
     /// <summary>Called within the step that completes a snapshot from the leader.</summary>
-    internal void OnReceived(SnapshotId id)
+    internal void OnReceived(RaftSnapshot snapshot)
     {
         // From here on no snapshot is taken: the state machine may abandon an entry halfway.
         _isInstalling = true;
         _format.OnReceived();
-        _loop.Enqueue(() => BeginInstall(id));
+        _loop.Enqueue(() => BeginInstall(snapshot));
     }
 
     /// <summary>Waits until no background thread writes a snapshot.</summary>
@@ -300,14 +300,28 @@ internal sealed class SnapshotManager
         done.SetResult(failure);
     }
 
-    private void BeginInstall(SnapshotId id)
+    private void BeginInstall(RaftSnapshot snapshot)
     {
+        SnapshotId id = snapshot.Id;
         _loop.IsInstallingSnapshot = true;
         _format.OnInstallStarted();
-        if (_format.LoadsInBackground)
+        if (id.Size == 0)
+            EndInstall(id, StoreMetadata(snapshot));
+        else if (_format.LoadsInBackground)
             _installer = BackgroundThread.Start("snapshot install", () => InstallInBackground(id));
         else
             EndInstall(id, VerifyAndLoad(id));
+    }
+
+    /// <summary>A witness receives no file. It writes one of its own, with the metadata and its empty state.</summary>
+    private RaftSnapshot StoreMetadata(RaftSnapshot snapshot)
+    {
+        SnapshotCapture capture = _format.Capture(snapshot.Id.Last, snapshot.Time, snapshot.Configuration);
+        using (SnapshotStream file = Store.Create(snapshot.Id.Last))
+            file.Commit(capture.Write(file));
+
+        capture.Release?.Invoke();
+        return _format.Load(Store);
     }
 
     private void InstallInBackground(SnapshotId id)

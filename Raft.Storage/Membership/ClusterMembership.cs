@@ -23,6 +23,7 @@ public sealed class ClusterMembership : IDisposable
     private readonly MembershipRequestHandler _handler;
     private readonly LeadershipTransfer _transfer;
     private readonly MemberRemoval _removal;
+    private readonly DamageRecovery _recovery;
     private readonly AddressMonitor _addresses;
     private readonly DeadMemberRemover _deadMembers;
     private readonly PreferredLeader _preferredLeader;
@@ -56,6 +57,7 @@ public sealed class ClusterMembership : IDisposable
         _transfer = new LeadershipTransfer(_context);
         _handler = new MembershipRequestHandler(_context, verifier, _transfer);
         _removal = new MemberRemoval(_context);
+        _recovery = new DamageRecovery(_context, _formation);
         _addresses = new AddressMonitor(_context, verifier);
         _deadMembers = new DeadMemberRemover(_context);
         _preferredLeader = new PreferredLeader(_context);
@@ -175,6 +177,18 @@ public sealed class ClusterMembership : IDisposable
     /// cluster, which does not rejoin by itself.
     /// </summary>
     public void ArchiveRemovedNode() => _removal.ArchiveFiles();
+
+    /// <summary>
+    /// After a failed start, decides whether the node may give up its files and join again: they are damaged, and one
+    /// of the seeds leads a majority without this node. If so, call <see cref="ArchiveDamagedNode"/> and start anew.
+    /// </summary>
+    /// <param name="failure">What ended the start. Raft must not be running.</param>
+    /// <param name="leaderTimeout">How long a leader stays in power without hearing from a majority.</param>
+    public Task<bool> CanRejoinAsync(Exception failure, TimeSpan leaderTimeout) =>
+        _recovery.CanRejoinAsync(failure, leaderTimeout, _stopping);
+
+    /// <summary>Moves the damaged files into a subdirectory. The next start is that of a new node.</summary>
+    public void ArchiveDamagedNode() => _recovery.ArchiveFiles();
 
     /// <summary>Reports that a member of another cluster has tried to connect as a peer.</summary>
     public void ReportForeignCluster(string clusterId, string address) => _foreignClusters.Add(clusterId, address);

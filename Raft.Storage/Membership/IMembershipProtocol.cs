@@ -24,6 +24,9 @@ public interface IMembershipProtocol
     /// </returns>
     Task<MembershipReply> GetInstanceAsync(string address, CancellationToken cancellationToken);
 
+    /// <summary>Asks whether the node at an address leads and is ready (<see cref="NodeReadiness"/>).</summary>
+    Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken);
+
     /// <summary>Verifies that a member of this cluster, possibly with this node's id, is at an address.</summary>
     /// <returns>True if it is; false if the node there replies that this node was removed.</returns>
     Task<bool> HandshakeAsync(int nodeId, string address, CancellationToken cancellationToken);

@@ -1,17 +1,19 @@
+using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.LowLevel;
 
 /// <summary>Queries about members and configurations.</summary>
-internal static class MemberExtensions
+[Experimental(LowLevelApi.Id)]
+public static class MemberExtensions
 {
     /// <summary>Whether a node was once a member, and no longer is.</summary>
     public static bool HasRemoved(this ClusterConfiguration members, int nodeId) =>
         members.Find(nodeId) is null && members.UsedIds.Contains(nodeId);
 
     /// <summary>Whether a member votes and stores the data.</summary>
-    public static bool CanLead(this Member member) => member.IsVoter && member.Role != MemberRole.Witness;
+    internal static bool CanLead(this Member member) => member.IsVoter && member.Role != MemberRole.Witness;
 
     /// <summary>Whether a member has its intended role, rather than waiting for its promotion.</summary>
-    public static bool HasItsRole(this Member member) => member.IsVoter || member.Role == MemberRole.Learner;
+    internal static bool HasItsRole(this Member member) => member.IsVoter || member.Role == MemberRole.Learner;
 }

@@ -80,7 +80,7 @@ internal interface IDriverOwner
     long AppliedIndex { get; }
 
     /// <summary>Called within a step when a snapshot from the leader is complete, and has to become the state.</summary>
-    void OnSnapshotReceived(SnapshotId id);
+    void OnSnapshotReceived(RaftSnapshot snapshot);
 
     /// <summary>Called within a step when the role, the term or the leader has changed.</summary>
     void OnStateChanged(in RaftChange change)

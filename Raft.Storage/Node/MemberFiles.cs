@@ -56,6 +56,29 @@ internal sealed class MemberFiles : IDisposable
     /// <summary>Free bytes on that disk; <see cref="long.MaxValue"/> if unknown.</summary>
     public long FreeBytes => _directory.Disk.FreeBytes(_directory.Path);
 
+    /// <summary>
+    /// Whether the log is a witness's, without payloads. A marker file records that, because the log itself shows it only
+    /// from the entry that added this node.
+    /// </summary>
+    internal bool IsWitness
+    {
+        get => _directory.Disk.Exists(WitnessMarker);
+        set
+        {
+            if (value == IsWitness)
+                return;
+
+            if (value)
+                _directory.Disk.Open(WitnessMarker, DiskOpen.Create).Dispose();
+            else
+                _directory.Disk.Delete(WitnessMarker);
+
+            _directory.Disk.SyncDirectory(Path);
+        }
+    }
+
+    private string WitnessMarker => System.IO.Path.Combine(Path, "raft.witness");
+
     /// <summary>The path of the data directory.</summary>
     public string Path => _directory.Path;
 
@@ -127,20 +150,27 @@ internal sealed class MemberFiles : IDisposable
         string target = System.IO.Path.Combine(Path, folder);
         disk.CreateDirectory(target);
 
-        // The lock file stays, because it is held and Windows cannot move it. The metadata goes last, so that after an
-        // interruption a remaining snapshot is not mistaken for a file to import.
+        // The order makes an interruption safe. Once the metadata is gone, the node cannot come back with its old
+        // identity and a partial log; and while a log file is left, it refuses to start at all. The lock file stays,
+        // because it is held and Windows cannot move it.
         string snapshotName = System.IO.Path.GetFileName(Snapshots.Path);
-        IEnumerable<string> names = disk.List(Path)
-            .Where(name => name == snapshotName || name.StartsWith("raft.", StringComparison.Ordinal)
-                || name.StartsWith(_logName, StringComparison.Ordinal))
+        IEnumerable<IGrouping<int, string>> stages = disk.List(Path)
+            .Where(name => name == snapshotName || name.StartsWith("raft.", StringComparison.Ordinal) || IsLog(name))
             .Where(name => name != DataDirectory.LockName)
-            .OrderBy(name => name == MetadataFile.FileName);
-        foreach (string name in names)
-            disk.Rename(System.IO.Path.Combine(Path, name), System.IO.Path.Combine(target, name));
+            .GroupBy(name => name == MetadataFile.FileName ? 0 : name != snapshotName && IsLog(name) ? 2 : 1)
+            .OrderBy(stage => stage.Key);
+        foreach (IGrouping<int, string> stage in stages)
+        {
+            foreach (string name in stage)
+                disk.Rename(System.IO.Path.Combine(Path, name), System.IO.Path.Combine(target, name));
 
-        disk.SyncDirectory(target);
-        disk.SyncDirectory(Path);
+            disk.SyncDirectory(target);
+            disk.SyncDirectory(Path);
+        }
+
         return target;
+
+        bool IsLog(string name) => name.StartsWith(_logName, StringComparison.Ordinal);
     }
 
     public void Dispose()

@@ -43,7 +43,9 @@ internal enum NodeReply : byte
     /// <summary>The cluster goes on without the node that asked.</summary>
     Removed = 5,
 
-    /// <summary>The text is the node's <see cref="BootstrapState"/>. Since protocol 3.</summary>
+    /// <summary>
+    /// The text is the node's <see cref="BootstrapState"/>, and the number is 1 for a ready leader. Since protocol 3.
+    /// </summary>
     State = 6,
 }
 

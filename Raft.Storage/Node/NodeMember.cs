@@ -105,6 +105,13 @@ internal sealed class NodeMember
     /// <summary>Whether this node wants to be removed.</summary>
     public bool IsLeaving { get; set; }
 
+    /// <summary>Opens the directory anew, after a failed start whose files were archived.</summary>
+    public void Reopen()
+    {
+        _isMember = false;
+        Replica.Reopen(_options.OpenFiles);
+    }
+
     /// <summary>Restores the state and starts Raft. From here on the node is a member, or about to become one.</summary>
     public void Start()
     {

@@ -47,6 +47,34 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     private MemberFiles Files => _member.Replica.Files!;
 
+    /// <summary>Starts Raft if the open directory is a member's. A node with damaged files may start empty instead.</summary>
+    /// <param name="isStateUntouched">Whether the state machine is still as it was before the first entry.</param>
+    public void Resume(Func<bool> isStateUntouched)
+    {
+        if (Files.IsMember && Files.IsWitness != (_options.Role == MemberRole.Witness))
+        {
+            throw new StorageException($"'{Files.Path}' is {(Files.IsWitness ? "" : "not ")}the directory of a witness, "
+                + $"but {nameof(RaftNodeOptions.Role)} is {_options.Role}. To change that, join with an empty directory.");
+        }
+
+        try
+        {
+            if (Files.IsMember)
+                _startRaft();
+        }
+        catch (StorageException failure)
+        {
+            TimeSpan leaderTimeout = _options.Raft.ElectionTimeout + _options.Raft.IdleHeartbeatInterval;
+            if (!isStateUntouched() || !Cluster.CanRejoinAsync(failure, leaderTimeout).GetAwaiter().GetResult())
+                throw;
+
+            Cluster.ArchiveDamagedNode();
+            _member.Reopen();
+        }
+
+        Cluster.Prepare();
+    }
+
     /// <summary>Runs until the node has its place in a cluster, or stops. Call it once the node listens.</summary>
     public async Task RunAsync()
     {
@@ -73,6 +101,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     public async Task<string> BootstrapAsync(string? clusterId)
     {
+        Files.IsWitness = false;
         Files.Enter(clusterId ?? Metadata.NewClusterId(), nodeId: 1, isFounding: true);
         _startRaft();
         await CompleteBootstrapAsync().ConfigureAwait(false);
@@ -81,6 +110,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     public void EnterCluster(string clusterId, int nodeId)
     {
+        Files.IsWitness = _options.Role == MemberRole.Witness;
         Files.Enter(clusterId, nodeId, isFounding: false);
         _startRaft();
     }

@@ -40,6 +40,10 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     public async Task<MembershipReply> GetInstanceAsync(string address, CancellationToken cancellationToken) => new(
         MembershipStatus.Done, (await GetBootstrapStateAsync(address, cancellationToken).ConfigureAwait(false)).Instance);
 
+    public async Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken) =>
+        await AskAsync(address, StateRequest, static () => { }, cancellationToken).ConfigureAwait(false)
+            is { Reply: NodeReply.State, Number: 1 };
+
     public async Task<bool> HandshakeAsync(int nodeId, string address, CancellationToken cancellationToken)
     {
         try
@@ -94,7 +98,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         {
             BootstrapState state = membership().BootstrapState;
             return new NodeAnswer(
-                NodeReply.State, string.Join('\n', state.Instance, state.Phase, state.ClusterId, state.ClusterName));
+                NodeReply.State, string.Join('\n', state.Instance, state.Phase, state.ClusterId, state.ClusterName),
+                membership().Readiness is { Role: RaftRole.Leader, Obstacle: null } ? 1 : 0);
         }
 
         if (Screen(question) is { } refusal)

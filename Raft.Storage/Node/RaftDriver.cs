@@ -358,7 +358,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         _tracing.Write(
             RaftTrace.Node, $"a snapshot up to {snapshot.Id.Last}, {snapshot.Id.Size} bytes, has been received");
-        _owner.OnSnapshotReceived(snapshot.Id);
+        _owner.OnSnapshotReceived(snapshot);
     }
 
     long IStepHost.Time => _host.Time;

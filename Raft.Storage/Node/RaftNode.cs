@@ -98,9 +98,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     internal RaftNode(RaftNodeOptions options, IStateMachine<TResult> stateMachine)
     {
         _options = options;
-        _stateMachine = stateMachine;
+        _stateMachine = options.Role == MemberRole.Witness ? new WitnessStateMachine<TResult>() : stateMachine;
         _logger = options.LoggerFactory.CreateLogger("Raft.Storage.RaftNode");
-        _loop = new StateMachineLoop<TResult>(stateMachine, _watchers, options, _logger);
+        _loop = new StateMachineLoop<TResult>(_stateMachine, _watchers, options, _logger);
         _member = new NodeMember(
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,
             _loop.Snapshots, _logger);
@@ -210,7 +210,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <see cref="RaftWatchEndedException"/> rather than skip entries.</returns>
     public IAsyncEnumerable<AppliedEntry<TResult>> Watch(CancellationToken cancellationToken = default)
     {
-        EnsureRuns();
+        EnsureHasState();
         return _watchers.Add(cancellationToken);
     }
 
@@ -322,7 +322,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftOutcomeUnknownException">The recovery was begun, but has not finished in time.</exception>
     public async Task RecoverAloneAsync(CancellationToken cancellationToken = default)
     {
-        EnsureRuns();
+        EnsureHasState();
         using Patience patience = new(_options, cancellationToken);
         bool isMember = false;
         do
@@ -360,7 +360,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public async Task BackupAsync(Stream destination, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(destination);
-        EnsureRuns();
+        EnsureHasState();
         using NodeMeter.Call call = _meter.Begin("backup");
         using CancellationTokenSource ended =
             CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping);
@@ -428,10 +428,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             MemberFiles files = _options.OpenFiles();
             _member.Replica.Open(files);
             _loop.Open(files);
-            if (files.IsMember)
-                EnterCluster();
-
-            _membership.Cluster.Prepare();
+            _membership.Resume(() => !_loop.Snapshots.HasLoaded && _stateMachine is not IDurableStateMachine<TResult>);
             _network.Listen();
             _joining = Task.Run(_membership.RunAsync);
         }
@@ -477,7 +474,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         try
         {
             entry = Encode(payload.Span, token);
-            EnsureRuns();
+            EnsureHasState();
         }
         catch (Exception exception)
         {
@@ -494,7 +491,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         try
         {
             ArgumentNullException.ThrowIfNull(read);
-            EnsureRuns();
+            EnsureHasState();
         }
         catch (Exception exception)
         {
@@ -634,6 +631,14 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         if (Completion.IsCompleted)
             throw Stopped();
+    }
+
+    /// <summary>As <see cref="EnsureRuns"/>, for a call that needs the replicated state.</summary>
+    private void EnsureHasState()
+    {
+        EnsureRuns();
+        if (_options.Role == MemberRole.Witness)
+            throw new RaftUnavailableException("This node is a witness and has no data: call another node.");
     }
 
     private RaftUnavailableException Stopped()

@@ -14,6 +14,9 @@ internal sealed class StateMachineSnapshots<TResult>(
 {
     public AppliedProposals Proposals { get; } = new();
 
+    /// <summary>Whether the state machine was restored from a snapshot, even in part.</summary>
+    public bool HasLoaded { get; private set; }
+
     public long MaxLogBytes => options.MostLogAfter(replica().Snapshots.Latest.Size);
 
     public string? Obstacle =>
@@ -90,6 +93,10 @@ internal sealed class StateMachineSnapshots<TResult>(
         using Stream file = store.OpenRead();
         RaftSnapshot snapshot = NodeSnapshot.Read(
             file, store.Path, Files.Identity.ClusterId, out Stream state, out NodeSnapshotContent content);
+        if (!replica().IsStarted)
+            Files.Restart(snapshot); // fails now if the log does not fit, while the state machine is still untouched
+
+        HasLoaded = true;
         Proposals.Restore(content == NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
         results.Restore(content == NodeSnapshotContent.State ? null : state);
         StreamPart own = new(state, state.Position, state.Length - state.Position);

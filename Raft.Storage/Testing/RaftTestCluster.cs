@@ -181,7 +181,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     private bool HasJoined(int node) => this[node].Completion.IsCompleted
         || (this[node] is { Member.IsGathering: false, Status: { Leader: not 0 } status }
             && _options[node].Members.Append(_options[node].Address).All(
-                address => status.Configuration.Members.Any(member => member.Address == address && member.IsVoter)));
+                address => status.Configuration.Members.Any(member => member.Address == address && member.HasItsRole())));
 
     private bool HasMajority(int node)
     {

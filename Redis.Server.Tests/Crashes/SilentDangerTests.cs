@@ -15,7 +15,11 @@ internal sealed class SilentDangerTests
     public async Task Form() => _cluster = await TestCluster.FormAsync(3);
 
     [TearDown]
-    public void End() => _cluster.Dispose();
+    public void End()
+    {
+        _cluster.ReportIfFailed();
+        _cluster.Dispose();
+    }
 
     [Test]
     public async Task A_leader_whose_clock_is_an_hour_ahead_deletes_no_lock_and_hands_over()
@@ -29,7 +33,8 @@ internal sealed class SilentDangerTests
             async () => await _cluster.LeaderAsync() is { } leader && leader != wrong ? leader : null);
         long left = long.Parse((await right.AskAsync("PTTL", "lock"))[1..], CultureInfo.InvariantCulture);
         Assert.That(left, Is.InRange(1_700_000, 1_800_000));
-        await wrong.PrintedAsync("The clock of this node is 3600.0 s ahead of the clocks of most nodes");
+        // The measured difference includes the delay of a message.
+        await wrong.PrintedAsync("The clock of this node is 360", " s ahead of the clocks of most nodes");
         await Eventually.TrueAsync("the new leader to say whose clock is wrong", async () =>
             (await right.InfoAsync()).Fields.Values.Any(
                 value => value.Contains("clock_ahead_ms=3", StringComparison.Ordinal)));

@@ -16,6 +16,9 @@ internal sealed class NodeProcess(
 
     private string? _pidFile;
 
+    /// <summary>After a successful run: whether damaged files were set aside, and a new node is to run.</summary>
+    public bool MustRestart { get; private set; }
+
     /// <summary>Runs the node until it is told to stop or ends by itself. Answers the exit code.</summary>
     public async Task<int> RunAsync()
     {
@@ -61,6 +64,12 @@ internal sealed class NodeProcess(
             if (await Task.WhenAny(node.Loaded, end).ConfigureAwait(false) == node.Loaded)
                 ServiceNotification.Ready();
             await end.ConfigureAwait(false);
+            if (node.Ended.Exception?.InnerException is RejoinException)
+            {
+                MustRestart = !_stopRequested.Task.IsCompleted;
+                return ExitCode.Success;
+            }
+
             ServiceNotification.Stopping();
             if (node.Ended.IsCompleted)
             {

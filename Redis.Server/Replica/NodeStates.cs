@@ -125,7 +125,9 @@ internal sealed class NodeStates(
         }
         catch (Exception exception)
         {
-            fail(exception);
+            bool canRejoin = !consensus.IsStarted
+                && await membership.CanRejoinAsync(exception, options.Raft.ElectionTimeout).ConfigureAwait(false);
+            fail(canRejoin ? new RejoinException(exception) : exception);
         }
     }
 

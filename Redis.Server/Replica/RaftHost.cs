@@ -259,6 +259,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         Replica.Close();
         if (_retired != 0)
             Membership.ArchiveRemovedNode();
+        else if (_ended.Task.Exception?.InnerException is RejoinException)
+            Membership.ArchiveDamagedNode();
 
         Replica.Dispose();
     }

@@ -216,7 +216,7 @@ internal sealed class LoneDriver
 
     void IReplicaHost.Fail(Exception exception) => throw new InvalidOperationException("A step failed.", exception);
 
-    void IDriverOwner.OnSnapshotReceived(SnapshotId id) => throw new NotSupportedException();
+    void IDriverOwner.OnSnapshotReceived(RaftSnapshot snapshot) => throw new NotSupportedException();
 
     void IDriverOwner.OnFlushed()
     {

@@ -134,6 +134,14 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         _obstacle = null;
     }
 
+    /// <summary>Returns the seeds at which other members of this node's cluster reply.</summary>
+    public async Task<string[]> FindOtherMembersAsync(CancellationToken stopping) => _policy is null ? [] :
+    [
+        .. (await AskSeedsAsync(_policy, stopping).ConfigureAwait(false))
+            .Where(reply => reply.State?.ClusterId == context.ClusterId && reply.State.Instance != context.Instance)
+            .Select(reply => reply.Address),
+    ];
+
     /// <summary>One round: asks all seeds, then joins or bootstraps if possible.</summary>
     /// <returns>Null if this node is a member now; otherwise what it waits for.</returns>
     private async Task<string?> TryFormAsync(IBootstrapPolicy policy, CancellationToken stopping)

@@ -97,6 +97,38 @@ internal sealed class BootstrapTests
     }
 
     [Test]
+    public async Task ANodeWithADamagedSnapshot_SetsItsFilesAsideAndRejoins_ButOnlyAHealthyCluster()
+    {
+        foreach (TestNode node in _nodes)
+            Start(node);
+        string cluster = await FormedAsync();
+        TestNode damaged = _nodes[2];
+        Assert.That(await damaged.AskAsync("SET", "kept", "yes"), Is.EqualTo("+OK"));
+        Assert.That(await damaged.AskAsync("SAVE"), Is.EqualTo("+OK"));
+        foreach (TestNode node in _nodes)
+            node.Process.Kill();
+        string snapshot = Path.Combine(damaged.Directory, "dump.rdb");
+        byte[] bytes = await File.ReadAllBytesAsync(snapshot);
+        bytes[^1] ^= 1;
+        await File.WriteAllBytesAsync(snapshot, bytes);
+
+        Start(damaged);
+        Assert.That(await damaged.Process.ExitAsync(), Is.EqualTo(3), "alone, it keeps its files");
+
+        Start(_nodes[0]);
+        Start(_nodes[1]);
+        await Eventually.TrueAsync("a leader", async () =>
+            (await Task.WhenAll(_nodes[..2].Select(node => node.TryInfoAsync()))).Any(info => info is { IsLeader: true }));
+        Start(damaged);
+        await damaged.PrintedAsync("The damaged files are now in");
+        Assert.That(await FormedAsync(), Is.EqualTo(cluster));
+        Assert.That((await damaged.InfoAsync()).NodeId, Is.EqualTo(4));
+        Assert.That(await damaged.AskAsync("GET", "kept"), Is.EqualTo("$yes"));
+        string archive = Directory.GetDirectories(damaged.Directory, "damaged-node-*").Single();
+        Assert.That(await File.ReadAllBytesAsync(Path.Combine(archive, "dump.rdb")), Is.EqualTo(bytes));
+    }
+
+    [Test]
     public async Task NodesThatDisagree_FormNothing()
     {
         string[] lists = [List, string.Join(',', _nodes.Reverse().Select(node => node.Address)), List];

@@ -79,7 +79,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly IntegerOption _removeDeadAfter = table.Add(new IntegerOption(
         "raft.remove-dead-after", 24 * 3600 * 1000, 0, int.MaxValue, "ms", OptionFlags.Ours,
-        "How long a member may be gone before it is removed, once a node that joined since votes in its place; 0: for ever."));
+        "How long a member may be down before it is removed, provided that a newer node has replaced it; 0: never."));
 
     /// <summary>How long a member must be unreachable before it is replaced; zero disables automatic removal.</summary>
     public TimeSpan RemoveDeadAfter => TimeSpan.FromMilliseconds(_removeDeadAfter.Value);

@@ -30,6 +30,9 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
             : Classify(reply);
     }
 
+    public async Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken) =>
+        (await client.AskAsync(address, ["RAFT.HEALTH"], cancellationToken).ConfigureAwait(false)).Text == "leader ready";
+
     public async Task<bool> HandshakeAsync(int nodeId, string address, CancellationToken cancellationToken)
     {
         try

@@ -1,0 +1,114 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Membership;
+
+/// <summary>What a RaftNode does by itself about dead members, copied or damaged directories, and wrong clocks.</summary>
+[Category("Long")]
+public sealed class NodeMonitorTests
+{
+    [Test]
+    public async Task A_dead_member_is_removed_once_it_has_a_successor()
+    {
+        using LogLines log = new();
+        await using TestCluster cluster = new(4);
+        cluster.Options = cluster.Options with
+        {
+            Members = cluster.Addresses[..3],
+            RemoveDeadAfter = TimeSpan.FromMilliseconds(1),
+            LoggerFactory = log,
+        };
+        await cluster.StartAsync(0, 1, 2);
+        await cluster[2].ProposeAsync(TestCounters.Add(1, 1));
+        int dead = cluster[2].NodeId;
+        await cluster.StopAsync(2);
+        await log.SeenAsync($"Node {dead} at {cluster.Addresses[2]} does not answer");
+        Assert.That(cluster[0].Members, Has.Count.EqualTo(3), "it has no successor yet");
+
+        await cluster.StartAsync(3);
+        await log.SeenAsync($"Node {dead} was removed from the cluster");
+        Assert.That(cluster[await cluster.LeaderAsync()].Members.Select(member => member.Address),
+            Is.EquivalentTo(cluster.Addresses.Where((_, node) => node != 2)));
+    }
+
+    [Test]
+    public async Task A_node_on_a_copy_of_a_running_nodes_directory_stops()
+    {
+        await using TestCluster cluster = new(3);
+        cluster.Options = cluster.Options with { Members = cluster.Addresses[..2] };
+        await cluster.StartAsync(0, 1);
+        await cluster[1].ProposeAsync(TestCounters.Add(1, 1));
+        await cluster.StopAsync(1);
+        Directory.CreateDirectory(cluster.DirectoryOf(2));
+        foreach (string file in Directory.GetFiles(cluster.DirectoryOf(1)))
+            File.Copy(file, Path.Combine(cluster.DirectoryOf(2), Path.GetFileName(file)));
+
+        await cluster.StartAsync(1, 2);
+
+        Assert.That(() => cluster[2].Completion.WaitAsync(TimeSpan.FromSeconds(20)),
+            Throws.InstanceOf<StorageException>().With.Message.Contains($"runs at {cluster.Addresses[1]} already"));
+        Assert.That(await cluster[1].ReadAsync(() => cluster[1].Members.Select(member => member.Address).ToArray()),
+            Is.EqualTo(cluster.Addresses[..2]));
+    }
+
+    [Test]
+    public async Task A_leader_with_a_wrong_clock_hands_over()
+    {
+        using LogLines log = new();
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(3, _ => new TestCounters(), options =>
+            options with { LoggerFactory = log, TimeProvider = new SkewedTime(options.Address == "node0:1" ? 3600 : 0) });
+
+        await log.SeenAsync(" s ahead of the clocks of most nodes");
+        await TestCluster.UntilAsync(() => cluster[1].IsLeader || cluster[2].IsLeader);
+    }
+
+    [TestCase("raft.log")]
+    [TestCase("raft.snapshot")]
+    public async Task A_node_with_damaged_files_rejoins_a_healthy_cluster_under_a_new_id(string name)
+    {
+        await using TestCluster cluster = new(3);
+        int old = await DamageAsync(cluster, name);
+
+        await cluster.StartAsync(2);
+
+        Assert.That(await cluster[2].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(2));
+        Assert.That(cluster[2].NodeId, Is.Not.EqualTo(old));
+        Assert.That(cluster[2].Members.Select(member => member.Id), Does.Not.Contain(old));
+        string archive = Directory.GetDirectories(cluster.DirectoryOf(2), $"damaged-node-{old}-*").Single();
+        Assert.That(Directory.GetFiles(archive, $"{name}*"), Is.Not.Empty);
+    }
+
+    [Test]
+    public async Task Damaged_files_stay_if_the_cluster_has_no_majority_without_them()
+    {
+        await using TestCluster cluster = new(3);
+        await DamageAsync(cluster, "raft.snapshot");
+        await cluster.StopAsync(1 - await cluster.LeaderAsync());
+
+        Assert.That(() => cluster.StartAsync(2), Throws.InstanceOf<SnapshotDamagedException>());
+        Assert.That(Directory.GetDirectories(cluster.DirectoryOf(2)), Is.Empty);
+    }
+
+    /// <summary>Starts three nodes, stops the last, and corrupts the header of its files. Returns its id.</summary>
+    private static async Task<int> DamageAsync(TestCluster cluster, string name)
+    {
+        await cluster.StartAsync(0, 1, 2);
+        await cluster[2].ProposeAsync(TestCounters.Add(1, 1));
+        Assert.That(await cluster[2].Member.Replica.Snapshots.TakeAsync(keepsTail: true), Is.Null);
+        int id = cluster[2].NodeId;
+        await cluster.StopAsync(2);
+        foreach (string path in Directory.GetFiles(cluster.DirectoryOf(2), $"{name}*"))
+        {
+            using FileStream file = File.OpenWrite(path);
+            file.Position = 20;
+            file.Write("damage"u8);
+        }
+
+        return id;
+    }
+
+    private sealed class SkewedTime(int seconds) : TimeProvider
+    {
+        public override DateTimeOffset GetUtcNow() => base.GetUtcNow().AddSeconds(seconds);
+    }
+}

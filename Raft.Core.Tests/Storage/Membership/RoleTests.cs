@@ -1,0 +1,140 @@
+using Embedding;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Membership;
+
+/// <summary>Learners, witnesses and the preferred leader of a RaftNode, in the layout of <see cref="TwoSites"/>.</summary>
+public sealed class RoleTests
+{
+    private const int Primary = 0;
+    private const int Standby = 1;
+    private const int Witness = 2;
+    private const int Reports = 3;
+
+    private static readonly string[] Addresses = [TwoSites.Primary, TwoSites.Standby, TwoSites.Witness, TwoSites.Reports];
+
+    [Test]
+    [Category("Long")]
+    public async Task The_witness_stands_in_for_the_primary_which_gets_leadership_back()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync();
+        Assert.That(await cluster[Reports].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(1));
+        await TwoSites.PrepareMaintenanceAsync(cluster[Witness]);
+        await cluster.StopAsync(Primary);
+
+        Assert.That(await cluster.LeaderAsync(), Is.EqualTo(Standby));
+        Assert.That(await cluster[Standby].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(2));
+
+        await cluster.StartAsync(Primary);
+        await TestCluster.UntilAsync(() => cluster[Primary].IsLeader);
+        Assert.That(await cluster[Primary].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(3));
+    }
+
+    [Test]
+    [Category("Long")]
+    public async Task A_learner_has_no_vote_until_it_replaces_a_voter()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync();
+        int learner = cluster[Reports].NodeId;
+        Assert.That(cluster[Primary].Members.Where(member => !member.IsVoter).Select(member => member.Id),
+            Is.EqualTo(new[] { learner }));
+        Assert.That(() => cluster[Primary].HandOverToAsync(learner),
+            Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("cannot lead"));
+
+        await cluster.StopAsync(Standby);
+        await TwoSites.ReplaceStandbyAsync(cluster[Primary]);
+        await TestCluster.UntilAsync(() => cluster[Reports].Members is { Count: 3 } all && all.All(one => one.IsVoter));
+        await cluster.StopAsync(Primary);
+        Assert.That(await cluster.LeaderAsync(), Is.EqualTo(Reports));
+        Assert.That(await cluster[Reports].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(1));
+    }
+
+    [Test]
+    [Category("Long")]
+    public async Task A_witness_is_healthy_but_serves_no_data_and_keeps_its_role()
+    {
+        MemberRole? wrongRole = null;
+        await using RaftTestCluster<long> cluster = await StartAsync(options => options with { Role = wrongRole ?? options.Role });
+        RaftNode<long> witness = cluster[Witness];
+        await TestCluster.UntilAsync(() => witness.IsReady);
+        HealthCheckResult health = await new RaftHealthCheck<long>(witness).CheckHealthAsync(new HealthCheckContext());
+        Assert.That(health.Status, Is.EqualTo(HealthStatus.Healthy));
+        Func<Task>[] calls =
+        [
+            () => witness.ProposeAsync(TestCounters.Add(1, 1)), () => witness.ReadAsync(() => 0),
+            () => witness.ReadLocalAsync(() => 0), () => witness.BackupAsync(Stream.Null), () => witness.RecoverAloneAsync(),
+        ];
+        foreach (Func<Task> call in calls)
+            Assert.That(() => call(), Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("witness"));
+
+        Assert.That(() => witness.ChangeRoleAsync(witness.NodeId, MemberRole.Voter),
+            Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("refused"));
+        await cluster.StopAsync(Witness);
+        wrongRole = MemberRole.Voter;
+        Assert.That(() => cluster.StartAsync(Witness),
+            Throws.InstanceOf<StorageException>().With.Message.Contains("is the directory of a witness"));
+    }
+
+    [Test]
+    [Category("Long")]
+    public async Task A_witness_catches_up_by_a_snapshot_without_data_and_restarts_from_it()
+    {
+        await using RaftTestCluster<long> cluster =
+            await StartAsync(options => options with { Raft = options.Raft with { KeptEntries = 0 } });
+        await cluster.StopAsync(Witness);
+        for (int i = 0; i < 5; i++)
+            await cluster[Primary].ProposeAsync(TestCounters.Add(1, 1));
+
+        foreach (int node in (int[])[Primary, Standby])
+        {
+            await cluster[node].ReadAsync(() => 0);
+            Assert.That(await cluster[node].Member.Replica.Snapshots.TakeAsync(keepsTail: false), Is.Null);
+        }
+
+        await cluster.StartAsync(Witness);
+        await TestCluster.UntilAsync(() => cluster[Witness].Status?.Snapshot is { Size: 0 });
+        await cluster.StopAsync(Witness);
+        await cluster.StartAsync(Witness);
+        await cluster.StopAsync(Standby);
+
+        long sum = await TestCluster.OnceAvailableAsync(
+            () => cluster[Primary].ProposeAsync(TestCounters.Add(1, 1)));
+        Assert.That(sum, Is.EqualTo(6), "the witness completes the majority");
+        Assert.That(await cluster[Witness].Member.Replica.Snapshots.TakeAsync(keepsTail: false), Is.Null);
+    }
+
+    [Test]
+    public async Task No_learner_is_admitted_while_a_downgrade_is_possible()
+    {
+        await using RaftTestCluster<long> cluster =
+            await RaftTestCluster.StartAsync(1, _ => new TestCounters(), options => options with { AllowDowngrade = true });
+        NodeAnswer answer = await cluster[0].Member.DecideAsync(
+            new(MembershipChange.Join, "other:1", NodeCodec.Version, Role: MemberRole.Learner));
+        Assert.That(answer.Text, Does.Contain("AllowDowngrade"));
+        Assert.That(cluster[0].Members, Has.Count.EqualTo(1));
+    }
+
+    [TestCase(MemberRole.Learner, "")]
+    [TestCase(MemberRole.Witness, "a:1 b:1")]
+    public void Only_a_voter_can_be_an_initial_member(MemberRole role, string members)
+    {
+        RaftNodeOptions options = new()
+        {
+            Directory = "data",
+            Address = "a:1",
+            Role = role,
+            Members = members.Split(' ', StringSplitOptions.RemoveEmptyEntries),
+        };
+        Assert.That(options.Validate, Throws.ArgumentException.With.Message.Contains("only joins"));
+    }
+
+    /// <summary>Gives the nodes "node0:1" to "node3:1" the example's addresses.</summary>
+    private static Task<RaftTestCluster<long>> StartAsync(Func<RaftNodeOptions, RaftNodeOptions>? change = null) =>
+        RaftTestCluster.StartAsync(4, _ => new TestCounters(), options =>
+        {
+            options = TwoSites.Configure(options with { Address = Addresses[options.Address["node".Length] - '0'] });
+            return change?.Invoke(options) ?? options;
+        });
+}

@@ -1,0 +1,80 @@
+using System.Globalization;
+using Microsoft.Extensions.Logging;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Lets a node that finds its log or snapshot damaged at the start continue as if it had lost its disk: it archives all
+/// its files and joins again as a new member.
+/// </summary>
+/// <remarks>
+/// Truncating the log and keeping the identity would be unsafe: the node could then vote for a candidate that lacks an
+/// entry that it had acknowledged. The files are given up only if a leader stays in power without this node, which
+/// proves that a majority exists elsewhere and has every committed entry. Otherwise they may be the best copy left.
+/// </remarks>
+internal sealed class DamageRecovery(MembershipContext context, ClusterFormation formation)
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
+
+    /// <inheritdoc cref="ClusterMembership.CanRejoinAsync"/>
+    public async Task<bool> CanRejoinAsync(Exception failure, TimeSpan leaderTimeout, CancellationToken stopping)
+    {
+        // A configured id could not be used again.
+        if (failure is not (LogDamagedException or SnapshotDamagedException) || context.Options.NodeId != 0)
+            return false;
+
+        // A leader that depended on this node needs up to two timeouts to notice, and step down.
+        long proof = 2 * (long)leaderTimeout.TotalMilliseconds;
+        long deadline = Platform.TickCount + (long)context.Options.JoinTimeout.TotalMilliseconds + (2 * proof);
+        (string? Address, long Since) leader = default;
+        while (Platform.TickCount < deadline && !stopping.IsCancellationRequested)
+        {
+            string[] members = await formation.FindOtherMembersAsync(stopping).ConfigureAwait(false);
+            if (members.Length == 0)
+                return false;
+
+            long askedAt = Platform.TickCount;
+            bool[] leads = await Task.WhenAll(members.Select(IsReadyLeaderAsync)).ConfigureAwait(false);
+            string? address = members.Where((_, i) => leads[i]).FirstOrDefault();
+            if (address != leader.Address)
+            {
+                leader = (address, Platform.TickCount);
+            }
+            else if (address is not null && askedAt - leader.Since >= proof)
+            {
+                context.Logger.LogWarning(
+                    "The cluster is healthy without this node, so it sets its damaged files aside and joins again. "
+                    + "Check its disk. The damage: {Damage}", failure.Message);
+                return true;
+            }
+
+            await Platform.Delay(PollInterval, CancellationToken.None).ConfigureAwait(false);
+        }
+
+        return false;
+
+        async Task<bool> IsReadyLeaderAsync(string address)
+        {
+            using CancellationTokenSource limit = MembershipContext.NewTimeout(context.Options.ConnectTimeout, stopping);
+            try
+            {
+                return await context.Protocol.IsReadyLeaderAsync(address, limit.Token).ConfigureAwait(false);
+            }
+            catch (IOException)
+            {
+                return false;
+            }
+        }
+    }
+
+    /// <inheritdoc cref="ClusterMembership.ArchiveDamagedNode"/>
+    public void ArchiveFiles()
+    {
+        // A learner gets its id back, so the id alone would not be unique.
+        string folder = string.Create(
+            CultureInfo.InvariantCulture, $"damaged-node-{context.NodeId}-{Platform.UtcNow:yyyyMMdd'T'HHmmss}");
+        context.Logger.LogWarning(
+            "The damaged files are now in {Directory}. Delete them when they are no longer needed",
+            context.Replica.Files!.Archive(folder));
+    }
+}
