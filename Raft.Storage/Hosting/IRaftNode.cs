@@ -49,7 +49,8 @@ public interface IRaftNode<TResult>
     Task HandOverAsync(CancellationToken cancellationToken = default);
 
     /// <inheritdoc cref="RaftNode{TResult}.HandOverToAsync(int, CancellationToken)"/>
-    Task HandOverToAsync(int nodeId, CancellationToken cancellationToken = default) => throw new NotSupportedException();
+    Task HandOverToAsync(int nodeId, CancellationToken cancellationToken = default) =>
+        throw new NotSupportedException();
 
     /// <inheritdoc cref="RaftNode{TResult}.ChangeRoleAsync(int, MemberRole, CancellationToken)"/>
     Task ChangeRoleAsync(int nodeId, MemberRole role, CancellationToken cancellationToken = default) =>

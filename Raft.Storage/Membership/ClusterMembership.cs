@@ -33,7 +33,9 @@ public sealed class ClusterMembership : IDisposable
     private long _nextTick = long.MinValue;
     private long _ticks;
 
-    /// <summary>Creates the membership of a replica that is not open yet. Its checks run on the replica's clock.</summary>
+    /// <summary>
+    /// Creates the membership of a replica that is not open yet. Its checks run on the replica's clock.
+    /// </summary>
     /// <param name="replica">The node.</param>
     /// <param name="mesh">The replica's connections to the other members.</param>
     /// <param name="host">Starts and stops the replica.</param>
@@ -53,7 +55,8 @@ public sealed class ClusterMembership : IDisposable
         _foreignClusters = new ForeignClusters(replica.Time.Milliseconds, logger);
         _formation = new ClusterFormation(_context, _joiner, _foreignClusters);
         _seeds = new SeedAddresses(
-            options.Seeds, address => HostNames.ResolveAsync(address, CancellationToken.None), replica.Time.Milliseconds);
+            options.Seeds, address => HostNames.ResolveAsync(address, CancellationToken.None),
+            replica.Time.Milliseconds);
         _transfer = new LeadershipTransfer(_context);
         _handler = new MembershipRequestHandler(_context, verifier, _transfer);
         _removal = new MemberRemoval(_context);

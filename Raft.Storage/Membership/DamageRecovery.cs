@@ -55,7 +55,8 @@ internal sealed class DamageRecovery(MembershipContext context, ClusterFormation
 
         async Task<bool> IsReadyLeaderAsync(string address)
         {
-            using CancellationTokenSource limit = MembershipContext.NewTimeout(context.Options.ConnectTimeout, stopping);
+            using CancellationTokenSource limit =
+                MembershipContext.NewTimeout(context.Options.ConnectTimeout, stopping);
             try
             {
                 return await context.Protocol.IsReadyLeaderAsync(address, limit.Token).ConfigureAwait(false);

@@ -45,8 +45,12 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         try
         {
             (bool leads, bool hasStarted, TimeSpan timeout) = (false, false, TimeSpan.Zero);
-            context.Step(server => (leads, hasStarted, timeout) =
-                (server.Role == RaftRole.Leader, server.TransferLeadership(target), server.Options.ElectionTimeout * 2));
+            context.Step(server =>
+            {
+                leads = server.Role == RaftRole.Leader;
+                hasStarted = server.TransferLeadership(target);
+                timeout = server.Options.ElectionTimeout * 2;
+            });
             if (!hasStarted)
                 return leads ? "the node is no voter or does not answer" : "not leader";
 

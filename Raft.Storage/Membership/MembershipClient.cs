@@ -80,7 +80,8 @@ internal sealed class MembershipClient(MembershipContext context, MembershipRequ
 
     private async Task<MembershipReply> SendOnceAsync(string address, CancellationToken cancellation)
     {
-        using CancellationTokenSource limit = MembershipContext.NewTimeout(context.Options.RequestTimeout, cancellation);
+        using CancellationTokenSource limit =
+            MembershipContext.NewTimeout(context.Options.RequestTimeout, cancellation);
         try
         {
             return await context.Protocol.SendAsync(address, request, limit.Token).ConfigureAwait(false);

@@ -40,7 +40,8 @@ internal sealed class MembershipContext(
     public bool IsLeader => replica.State.Role == RaftRole.Leader;
 
     /// <summary>The latest configuration, committed or not; empty while Raft is not running.</summary>
-    public ClusterConfiguration Configuration => Read(static server => server.Configuration, ClusterConfiguration.Empty);
+    public ClusterConfiguration Configuration =>
+        Read(static server => server.Configuration, ClusterConfiguration.Empty);
 
     /// <summary>A copy of Raft's state; null while it is not running.</summary>
     public RaftStatus? Status => Read<RaftStatus?>(static server => server.Status(), null);

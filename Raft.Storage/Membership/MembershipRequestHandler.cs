@@ -93,7 +93,10 @@ internal sealed class MembershipRequestHandler(
     {
         ClusterConfiguration members = server.Configuration;
         if (server.Role != RaftRole.Leader)
-            return members.Find(server.Leader) is { } leader ? new(MembershipStatus.Redirect, leader.Address) : NoLeader;
+        {
+            return members.Find(server.Leader) is { } leader
+                ? new(MembershipStatus.Redirect, leader.Address) : NoLeader;
+        }
 
         int id = request.NodeId;
         IEnumerable<int> named = request.Change switch

@@ -57,8 +57,8 @@ internal sealed class MemberFiles : IDisposable
     public long FreeBytes => _directory.Disk.FreeBytes(_directory.Path);
 
     /// <summary>
-    /// Whether the log is a witness's, without payloads. A marker file records that, because the log itself shows it only
-    /// from the entry that added this node.
+    /// Whether the log is a witness's, without payloads. A marker file records that, because the log itself shows it
+    /// only from the entry that added this node.
     /// </summary>
     internal bool IsWitness
     {
@@ -141,7 +141,9 @@ internal sealed class MemberFiles : IDisposable
         }
     }
 
-    /// <summary>Closes the files and moves them into a subdirectory, which leaves that of a node without a cluster.</summary>
+    /// <summary>
+    /// Closes the files and moves them into a subdirectory, which leaves that of a node without a cluster.
+    /// </summary>
     /// <returns>The path of the subdirectory.</returns>
     internal string Archive(string folder)
     {

@@ -1,9 +1,13 @@
 namespace Raft.Storage;
 
-/// <summary>The receiving side of the handshake between two members of a <see cref="RaftNode{TResult}"/> cluster.</summary>
+/// <summary>
+/// The receiving side of the handshake between two members of a <see cref="RaftNode{TResult}"/> cluster.
+/// </summary>
 internal static class NodeGate
 {
-    /// <summary>The refusal of a peer that expected another node, or has the receiver's id. It is on the wire.</summary>
+    /// <summary>
+    /// The refusal of a peer that expected another node, or has the receiver's id. It is on the wire.
+    /// </summary>
     public static string Occupied(int nodeId) => $"node {nodeId} is there";
 
     /// <summary>Decides whether a peer may keep its connection.</summary>

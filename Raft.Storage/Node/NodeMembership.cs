@@ -47,14 +47,17 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     private MemberFiles Files => _member.Replica.Files!;
 
-    /// <summary>Starts Raft if the open directory is a member's. A node with damaged files may start empty instead.</summary>
+    /// <summary>
+    /// Starts Raft if the open directory is a member's. A node with damaged files may start empty instead.
+    /// </summary>
     /// <param name="isStateUntouched">Whether the state machine is still as it was before the first entry.</param>
     public void Resume(Func<bool> isStateUntouched)
     {
         if (Files.IsMember && Files.IsWitness != (_options.Role == MemberRole.Witness))
         {
-            throw new StorageException($"'{Files.Path}' is {(Files.IsWitness ? "" : "not ")}the directory of a witness, "
-                + $"but {nameof(RaftNodeOptions.Role)} is {_options.Role}. To change that, join with an empty directory.");
+            throw new StorageException(
+                $"'{Files.Path}' is {(Files.IsWitness ? "" : "not ")}the directory of a witness, but "
+                + $"{nameof(RaftNodeOptions.Role)} is {_options.Role}. To change that, join with an empty directory.");
         }
 
         try

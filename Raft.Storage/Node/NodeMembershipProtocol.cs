@@ -6,8 +6,9 @@ namespace Raft.Storage;
 /// Translates between <see cref="ClusterMembership"/> and the frames of <see cref="NodeCodec"/>, in both directions.
 /// </summary>
 /// <remarks>
-/// Release 0.2.0 has no request for a node's state. A request to remove node 0 serves as one, because it changes nothing
-/// on any release: an old node's reply shows whether it has a cluster, and a new node replies with its whole state.
+/// Release 0.2.0 has no request for a node's state. A request to remove node 0 serves as one, because it changes
+/// nothing on any release: an old node's reply shows whether it has a cluster, and a new node replies with its whole
+/// state.
 /// </remarks>
 /// <param name="dialer">Connects to other nodes.</param>
 /// <param name="member">This node.</param>
@@ -30,15 +31,16 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
 
         NodeAnswer answer = await AskAsync(address, StateRequest, static () => { }, cancellationToken)
             .ConfigureAwait(false);
-        if (answer.Reply == NodeReply.State && answer.Text.Split('\n', 4) is [var instance, var phase, var id, var name])
-            return new BootstrapState(instance, phase, id, Seeds: null, name);
+        if (answer.Reply == NodeReply.State && answer.Text.Split('\n', 4) is [var run, var phase, var id, var name])
+            return new BootstrapState(run, phase, id, Seeds: null, name);
 
         string oldPhase = answer.Reply == NodeReply.NoCluster ? BootstrapState.Waiting : BootstrapState.Member;
         return new BootstrapState(Instance: address, oldPhase, ClusterId: "", Seeds: null);
     }
 
     public async Task<MembershipReply> GetInstanceAsync(string address, CancellationToken cancellationToken) => new(
-        MembershipStatus.Done, (await GetBootstrapStateAsync(address, cancellationToken).ConfigureAwait(false)).Instance);
+        MembershipStatus.Done,
+        (await GetBootstrapStateAsync(address, cancellationToken).ConfigureAwait(false)).Instance);
 
     public async Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken) =>
         await AskAsync(address, StateRequest, static () => { }, cancellationToken).ConfigureAwait(false)
@@ -117,7 +119,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             MembershipStatus.Redirect => new(NodeReply.Elsewhere, reply.Text),
             MembershipStatus.Retry => new(NodeReply.Later, reply.Text),
             MembershipStatus.InDoubt => new(NodeReply.Later, InDoubt),
-            MembershipStatus.NoSuchMember => member.Look(server => AnswerForUnknown(server, question), new(NodeReply.Later)),
+            MembershipStatus.NoSuchMember =>
+                member.Look(server => AnswerForUnknown(server, question), new(NodeReply.Later)),
             _ => new(NodeReply.Refused, reply.Text),
         };
     }
@@ -141,7 +144,10 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         {
             MembershipOptions options = membership().Options;
             if (question.ClusterName != options.ClusterName)
-                return new(NodeReply.Refused, ClusterNames.Mismatch(options.Terms, options.ClusterName, question.ClusterName));
+            {
+                return new(
+                    NodeReply.Refused, ClusterNames.Mismatch(options.Terms, options.ClusterName, question.ClusterName));
+            }
 
             // Releases 0.1.0 and 0.2.0 both send version 0. The first is refused when it connects.
             if (protocol.RefusalOf(Math.Max(question.Number, NodeCodec.HeadersVersion)) is { } reason)

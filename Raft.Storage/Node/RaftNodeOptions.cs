@@ -233,7 +233,8 @@ public sealed record RaftNodeOptions
         if (Role != MemberRole.Voter && (Members.Count == 0 || Members.Any(other => HostPort.AreSame(other, Address))))
         {
             throw new ArgumentException(
-                $"A {Role} only joins: {nameof(Members)} must list other nodes, and not its own address.", nameof(Members));
+                $"A {Role} only joins: {nameof(Members)} must list other nodes, and not its own address.",
+                nameof(Members));
         }
     }
 

@@ -3,7 +3,9 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Membership;
 
-/// <summary>What a RaftNode does by itself about dead members, copied or damaged directories, and wrong clocks.</summary>
+/// <summary>
+/// What a RaftNode does by itself about dead members, copied or damaged directories, and wrong clocks.
+/// </summary>
 [Category("Long")]
 public sealed class NodeMonitorTests
 {
@@ -55,8 +57,12 @@ public sealed class NodeMonitorTests
     public async Task A_leader_with_a_wrong_clock_hands_over()
     {
         using LogLines log = new();
-        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(3, _ => new TestCounters(), options =>
-            options with { LoggerFactory = log, TimeProvider = new SkewedTime(options.Address == "node0:1" ? 3600 : 0) });
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            3, _ => new TestCounters(), options => options with
+            {
+                LoggerFactory = log,
+                TimeProvider = new SkewedTime(options.Address == "node0:1" ? 3600 : 0),
+            });
 
         await log.SeenAsync(" s ahead of the clocks of most nodes");
         await TestCluster.UntilAsync(() => cluster[1].IsLeader || cluster[2].IsLeader);

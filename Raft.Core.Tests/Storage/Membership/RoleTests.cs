@@ -5,7 +5,9 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Membership;
 
-/// <summary>Learners, witnesses and the preferred leader of a RaftNode, in the layout of <see cref="TwoSites"/>.</summary>
+/// <summary>
+/// Learners, witnesses and the preferred leader of a RaftNode, in the layout of <see cref="TwoSites"/>.
+/// </summary>
 public sealed class RoleTests
 {
     private const int Primary = 0;
@@ -13,7 +15,8 @@ public sealed class RoleTests
     private const int Witness = 2;
     private const int Reports = 3;
 
-    private static readonly string[] Addresses = [TwoSites.Primary, TwoSites.Standby, TwoSites.Witness, TwoSites.Reports];
+    private static readonly string[] Addresses =
+        [TwoSites.Primary, TwoSites.Standby, TwoSites.Witness, TwoSites.Reports];
 
     [Test]
     [Category("Long")]
@@ -56,7 +59,8 @@ public sealed class RoleTests
     public async Task A_witness_is_healthy_but_serves_no_data_and_keeps_its_role()
     {
         MemberRole? wrongRole = null;
-        await using RaftTestCluster<long> cluster = await StartAsync(options => options with { Role = wrongRole ?? options.Role });
+        await using RaftTestCluster<long> cluster =
+            await StartAsync(options => options with { Role = wrongRole ?? options.Role });
         RaftNode<long> witness = cluster[Witness];
         await TestCluster.UntilAsync(() => witness.IsReady);
         HealthCheckResult health = await new RaftHealthCheck<long>(witness).CheckHealthAsync(new HealthCheckContext());
@@ -64,7 +68,8 @@ public sealed class RoleTests
         Func<Task>[] calls =
         [
             () => witness.ProposeAsync(TestCounters.Add(1, 1)), () => witness.ReadAsync(() => 0),
-            () => witness.ReadLocalAsync(() => 0), () => witness.BackupAsync(Stream.Null), () => witness.RecoverAloneAsync(),
+            () => witness.ReadLocalAsync(() => 0), () => witness.BackupAsync(Stream.Null),
+            () => witness.RecoverAloneAsync(),
         ];
         foreach (Func<Task> call in calls)
             Assert.That(() => call(), Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("witness"));
@@ -109,7 +114,8 @@ public sealed class RoleTests
     public async Task No_learner_is_admitted_while_a_downgrade_is_possible()
     {
         await using RaftTestCluster<long> cluster =
-            await RaftTestCluster.StartAsync(1, _ => new TestCounters(), options => options with { AllowDowngrade = true });
+            await RaftTestCluster.StartAsync(
+                1, _ => new TestCounters(), options => options with { AllowDowngrade = true });
         NodeAnswer answer = await cluster[0].Member.DecideAsync(
             new(MembershipChange.Join, "other:1", NodeCodec.Version, Role: MemberRole.Learner));
         Assert.That(answer.Text, Does.Contain("AllowDowngrade"));

@@ -95,7 +95,8 @@ internal sealed class SeedNameTests
         Assert.That(found.Warnings, Is.Empty);
     }
 
-    private static SeedNamePolicy Policy(string instance) => new("tasks.server:6379", 3, instance, new MembershipTerms());
+    private static SeedNamePolicy Policy(string instance) =>
+        new("tasks.server:6379", 3, instance, new MembershipTerms());
 
     /// <summary>Nodes by letters, which are their addresses, too.</summary>
     private sealed class Nodes(string letters)

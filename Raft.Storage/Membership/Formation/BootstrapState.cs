@@ -36,7 +36,8 @@ internal sealed record SeedReply(string Address, BootstrapState? State, string F
     {
         null => $"{Address} does not answer ({Failure})",
         BootstrapState.Waiting => null,
-        BootstrapState.Manual => $"{Address} does not take part: it has no {terms.Seeds}, or was removed from a cluster",
+        BootstrapState.Manual =>
+            $"{Address} does not take part: it has no {terms.Seeds}, or was removed from a cluster",
         _ => $"{Address} is {State.Phase}",
     };
 }

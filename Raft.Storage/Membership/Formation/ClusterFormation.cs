@@ -84,7 +84,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         try
         {
             bool wasEmpty = context.ClusterId.Length == 0;
-            while (context.ClusterId.Length == 0 && await TryFormAsync(_policy, stopping).ConfigureAwait(false) is { } why)
+            while (context.ClusterId.Length == 0
+                && await TryFormAsync(_policy, stopping).ConfigureAwait(false) is { } why)
             {
                 Report(why);
                 await Platform.Delay(RoundInterval, stopping).ConfigureAwait(false);
@@ -191,11 +192,13 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
 
         async Task<SeedReply> AskAsync(string address)
         {
-            using CancellationTokenSource limit = MembershipContext.NewTimeout(context.Options.ConnectTimeout, stopping);
+            using CancellationTokenSource limit =
+                MembershipContext.NewTimeout(context.Options.ConnectTimeout, stopping);
             try
             {
-                return new SeedReply(
-                    address, await context.Protocol.GetBootstrapStateAsync(address, limit.Token).ConfigureAwait(false), "");
+                BootstrapState state =
+                    await context.Protocol.GetBootstrapStateAsync(address, limit.Token).ConfigureAwait(false);
+                return new SeedReply(address, state, "");
             }
             catch (IOException exception)
             {
@@ -217,7 +220,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         {
             try
             {
-                MembershipClient client = new(context, new(MembershipChange.Move, context.NodeId, context.Host.Address));
+                MembershipClient client =
+                    new(context, new(MembershipChange.Move, context.NodeId, context.Host.Address));
                 await client.SendAsync(await policy.ResolveAsync(stopping).ConfigureAwait(false), stopping, stopping)
                     .ConfigureAwait(false);
             }

@@ -32,14 +32,16 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
 
         if (!_seeds.Any(seed => HostPort.AreSame(seed, own)))
         {
-            return $"no node of {terms.Seeds} belongs to a cluster, and this node is not listed, so it can only join. To "
-                + $"bootstrap one, {terms.Seeds} must also contain this node's own {terms.Address}, spelled exactly '{own}'";
+            return $"no node of {terms.Seeds} belongs to a cluster, and this node is not listed, so it can only join. "
+                + $"To bootstrap one, {terms.Seeds} must also contain this node's own {terms.Address}, spelled "
+                + $"exactly '{own}'";
         }
 
         if (!HostPort.AreSame(_seeds[0], own))
         {
-            return $"{_seeds[0]} bootstraps the cluster once all nodes of {terms.Seeds} are waiting. {terms.Seeds} must "
-                + $"be the same on all of them, and spell each address exactly as the {terms.Address} of that node";
+            return $"{_seeds[0]} bootstraps the cluster once all nodes of {terms.Seeds} are waiting. {terms.Seeds} "
+                + $"must be the same on all of them, and spell each address exactly as the {terms.Address} of that "
+                + "node";
         }
 
         string[] obstacles = [.. replies.Select(Obstacle).OfType<string>()];

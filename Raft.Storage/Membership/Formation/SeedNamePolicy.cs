@@ -29,13 +29,15 @@ internal sealed class SeedNamePolicy(string address, int expectedNodes, string i
     {
         replies = WithoutUnusedFamily(replies);
         string[] nodes =
-            [.. replies.Select(reply => reply.State?.Instance ?? reply.Address).Distinct().Order(StringComparer.Ordinal)];
+            [.. replies.Select(reply => reply.State?.Instance ?? reply.Address).Distinct()
+                .Order(StringComparer.Ordinal)];
         _view = string.Join(' ', nodes);
         string[] obstacles = [.. replies.Select(Obstacle).OfType<string>()];
         return obstacles.Length > 0 ? string.Join("; ", obstacles)
             : nodes.Length < expectedNodes ? $"{nodes.Length} of {expectedNodes} nodes were found at {address}"
             : !nodes.Contains(instance) ? $"{address} does not lead to this node yet"
-            : replies.Any(reply => reply.State!.Seeds != Seeds) ? $"the nodes at {address} do not all see each other yet"
+            : replies.Any(reply => reply.State!.Seeds != Seeds)
+                ? $"the nodes at {address} do not all see each other yet"
             : nodes[0] != instance ? "another node bootstraps the cluster"
             : null;
     }

@@ -87,7 +87,8 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
         }
 
         _lastFailure = failure;
-        Interlocked.Exchange(ref _nextCheck, context.Replica.Time.Milliseconds() + (failure is null ? 0 : RetryMilliseconds));
+        Interlocked.Exchange(
+            ref _nextCheck, context.Replica.Time.Milliseconds() + (failure is null ? 0 : RetryMilliseconds));
     }
 
     /// <returns>Null if the change is done, is in progress, or is worth retrying soon; otherwise the failure.</returns>

@@ -1,8 +1,8 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Detects a copied data directory. Two processes with one identity could vote twice in a term, and the directory's lock
-/// does not cover a copy. So a node that starts at a new address checks whether it is also running at its old one.
+/// Detects a copied data directory. Two processes with one identity could vote twice in a term, and the directory's
+/// lock does not cover a copy. So a node that starts at a new address checks whether it is also running at its old one.
 /// </summary>
 internal static class DuplicateIdentityCheck
 {
@@ -31,7 +31,8 @@ internal static class DuplicateIdentityCheck
         }
 
         throw new StorageException(
-            $"Node {context.NodeId} of this cluster runs at {old} already: '{context.Replica.Files!.Path}' is a copy of "
-            + "its data directory. Start this node with an empty directory and let it join, or stop the other one for good.");
+            $"Node {context.NodeId} of this cluster runs at {old} already: '{context.Replica.Files!.Path}' is a copy "
+            + "of its data directory. Start this node with an empty directory and let it join, or stop the other one "
+            + "for good.");
     }
 }

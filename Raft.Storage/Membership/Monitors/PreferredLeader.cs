@@ -74,7 +74,8 @@ internal sealed class PreferredLeader(MembershipContext context)
     private void Transfer(Member preferred, long now)
     {
         context.Logger.LogInformation(
-            "Transferring leadership to the preferred leader, node {NodeId} at {Address}", preferred.Id, preferred.Address);
+            "Transferring leadership to the preferred leader, node {NodeId} at {Address}",
+            preferred.Id, preferred.Address);
         context.Step(server => server.TransferLeadership(preferred.Id));
 
         // Assume success. If the next check finds another leader, the attempt counts as a lost leadership.

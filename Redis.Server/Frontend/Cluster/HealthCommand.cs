@@ -23,7 +23,9 @@ internal static class HealthCommand
         },
     ];
 
-    /// <summary>The role (leader, follower, none), then "ready", or "unready" or "starting" with the obstacle.</summary>
+    /// <summary>
+    /// The role (leader, follower, none), then "ready", or "unready" or "starting" with the obstacle.
+    /// </summary>
     public static string Describe(NodeReadiness readiness)
     {
         string role = readiness.Role switch { null => "none", RaftRole.Leader => "leader", _ => "follower" };

@@ -117,7 +117,8 @@ internal static class MemberCommands
 
         return !RequireVersion(client, GroupVersion.Learners, reply)
             || !TryParseId(args[2], minId: 1, reply, out int id)
-            || Submit(client, new(MembershipChange.SetRole, id) { Role = isLearner ? MemberRole.Learner : MemberRole.Voter });
+            || Submit(
+                client, new(MembershipChange.SetRole, id) { Role = isLearner ? MemberRole.Learner : MemberRole.Voter });
     }
 
     /// <summary>REPLACE voter learner [voter learner …]: the learners succeed the voters, all in one step.</summary>
@@ -177,7 +178,8 @@ internal static class MemberCommands
     {
         switch (outcome)
         {
-            case { Status: MembershipStatus.Done } when request.Change is MembershipChange.Join or MembershipChange.Register:
+            case { Status: MembershipStatus.Done }
+                when request.Change is MembershipChange.Join or MembershipChange.Register:
                 reply.ArrayHeader(2);
                 reply.Integer(outcome.NodeId);
                 reply.BulkString(outcome.Text);

@@ -1,6 +1,8 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>RAFT.NODESHUTDOWN id: stops this node for good and archives its files, as after its removal.</summary>
+/// <summary>
+/// RAFT.NODESHUTDOWN id: the leader's notice that this node was removed. It verifies that, then stops.
+/// </summary>
 internal static class NodeShutdownCommand
 {
     private const CommandFlags Flags =

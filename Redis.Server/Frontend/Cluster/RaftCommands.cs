@@ -156,8 +156,8 @@ internal static class RaftCommands
 
     /// <summary>A node that lost its disk has forgotten its votes, so it must not get its id back.</summary>
     private static string AdviceFor(string failure) => failure.Contains("already been used", StringComparison.Ordinal)
-        ? ". A node that was removed or lost its data joins under a new id: CONFIG SET raft.id 0 and JOIN again for the "
-            + "next free one; then RAFT.NODE REMOVE the old id"
+        ? ". A node that was removed or lost its data joins under a new id: CONFIG SET raft.id 0 and JOIN again for "
+            + "the next free one; then RAFT.NODE REMOVE the old id"
         : "";
 
     private static bool TransferLeader(ClientConnection client, CommandArgs args, RespWriter reply)

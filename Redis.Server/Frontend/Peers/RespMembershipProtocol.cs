@@ -15,7 +15,8 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
     {
         RespReply reply = await client.AskAsync(address, ["RAFT.BOOTSTRAP"], cancellationToken).ConfigureAwait(false);
         return reply.Items is [var instance, var phase, var clusterId, var seeds, ..]
-            ? new(instance.Text, phase.Text, clusterId.Text, seeds.Text, reply.Items.Count > 4 ? reply.Items[4].Text : "")
+            ? new(instance.Text, phase.Text, clusterId.Text, seeds.Text,
+                reply.Items.Count > 4 ? reply.Items[4].Text : "")
             : throw new IOException(LoginRefusal.Explain(reply.ToString()));
     }
 
@@ -31,7 +32,8 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
     }
 
     public async Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken) =>
-        (await client.AskAsync(address, ["RAFT.HEALTH"], cancellationToken).ConfigureAwait(false)).Text == "leader ready";
+        (await client.AskAsync(address, ["RAFT.HEALTH"], cancellationToken).ConfigureAwait(false))
+            .Text == "leader ready";
 
     public async Task<bool> HandshakeAsync(int nodeId, string address, CancellationToken cancellationToken)
     {
@@ -52,23 +54,26 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
         string id = request.NodeId.ToString(CultureInfo.InvariantCulture);
         string[] words = request.Change switch
         {
-            MembershipChange.Join when request.ClusterName.Length == 0 => ["ADD", id, request.Address, request.Instance!],
+            MembershipChange.Join when request.ClusterName.Length == 0 =>
+                ["ADD", id, request.Address, request.Instance!],
             MembershipChange.Join => ["ADD", id, request.Address, request.Instance!, request.ClusterName],
             MembershipChange.Move => ["MOVE", id, request.Address],
             MembershipChange.Remove => ["REMOVE", id],
             _ => throw new NotSupportedException($"Nodes do not send {request.Change} to each other."),
         };
-        RespReply reply = await client.AskAsync(address, ["RAFT.NODE", .. words], cancellationToken).ConfigureAwait(false);
+        RespReply reply = await client.AskAsync(address, ["RAFT.NODE", .. words], cancellationToken)
+            .ConfigureAwait(false);
         if (request.Change == MembershipChange.Join && Has(reply, "ERR wrong number of arguments"))
         {
             if (request.ClusterName.Length > 0)
             {
-                return new(MembershipStatus.Denied, "cluster name differs: raft.cluster-name is not set in the cluster, "
-                    + $"and '{request.ClusterName}' on the new node");
+                return new(MembershipStatus.Denied, "cluster name differs: raft.cluster-name is not set in the "
+                    + $"cluster, and '{request.ClusterName}' on the new node");
             }
 
             // A leader of release 0.1.0 takes no instance.
-            reply = await client.AskAsync(address, ["RAFT.NODE", .. words[..^1]], cancellationToken).ConfigureAwait(false);
+            reply = await client.AskAsync(address, ["RAFT.NODE", .. words[..^1]], cancellationToken)
+                .ConfigureAwait(false);
         }
 
         return reply.Items is [var nodeId, var clusterId]
