@@ -63,6 +63,24 @@ public sealed class PackageUpgradeTests
         }
     }
 
+    [TestCase(true, TestName = "A node of the previous release bootstraps a cluster with current nodes")]
+    [TestCase(false, TestName = "A current node bootstraps a cluster with nodes of the previous release")]
+    public async Task Nodes_of_both_releases_form_a_cluster(bool isFirstOld)
+    {
+        using TemporaryDirectory directory = new();
+        string old = await BuildPreviousAsync();
+        string current = WithCurrentAssemblies(old, directory["current"]);
+        using CounterProcesses counter = new("dotnet", [old], TestCluster.FreeAddresses(3), directory.Path);
+        for (int node = 0; node < 3; node++)
+            counter.Start(node, node == 0 == isFirstOld ? old : current);
+
+        for (int node = 0; node < 3; node++)
+        {
+            counter.Ask(node, "", $"{node}");
+            counter.Ask(node, "1", $"{node + 1}");
+        }
+    }
+
     private static string WithCurrentAssemblies(string program, string directory)
     {
         Directory.CreateDirectory(directory);
