@@ -83,6 +83,11 @@ Task("Budget")
     .IsDependentOn("Build")
     .Does(() => Benchmarks($"budget {PassedOn("only", "quick")}"));
 
+Task("SocketBenchmark")
+    .Description("Compares the epoll loop with System.IO.Pipelines by processor time per request; --quick, --rounds=N, --only=NAME, --baseline=SERVER.")
+    .IsDependentOn("Build")
+    .Does(() => Benchmarks($"sockets {PassedOn("only", "quick", "rounds", "baseline")}"));
+
 Task("Endurance")
     .Description("Watches the memory of three nodes and the pauses of their collections under a mixed load; --minutes=N (60), --rate=N, --output=FILE.")
     .IsDependentOn("Build")

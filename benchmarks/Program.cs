@@ -13,6 +13,7 @@ using Benchmarks.StreamBenchmark;
 // "embedded ..." RaftNode in programs, "storage ..." snapshots and restarts, "memory ..." small values, "streams ..."
 // streams, "tokens ..." RAFT.ONCE, "endurance ..." memory over an hour. "bare-loop ..." is a node of what the first
 // compares with, and "embedded-node ..." one of those programs.
+// "sockets ..." compares the epoll loop with System.IO.Pipelines.
 // Anything else goes to BenchmarkDotNet (--filter '*Name*', --list flat).
 try
 {
@@ -32,6 +33,8 @@ try
         return MemoryBenchmark.Run(kinds);
     if (args is ["bare-loop", .. string[] node])
         return BareLoopNode.Run(node);
+    if (args is ["sockets", .. string[] paths])
+        return SocketBenchmark.Run(paths);
     if (args is ["storage", .. string[] others])
         return StorageBenchmark.Run(others);
     if (args is ["streams", .. string[] entries])

@@ -66,6 +66,13 @@ public sealed class LibraryPackageTests
     }
 
     [Test]
+    public async Task Two_groups_on_the_port_of_kestrel_survive_a_killed_leader()
+    {
+        string program = await BuildAsync("sharedport", "web", await ReadExampleAsync("SharedPortService"));
+        await SharedPortProcesses.CheckAsync([program], TestCluster.FreeAddresses(3), _cli["sharedport"]);
+    }
+
+    [Test]
     public async Task All_examples_compile_and_those_of_the_core_run()
     {
         const string main = """

@@ -4,8 +4,8 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Kinds of frame between nodes. On the wire: the numbers never change. The first nine are Raft's messages, then comes
-/// what else nodes of the server say, from 32 on what else nodes of <see cref="RaftNode{TResult}"/> say.
+/// The kinds of frame between nodes. The values are part of the wire format: 1 to 9 are Raft's messages, 10 to 12 belong
+/// to the server's proxy, 13 to 16 to forwarding and progress, and those from 32 to <see cref="RaftNode{TResult}"/>.
 /// </summary>
 internal enum PeerFrame : byte
 {
@@ -18,9 +18,6 @@ internal enum PeerFrame : byte
     TimeoutNow = 7,
     ReadIndexRequest = 8,
     ReadIndexReply = 9,
-    ProxyRequests = 10,
-    ProxyReply = 11,
-    ProxyNote = 12,
     NamedProposals = 13,
     ProposalRefused = 14,
     HeldRequest = 15,
@@ -40,14 +37,15 @@ internal enum PeerFrame : byte
 }
 
 /// <summary>
-/// Frames between nodes: length of what follows (4 bytes), kind (1 byte), fields, all little-endian. Pure functions.
+/// Encodes and decodes Raft's messages. A frame is the length of its rest (4 bytes), its kind (1 byte) and its fields,
+/// all little-endian. New fields are only ever appended, because earlier releases ignore trailing bytes.
 /// </summary>
 internal static class PeerCodec
 {
     /// <summary>Length and kind.</summary>
     public const int HeaderSize = 5;
 
-    /// <summary>Larger frames are damage, not data.</summary>
+    /// <summary>A larger length can only be corruption.</summary>
     public const int MaxFrameSize = (1 << 30) + (1 << 20);
 
     private const int EntryHeaderSize = 8 + 8 + 1 + 4;
@@ -60,18 +58,13 @@ internal static class PeerCodec
         Begin(span, PeerFrame.VoteRequest).Put(m.Term).Put(m.Candidate).Put(m.LastEntry)
             .Put(Flags(m.IsPreVote, m.IsTransfer)).End());
 
-    /// <param name="queue">Where to.</param>
-    /// <param name="message">What.</param>
-    /// <param name="time">The sender's calendar, for a receiver that compares clocks. Behind the fields, where an older
-    /// node does not look.</param>
+    /// <summary>Writes a vote reply, followed by the sender's wall clock (<see cref="PeerClocks"/>).</summary>
     public static void Write(IFrameQueue queue, in VoteReply message, long time) =>
         queue.Append(HeaderSize + 8 + 1 + 8 + 8, (Message: message, Time: time), static (span, in m) =>
             Begin(span, PeerFrame.VoteReply).Put(m.Message.Term).Put(Flags(m.Message.IsPreVote, m.Message.Granted))
                 .Put(m.Message.StoreId).Put(m.Time).End());
 
-    /// <param name="queue">Where to.</param>
-    /// <param name="message">What.</param>
-    /// <param name="saveTurn">Which node may save a snapshot (<see cref="SaveTurns"/>). Behind the fields, too.</param>
+    /// <summary>Writes an append, followed by the id of the node that may save a snapshot now.</summary>
     public static void Write(IFrameQueue queue, in AppendRequest message, long saveTurn) =>
         queue.Append(LengthOf(message), (Message: message, SaveTurn: saveTurn), static (span, in m) =>
     {
@@ -83,7 +76,7 @@ internal static class PeerCodec
         WriteTail(span[^tail..], m.Message, m.SaveTurn);
     });
 
-    /// <summary>Length of the frame.</summary>
+    /// <summary>The length of the message's frame.</summary>
     public static int LengthOf(in AppendRequest message)
     {
         int length = HeaderSize + AppendHeaderSize + TailSize(message);
@@ -94,8 +87,7 @@ internal static class PeerCodec
     }
 
     /// <summary>
-    /// The frame without the payload of its last entry, which comes from elsewhere: what stands before it and behind
-    /// it.
+    /// Encodes the parts of a frame before and after its last entry's payload, which can then be sent without a copy.
     /// </summary>
     public static (byte[] Head, byte[] Tail) Frame(in AppendRequest message, long saveTurn)
     {
@@ -107,10 +99,7 @@ internal static class PeerCodec
         return (head, tail);
     }
 
-    /// <param name="queue">Where to.</param>
-    /// <param name="message">What.</param>
-    /// <param name="time">As in a vote.</param>
-    /// <param name="signs">What the leader should know of the sender. Behind the fields, too.</param>
+    /// <summary>Writes an append reply, followed by the sender's wall clock and status flags.</summary>
     public static void Write(IFrameQueue queue, in AppendReply message, long time, PeerSigns signs) =>
         queue.Append(HeaderSize + 8 + 1 + 8 + 16 + 8 + 8 + 8 + 8, (Message: message, Time: time, Signs: (long)signs),
             static (span, in m) =>
@@ -152,9 +141,9 @@ internal static class PeerCodec
     });
 
     /// <summary>
-    /// Length of the frame at the start of the bytes, header included; 0 when more bytes are needed to tell.
+    /// Returns the total length of the frame that starts at the first byte, or 0 if its header is incomplete.
     /// </summary>
-    /// <exception cref="FormatException">No frame has such a length.</exception>
+    /// <exception cref="FormatException">The length is invalid.</exception>
     public static int FrameLength(ReadOnlySpan<byte> bytes)
     {
         if (bytes.Length < HeaderSize)
@@ -167,7 +156,7 @@ internal static class PeerCodec
 
     public static PeerFrame Kind(ReadOnlySpan<byte> frame) => (PeerFrame)frame[4];
 
-    /// <summary>A reader that stands at a frame's first field.</summary>
+    /// <summary>Returns a reader at the frame's first field.</summary>
     public static ByteReader Open(ReadOnlyMemory<byte> frame) => new(frame, HeaderSize);
 
     public static VoteRequest ReadVoteRequest(ref ByteReader reader)
@@ -229,10 +218,10 @@ internal static class PeerCodec
     public static ReadIndexReply ReadReadIndexReply(ref ByteReader reader) =>
         new(reader.Long(), reader.Long(), reader.Long());
 
-    /// <summary>The header of a frame that fills the span.</summary>
+    /// <summary>Writes the header of a frame that fills the span.</summary>
     public static ByteWriter Begin(Span<byte> span, PeerFrame kind) => Begin(span, kind, span.Length);
 
-    /// <summary>The same where a part of the frame follows by itself.</summary>
+    /// <summary>Writes the header of a frame that continues beyond the span.</summary>
     public static ByteWriter Begin(Span<byte> span, PeerFrame kind, int frameLength) =>
         new ByteWriter(span).Put(frameLength - 4).Put((byte)kind);
 
@@ -251,7 +240,7 @@ internal static class PeerCodec
         writer.End();
     }
 
-    /// <summary>Only idle leaders that may be quiet say for how long.</summary>
+    /// <summary>The quiet interval is sent only by an idle leader that announces one.</summary>
     private static int TailSize(in AppendRequest m) =>
         AppendTailSize + (m.QuietFor > TimeSpan.Zero ? sizeof(long) : 0);
 

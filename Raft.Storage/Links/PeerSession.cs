@@ -9,7 +9,7 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public interface IPeerReceiver
 {
-    /// <summary>Handles one frame. Its bytes are valid only during the call.</summary>
+    /// <summary>Handles one frame, including its header. Its bytes are valid only during the call.</summary>
     /// <exception cref="FormatException">The frame is malformed or of an unknown kind.</exception>
     void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch);
 
@@ -38,7 +38,10 @@ public sealed class PeerFrameScratch
     public bool MayKeepFrame { get; internal set; }
 }
 
-/// <summary>Reads the frames of a connection from another node, after the handshake.</summary>
+/// <summary>
+/// Reads the frames of a connection from another node, after the handshake. A frame starts with the length of its rest
+/// (4 bytes, little-endian) and its kind (1 byte). The kinds 10 to 12 are reserved for the host.
+/// </summary>
 [Experimental(LowLevelApi.Id)]
 public static class PeerSession
 {

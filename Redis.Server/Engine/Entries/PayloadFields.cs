@@ -10,6 +10,8 @@ internal ref struct PayloadReader(ReadOnlySpan<byte> payload, int from)
 
     public readonly bool IsAtEnd => _rest.IsEmpty;
 
+    public readonly int Remaining => _rest.Length;
+
     public byte Byte() => Take(1)[0];
 
     public int Int() => BinaryPrimitives.ReadInt32LittleEndian(Take(sizeof(int)));

@@ -43,6 +43,14 @@ internal enum ProxyTraits : byte
     AsksLeader = 8,
 }
 
+/// <summary>The kinds of frame on a proxy connection. The values are part of the wire format.</summary>
+internal enum ProxyFrame : byte
+{
+    Requests = 10,
+    Reply = 11,
+    Note = 12,
+}
+
 /// <summary>One request of a client, as its node passes it on.</summary>
 internal readonly record struct ProxiedRequest(ProxyTraits Traits, ReadOnlyMemory<byte> Bytes);
 
@@ -53,7 +61,11 @@ internal readonly record struct ProxiedRequest(ProxyTraits Traits, ReadOnlyMemor
 /// </summary>
 internal static class ProxyCodec
 {
+    // The framing of PeerSession: the length of the rest, and the kind.
+    private const int HeaderSize = 4 + 1;
     private const int RequestHeaderSize = 1 + 4;
+
+    public static ProxyFrame KindOf(ReadOnlyMemory<byte> frame) => (ProxyFrame)frame.Span[HeaderSize - 1];
 
     /// <summary>Requests of one session that follow each other.</summary>
     /// <param name="queue">The connection.</param>
@@ -65,14 +77,14 @@ internal static class ProxyCodec
         ReadOnlySpan<ProxiedRequest> requests)
     {
         int userLength = Encoding.UTF8.GetByteCount(user);
-        int length = checked(PeerCodec.HeaderSize + 8 + 1 + 4 + userLength + 4);
+        int length = checked(HeaderSize + 8 + 1 + 4 + userLength + 4);
         foreach (ref readonly ProxiedRequest request in requests)
             length = checked(length + RequestHeaderSize + request.Bytes.Length);
 
         Requests frame = new(session, (byte)protocolVersion, user, userLength, requests);
         queue.Append(length, frame, static (span, in f) =>
         {
-            ByteWriter writer = PeerCodec.Begin(span, PeerFrame.ProxyRequests).Put(f.Session).Put(f.ProtocolVersion)
+            PayloadWriter writer = Begin(span, ProxyFrame.Requests, span.Length).Put(f.Session).Put(f.ProtocolVersion)
                 .Put(f.UserLength)
                 .Put(Encoding.UTF8.GetBytes(f.User)).Put(f.Items.Length);
             foreach (ref readonly ProxiedRequest request in f.Items)
@@ -83,16 +95,18 @@ internal static class ProxyCodec
     }
 
     /// <summary>The views of the frame in <paramref name="requests"/> are valid as long as the frame.</summary>
-    public static (long Session, int ProtocolVersion, string User) ReadRequests(ref ByteReader reader,
-        List<ProxiedRequest> requests)
+    public static (long Session, int ProtocolVersion, string User) ReadRequests(
+        ReadOnlyMemory<byte> frame, List<ProxiedRequest> requests)
     {
+        PayloadReader reader = new(frame.Span, HeaderSize);
         (long session, int version) = (reader.Long(), reader.Byte());
-        string user = Encoding.UTF8.GetString(reader.Bytes(reader.Int()).Span);
+        string user = Encoding.UTF8.GetString(reader.Take(reader.Int()));
         requests.Clear();
         for (int left = reader.Count(RequestHeaderSize); left > 0; left--)
         {
             ProxyTraits traits = (ProxyTraits)reader.Byte();
-            ReadOnlyMemory<byte> bytes = reader.Bytes(reader.Int());
+            int length = reader.Take(reader.Int()).Length;
+            ReadOnlyMemory<byte> bytes = frame.Slice(frame.Length - reader.Remaining - length, length);
             requests.Add(bytes.IsEmpty ? throw new FormatException("A proxied request without content.")
                 : new ProxiedRequest(traits, bytes));
         }
@@ -106,28 +120,31 @@ internal static class ProxyCodec
     /// </summary>
     public static void WriteReply(SendQueue queue, long session, long number, RespWriter reply)
     {
-        const int headSize = PeerCodec.HeaderSize + 8 + 8;
+        const int headSize = HeaderSize + 8 + 8;
         queue.Append(headSize, (session, number, Length: checked(headSize + reply.Length)), static (span, in r) =>
-            PeerCodec.Begin(span, PeerFrame.ProxyReply, r.Length).Put(r.session).Put(r.number).End());
+            Begin(span, ProxyFrame.Reply, r.Length).Put(r.session).Put(r.number).End());
         reply.MoveTo(new ReplyQueue(queue));
     }
 
-    public static (long Session, long Number, ReadOnlyMemory<byte> Reply) ReadReply(ref ByteReader reader) =>
-        (reader.Long(), reader.Long(), reader.Rest());
+    public static (long Session, long Number, ReadOnlyMemory<byte> Reply) ReadReply(ReadOnlyMemory<byte> frame)
+    {
+        PayloadReader reader = new(frame.Span, HeaderSize);
+        return (reader.Long(), reader.Long(), frame[^reader.Remaining..]);
+    }
 
     public static void WriteNote(SendQueue queue, long session, ProxyNote note) => queue.Append(
-        PeerCodec.HeaderSize + 8 + 1,
+        HeaderSize + 8 + 1,
         (session, note),
-        static (span, in n) => PeerCodec.Begin(span, PeerFrame.ProxyNote).Put(n.session).Put((byte)n.note).End());
+        static (span, in n) => Begin(span, ProxyFrame.Note, span.Length).Put(n.session).Put((byte)n.note).End());
 
     public static void WriteLogin(SendQueue queue, long session, RemoteLogin login)
     {
         byte[][] texts = [Encoding.UTF8.GetBytes(login.User), Encoding.UTF8.GetBytes(login.Password),
             Encoding.UTF8.GetBytes(login.Permissions)];
-        queue.Append(PeerCodec.HeaderSize + 8 + 1 + 8 + texts.Sum(text => 4 + text.Length), (session, texts),
+        queue.Append(HeaderSize + 8 + 1 + 8 + texts.Sum(text => 4 + text.Length), (session, texts),
             static (span, in n) =>
         {
-            ByteWriter writer = PeerCodec.Begin(span, PeerFrame.ProxyNote).Put(0L).Put((byte)ProxyNote.Login)
+            PayloadWriter writer = Begin(span, ProxyFrame.Note, span.Length).Put(0L).Put((byte)ProxyNote.Login)
                 .Put(n.session);
             foreach (byte[] text in n.texts)
                 writer = writer.Put(text.Length).Put(text);
@@ -137,16 +154,23 @@ internal static class ProxyCodec
     }
 
     /// <summary>What stands behind <see cref="ReadNote"/>.</summary>
-    public static (long Session, RemoteLogin Login) ReadLogin(ref ByteReader reader)
+    public static (long Session, RemoteLogin Login) ReadLogin(ReadOnlyMemory<byte> frame)
     {
+        PayloadReader reader = new(frame.Span, HeaderSize + 8 + 1);
         long session = reader.Long();
-        string user = Encoding.UTF8.GetString(reader.Bytes(reader.Int()).Span);
-        string password = Encoding.UTF8.GetString(reader.Bytes(reader.Int()).Span);
-        return (session, new RemoteLogin(user, password, Encoding.UTF8.GetString(reader.Bytes(reader.Int()).Span)));
+        string user = Encoding.UTF8.GetString(reader.Take(reader.Int()));
+        string password = Encoding.UTF8.GetString(reader.Take(reader.Int()));
+        return (session, new RemoteLogin(user, password, Encoding.UTF8.GetString(reader.Take(reader.Int()))));
     }
 
-    public static (long Session, ProxyNote Note) ReadNote(ref ByteReader reader) =>
-        (reader.Long(), (ProxyNote)reader.Byte());
+    public static (long Session, ProxyNote Note) ReadNote(ReadOnlyMemory<byte> frame)
+    {
+        PayloadReader reader = new(frame.Span, HeaderSize);
+        return (reader.Long(), (ProxyNote)reader.Byte());
+    }
+
+    private static PayloadWriter Begin(Span<byte> span, ProxyFrame kind, int frameLength) =>
+        new PayloadWriter(span).Put(frameLength - 4).Put((byte)kind);
 
     private readonly ref struct Requests(long session, byte protocolVersion, string user, int userLength,
         ReadOnlySpan<ProxiedRequest> items)

@@ -26,17 +26,16 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
     {
-        ByteReader reader = PeerCodec.Open(frame);
-        PeerFrame kind = PeerCodec.Kind(frame.Span);
+        ProxyFrame kind = ProxyCodec.KindOf(frame);
         switch (kind)
         {
-            case PeerFrame.ProxyRequests:
-                Submit(ref reader);
+            case ProxyFrame.Requests:
+                Submit(frame);
                 break;
-            case PeerFrame.ProxyNote:
-                (long session, ProxyNote note) = ProxyCodec.ReadNote(ref reader);
+            case ProxyFrame.Note:
+                (long session, ProxyNote note) = ProxyCodec.ReadNote(frame);
                 if (note == ProxyNote.Login)
-                    LogIn(ProxyCodec.ReadLogin(ref reader));
+                    LogIn(ProxyCodec.ReadLogin(frame));
                 else
                     Heed(session, note);
 
@@ -60,9 +59,9 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         _clients.Clear();
     }
 
-    private void Submit(ref ByteReader reader)
+    private void Submit(ReadOnlyMemory<byte> frame)
     {
-        (long session, int version, string user) = ProxyCodec.ReadRequests(ref reader, _requests);
+        (long session, int version, string user) = ProxyCodec.ReadRequests(frame, _requests);
         if (!_clients.TryGetValue(session, out ProxiedClient? client))
         {
             client = new ProxiedClient(

@@ -187,12 +187,11 @@ internal sealed class ProxyLink : IPeerReceiver
 
     void IPeerReceiver.Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
     {
-        PeerFrame kind = PeerCodec.Kind(frame.Span);
-        if (kind != PeerFrame.ProxyReply)
+        ProxyFrame kind = ProxyCodec.KindOf(frame);
+        if (kind != ProxyFrame.Reply)
             throw new FormatException($"A frame of kind {(byte)kind} from the leader on a proxy connection.");
 
-        ByteReader reader = PeerCodec.Open(frame);
-        (long id, long number, ReadOnlyMemory<byte> reply) = ProxyCodec.ReadReply(ref reader);
+        (long id, long number, ReadOnlyMemory<byte> reply) = ProxyCodec.ReadReply(frame);
         bool isOutOfOffice = reply.Span is [(byte)'-', ..] && _owner.HasLostOffice(this, reply.Span);
         lock (_lock)
         {

@@ -1,0 +1,137 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using System.Net;
+using System.Net.Sockets;
+using System.Runtime.InteropServices;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Links;
+
+/// <summary>Contiguous input from a pipe or an epoll socket.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class TransportReaderTests
+{
+    private const int Megabyte = 1024 * 1024;
+
+    private readonly Pipe _pipe = new(new PipeOptions(ZeroingPool.Instance, PipeScheduler.Inline, PipeScheduler.Inline,
+        pauseWriterThreshold: 0, useSynchronizationContext: false));
+
+    private TransportReader Reader =>
+        field ??= new PipeTransport(new MemoryTransport(_pipe.Reader, new Pipe().Writer)).Reader;
+
+    [Test]
+    public async Task A_message_within_one_read_is_not_copied()
+    {
+        Memory<byte> segment = _pipe.Writer.GetMemory(3);
+        _pipe.Writer.Advance(3);
+        await _pipe.Writer.FlushAsync();
+        Assert.That(await Reader.ReadAsync());
+        Assert.That(Reader.Unread.Span == segment.Span[..3]);
+    }
+
+    [Test]
+    public async Task Any_sequence_of_reads_and_consumes_sees_the_stream([Range(1, 8)] int seed)
+    {
+        Random random = new(seed);
+        byte[] stream = new byte[Megabyte];
+        random.NextBytes(stream);
+        int Size() => random.Next(1 << random.Next(1, 18)) + 1;
+        for (int written = 0, consumed = 0; written < stream.Length;)
+        {
+            bool readsAhead = random.Next(2) == 0;
+            if (readsAhead)
+                _ = Reader.ReadAhead(Size());
+
+            int count = Math.Min(Size(), stream.Length - written);
+            await _pipe.Writer.WriteAsync(stream.AsMemory(written, count));
+            Assert.That(Reader.Unread.Span.SequenceEqual(stream.AsSpan(consumed..written)), "until it is accepted");
+            if (readsAhead)
+                consumed += Consume(random);
+
+            written += count;
+            Assert.That(await Reader.ReadAsync(Size()));
+            Assert.That(Reader.Unread.Span.SequenceEqual(stream.AsSpan(consumed..written)));
+            consumed += Consume(random);
+        }
+
+        await _pipe.Writer.CompleteAsync();
+        Assert.That(await Reader.ReadAsync(), Is.False);
+    }
+
+    /// <summary>A request with many small arguments always needs only a little more than has arrived.</summary>
+    [Test]
+    public async Task A_large_message_is_moved_a_bounded_number_of_times([Values] bool isLengthKnown)
+    {
+        const int length = 16 * Megabyte;
+        byte[] piece = new byte[4000];
+        (long moved, ArraySegment<byte> before) = (0, default);
+        while (Reader.Length < length)
+        {
+            await _pipe.Writer.WriteAsync(piece);
+            await Reader.ReadAsync(isLengthKnown ? length : Reader.Length + 10);
+            MemoryMarshal.TryGetArray(Reader.Unread, out ArraySegment<byte> now);
+            moved += now.Array == before.Array && now.Offset == before.Offset ? 0 : before.Count;
+            before = now;
+            Assert.That(Reader.Capacity, Is.LessThan((8L * Reader.Length) + (128 * 1024)));
+        }
+
+        Assert.That(moved, Is.LessThan(2L * length));
+        Reader.Consume(Reader.Length);
+        _ = Reader.ReadAhead(1);
+        Assert.That(Reader.Capacity, Is.LessThanOrEqualTo(Transport.SegmentSize), "the buffer is released");
+    }
+
+    [Test]
+    public async Task Both_kinds_of_socket_transfer_a_large_message_and_its_end([Values] bool avoidsSocketLoop)
+    {
+        using Socket listener = new(SocketType.Stream, ProtocolType.Tcp);
+        listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        listener.Listen();
+        Transport near = await TcpDialer.ConnectAsync("127.0.0.1", ((IPEndPoint)listener.LocalEndPoint!).Port,
+            TimeSpan.FromSeconds(30), tls: null, CancellationToken.None, avoidsSocketLoop);
+        using Socket accepted = await listener.AcceptAsync();
+        SocketTransport far = new(accepted);
+        byte[] message = new byte[5 * Megabyte];
+        new Random(1).NextBytes(message);
+        Task sending = SendAsync();
+        while (await near.Reader.ReadAsync(message.Length).AsTask().WaitAsync(TimeSpan.FromSeconds(30)))
+            Assert.That(near.Reader.Length, Is.LessThanOrEqualTo(message.Length));
+
+        await sending;
+        Assert.That(near.Reader.Unread.Span.SequenceEqual(message));
+        near.Close();
+
+        async Task SendAsync()
+        {
+            await far.SendAsync(message);
+            far.Shutdown();
+        }
+    }
+
+    private int Consume(Random random)
+    {
+        int count = random.Next(3) == 0 ? Reader.Length : random.Next(Reader.Length + 1);
+        Reader.Consume(count);
+        return count;
+    }
+
+    /// <summary>Erases a segment when the pipe releases it, so that a stale view shows.</summary>
+    private sealed class ZeroingPool : MemoryPool<byte>
+    {
+        public static readonly ZeroingPool Instance = new();
+
+        public override int MaxBufferSize => int.MaxValue;
+
+        public override IMemoryOwner<byte> Rent(int minBufferSize = -1) => new Segment(new byte[minBufferSize]);
+
+        protected override void Dispose(bool disposing)
+        {
+        }
+
+        private sealed record Segment(Memory<byte> Memory) : IMemoryOwner<byte>
+        {
+            public void Dispose() => Memory.Span.Clear();
+        }
+    }
+}
