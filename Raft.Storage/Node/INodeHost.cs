@@ -1,28 +1,28 @@
 namespace Raft.Storage;
 
-/// <summary>What the connections of a <see cref="RaftNode{TResult}"/> ask of it. Any thread.</summary>
+/// <summary>The callbacks of a <see cref="RaftNode{TResult}"/> for its connections. Thread-safe.</summary>
 internal interface INodeHost : IPeerReceiver
 {
-    /// <summary>Who this node is.</summary>
+    /// <summary>This node's cluster id and node id.</summary>
     (string ClusterId, int NodeId) Identity { get; }
 
     /// <summary>The protocol versions that this node speaks and accepts.</summary>
     ProtocolRange Protocol { get; }
 
-    /// <summary>Whether the node that greets may stay.</summary>
+    /// <summary>Admits or refuses a peer by its greeting.</summary>
     NodeAnswer Judge(in Greeting greeting);
 
-    /// <summary>Somebody asks for a change of the members.</summary>
+    /// <summary>Handles a membership request.</summary>
     Task<NodeAnswer> DecideAsync(MembershipQuestion question);
 
-    /// <summary>A node that may stay has connected.</summary>
-    /// <param name="from">Which.</param>
-    /// <param name="back">Leads back on its connection.</param>
+    /// <summary>Called when an admitted peer has connected.</summary>
+    /// <param name="from">The peer.</param>
+    /// <param name="back">The send queue of that connection.</param>
     void Connected(int from, SendQueue back);
 
-    /// <summary>That connection has ended.</summary>
+    /// <summary>Called when that connection has ended.</summary>
     void Disconnected(int from, SendQueue back);
 
-    /// <summary>Another node says that this one is no member any more.</summary>
+    /// <summary>Called when a peer reports that this node has been removed.</summary>
     void Removed();
 }

@@ -3,27 +3,27 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// What connects a <see cref="NodeMember"/> with the others: sockets, or a simulator. Under the lock of consensus.
+/// The connections of a <see cref="NodeMember"/>, real or simulated. Called under the consensus lock.
 /// </summary>
 internal interface INodeNetwork : IPeerLinks, IDisposable
 {
     /// <summary>The protocol version of a node that this one has dialled; 0 while there is no connection.</summary>
     int ProtocolOf(int nodeId);
 
-    /// <summary>A node that may stay has connected.</summary>
-    /// <param name="nodeId">Which.</param>
-    /// <param name="back">Leads back on its connection.</param>
+    /// <summary>Records an inbound connection from an admitted peer.</summary>
+    /// <param name="nodeId">The peer.</param>
+    /// <param name="back">The send queue of that connection.</param>
     void Welcome(int nodeId, SendQueue back);
 
-    /// <summary>That connection has ended.</summary>
+    /// <summary>Records the end of an inbound connection.</summary>
     void Farewell(int nodeId, SendQueue back);
 
-    /// <summary>Whether a node holds a connection to this one. Any thread.</summary>
+    /// <summary>Whether a node has a connection to this one.</summary>
     bool IsGuest(int nodeId);
 
-    /// <summary>A connected node has said where it is.</summary>
+    /// <summary>Records the address that a connected node has announced.</summary>
     void Locate(int nodeId, string address);
 
-    /// <summary>Ends the connections of nodes that were removed for good.</summary>
+    /// <summary>Closes the connections of nodes whose removal is committed.</summary>
     void Drop(ClusterConfiguration committed);
 }

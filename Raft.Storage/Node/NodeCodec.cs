@@ -3,11 +3,11 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>The first words on a connection: who is there, and whom it looks for.</summary>
-/// <param name="ClusterId">Both belong to it.</param>
-/// <param name="From">Who.</param>
-/// <param name="To">Whom.</param>
-/// <param name="Lane">What the connection is for. Nodes before <see cref="NodeCodec.Version"/> 2 know but one.</param>
+/// <summary>The first frame of a connection between members.</summary>
+/// <param name="ClusterId">The sender's cluster.</param>
+/// <param name="From">The sender's node id.</param>
+/// <param name="To">The node that the sender expects at this address.</param>
+/// <param name="Lane">The purpose of the connection. Before protocol 2 there is only the main lane.</param>
 internal readonly record struct Greeting(string ClusterId, int From, int To, PeerLane Lane = PeerLane.Main);
 
 /// <summary>A request to change the members. The node that is asked may belong to no cluster.</summary>
@@ -23,7 +23,7 @@ internal readonly record struct Greeting(string ClusterId, int From, int To, Pee
 internal readonly record struct MembershipQuestion(
     MembershipChange Change, string Text, int Number, string ClusterName = "", MemberRole Role = MemberRole.Voter);
 
-/// <summary>How a question about members, or a greeting, was answered. On the wire: the numbers never change.</summary>
+/// <summary>The result of a greeting or a membership request. The values are part of the wire format.</summary>
 internal enum NodeReply : byte
 {
     Done = 0,
@@ -31,16 +31,16 @@ internal enum NodeReply : byte
     /// <summary>The node that was asked belongs to no cluster.</summary>
     NoCluster = 1,
 
-    /// <summary>Another one leads: its address is the text.</summary>
+    /// <summary>Another node leads; the text is its address.</summary>
     Elsewhere = 2,
 
-    /// <summary>It is under way, or cannot begin yet: ask again.</summary>
+    /// <summary>The change is in progress or cannot start yet. The sender should retry.</summary>
     Later = 3,
 
-    /// <summary>It will never be done; the text says why.</summary>
+    /// <summary>The request is refused for good; the text is the reason.</summary>
     Refused = 4,
 
-    /// <summary>The cluster goes on without the node that asked.</summary>
+    /// <summary>The sender has been removed from the cluster.</summary>
     Removed = 5,
 
     /// <summary>
@@ -49,12 +49,12 @@ internal enum NodeReply : byte
     State = 6,
 }
 
-/// <param name="Reply">What.</param>
-/// <param name="Text">The reason, an address, or for a node that joined its cluster.</param>
-/// <param name="Number">For a node that joined: its id. For one that greeted: the <see cref="NodeCodec.Version"/> here.</param>
+/// <param name="Reply">The result.</param>
+/// <param name="Text">A reason, an address, or after a join the cluster id.</param>
+/// <param name="Number">After a join, the new node id. After a greeting, the receiver's protocol version.</param>
 internal readonly record struct NodeAnswer(NodeReply Reply, string Text = "", int Number = 0);
 
-/// <summary>What nodes say to each other beside Raft's messages (<see cref="PeerCodec"/>). Pure functions.</summary>
+/// <summary>Encodes and decodes the handshake and the membership requests of <see cref="RaftNode{TResult}"/>.</summary>
 internal static class NodeCodec
 {
     /// <summary>
@@ -75,7 +75,7 @@ internal static class NodeCodec
     /// <summary>Release 0.3.0: <see cref="PeerFrame.ChangeRequest"/>, and with it learners and witnesses.</summary>
     public const int RolesVersion = 3;
 
-    // "RFNODE01": another program, or another version of the format, sends something else.
+    // The magic number "RFNODE01", which tells this protocol from others.
     private const long Mark = 0x3130_4544_4F4E_4652;
 
     public static void Write(IFrameQueue queue, in Greeting greeting)
@@ -140,12 +140,12 @@ internal static class NodeCodec
             PeerCodec.Begin(span, a.kind).Put((byte)a.Reply).Put(a.Number).Put(a.text).End());
     }
 
-    /// <summary>Whether the leader took it, and as which entry.</summary>
+    /// <summary>Writes the leader's reply to a proposal that an earlier release has forwarded.</summary>
     public static void WriteTaken(IFrameQueue queue, long number, ProposeResult result, EntryId id) =>
         queue.Append(PeerCodec.HeaderSize + 8 + 1 + 16, (number, result, id), static (span, in t) =>
             PeerCodec.Begin(span, PeerFrame.ProposalTaken).Put(t.number).Put((byte)t.result).Put(t.id).End());
 
-    /// <summary>Where this node is, behind a greeting.</summary>
+    /// <summary>Writes this node's address, which follows the handshake.</summary>
     public static void WritePlace(IFrameQueue queue, string address)
     {
         byte[] text = Encoding.UTF8.GetBytes(address);

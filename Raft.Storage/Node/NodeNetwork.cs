@@ -3,7 +3,7 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>The sockets of a <see cref="RaftNode{TResult}"/>.</summary>
+/// <summary>The connections of a <see cref="RaftNode{TResult}"/>: its outbound links and its listener.</summary>
 internal sealed class NodeNetwork : INodeNetwork
 {
     private readonly PeerMesh _mesh;
@@ -17,15 +17,15 @@ internal sealed class NodeNetwork : INodeNetwork
         _reception = new NodeReception(transport, NodeConnection.HandshakeTimeout(options), host, logger);
     }
 
-    /// <summary>Asks other nodes.</summary>
+    /// <summary>Sends membership requests to other nodes.</summary>
     public NodeDialer Dialer { get; }
 
     public PeerMesh Mesh => _mesh;
 
     public int ProtocolOf(int nodeId) => _mesh.LinkTo(nodeId) is { IsReached: true } link ? link.Version : 0;
 
-    /// <summary>Begins to listen.</summary>
-    /// <exception cref="System.Net.Sockets.SocketException">The address is not to be had.</exception>
+    /// <summary>Starts listening.</summary>
+    /// <exception cref="System.Net.Sockets.SocketException">The address cannot be bound.</exception>
     public void Listen() => _reception.Start();
 
     public IPeerLink? LinkTo(int nodeId) => _mesh.LinkTo(nodeId);

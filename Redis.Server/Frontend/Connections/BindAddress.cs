@@ -5,27 +5,27 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// An address to listen on, written as bind has it: "*" is every IPv4 address, "::*" every IPv6 address, a leading "-"
-/// lets the address be missing on this machine.
+/// One address of the bind option: "*" means all IPv4 addresses, "::*" all IPv6 addresses, and a leading "-" makes the
+/// address optional.
 /// </summary>
 internal readonly record struct BindAddress(string Text)
 {
-    private bool MayBeMissing => Text.StartsWith('-');
+    private bool IsOptional => Text.StartsWith('-');
 
     private string Host => Text.TrimStart('-');
 
-    /// <summary>A socket that listens there; null if the address is missing and may be, which is logged.</summary>
-    /// <exception cref="SocketException">The port is in use, or the address not this machine's.</exception>
+    /// <summary>Returns a listening socket, or logs and returns null if the address is skipped.</summary>
+    /// <exception cref="SocketException">The address cannot be bound.</exception>
     public Socket? Listen(int port, int backlog, ILogger logger)
     {
-        string place = $"{Host}:{port}";
+        string address = $"{Host}:{port}";
         Socket? socket = null;
         try
         {
             IPEndPoint endPoint = new(Resolve(), port);
-            place = endPoint.ToString();
-            // Not ReuseAddress: in .NET that would also let two processes share the port. Bind itself passes over
-            // TIME_WAIT.
+            address = endPoint.ToString();
+            // ReuseAddress is not set, because in .NET it would let two processes share the port. Bind ignores
+            // connections in TIME_WAIT without it.
             socket = new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
             if (endPoint.AddressFamily == AddressFamily.InterNetworkV6)
                 socket.DualMode = false;
@@ -37,15 +37,15 @@ internal readonly record struct BindAddress(string Text)
         catch (SocketException exception)
         {
             socket?.Dispose();
-            if (!IsNoFault(exception.SocketErrorCode))
+            if (!CanSkip(exception.SocketErrorCode))
             {
-                // Its ErrorCode is the system's number, which the constructor would take for one of SocketError.
-                string reason = $"Could not listen on {place}: {exception.Message}";
+                // The constructor expects a SocketError, not the system's number in ErrorCode.
+                string reason = $"Could not listen on {address}: {exception.Message}";
                 throw new SocketException((int)exception.SocketErrorCode, reason);
             }
 
-            LogLevel level = MayBeMissing ? LogLevel.Debug : LogLevel.Warning;
-            logger.Log(level, "Not listening on {Address}: {Reason}", place, exception.Message);
+            LogLevel level = IsOptional ? LogLevel.Debug : LogLevel.Warning;
+            logger.Log(level, "Not listening on {Address}: {Reason}", address, exception.Message);
             return null;
         }
     }
@@ -53,11 +53,11 @@ internal readonly record struct BindAddress(string Text)
     /// <summary>
     /// Like redis-server: if the system has no IPv6, IPv6 addresses are skipped, with or without "-".
     /// </summary>
-    private bool IsNoFault(SocketError error) => error switch
+    private bool CanSkip(SocketError error) => error switch
     {
         SocketError.AddressFamilyNotSupported or SocketError.ProtocolFamilyNotSupported => true,
         SocketError.ProtocolNotSupported or SocketError.SocketNotSupported => true,
-        SocketError.AddressNotAvailable or SocketError.HostNotFound or SocketError.NoData => MayBeMissing,
+        SocketError.AddressNotAvailable or SocketError.HostNotFound or SocketError.NoData => IsOptional,
         _ => false,
     };
 

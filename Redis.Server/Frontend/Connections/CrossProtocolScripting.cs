@@ -4,23 +4,23 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A web page can make its reader's browser send HTTP requests to a server on the reader's machine, with commands in
-/// their bodies. Such a request gives itself away by its first lines, POST or Host:, and ends the connection.
+/// A web page can make a browser send an HTTP request, with commands in its body, to a local server. As in Redis, a
+/// line that starts with POST or Host: closes the connection before the body is parsed.
 /// </summary>
 internal sealed class CrossProtocolScripting(ILogger logger)
 {
-    private const int SilenceBetweenWarnings = 60_000;
+    private const int WarningIntervalMilliseconds = 60_000;
 
-    private long _warnedAt = -SilenceBetweenWarnings;
+    private long _warnedAt = -WarningIntervalMilliseconds;
 
     public static bool Is(CommandArgs args) => args.Is(0, "post"u8) || args.Is(0, "host:"u8);
 
-    /// <summary>Logs it, once a minute. Any thread.</summary>
+    /// <summary>Logs a warning, at most once a minute. Thread-safe.</summary>
     public void Note(string address)
     {
         long now = Platform.TickCount;
         long warnedAt = Volatile.Read(ref _warnedAt);
-        if (now - warnedAt >= SilenceBetweenWarnings
+        if (now - warnedAt >= WarningIntervalMilliseconds
             && Interlocked.CompareExchange(ref _warnedAt, now, warnedAt) == warnedAt)
         {
             logger.LogWarning(

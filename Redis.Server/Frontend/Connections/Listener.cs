@@ -1,60 +1,45 @@
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Listens on the configured addresses and accepts connections.</summary>
+/// <summary>Binds the configured addresses, and rebinds them after CONFIG SET. Passes sockets to a
+/// <see cref="ClientAcceptor"/>.</summary>
 internal sealed class Listener : IDisposable
 {
-    private static readonly byte[] TooManyClients = "-ERR max number of clients reached\r\n"u8.ToArray();
-
-    private static readonly byte[] Protected =
-        ("-DENIED Redis is running in protected mode because protected mode is enabled and no password is set for the default user. " +
-         "In this mode connections are only accepted from the loopback interface. " +
-         "If you want to connect from external computers to Redis you may adopt one of the following solutions: " +
-         "1) Just disable protected mode sending the command 'CONFIG SET protected-mode no' from the loopback interface by connecting to Redis " +
-         "from the same host the server is running, however MAKE SURE Redis is not publicly accessible from internet if you do so. " +
-         "Use CONFIG REWRITE to make this change permanent. " +
-         "2) Alternatively you can just disable the protected mode by editing the Redis configuration file, and setting the protected mode " +
-         "option to 'no', and then restarting the server. " +
-         "3) If you started the server manually just for testing, restart it with the '--protected-mode no' option. " +
-         "4) Setup a an authentication password for the default user. " +
-         "NOTE: You only need to do one of the above things in order for the server to start accepting connections from the outside.\r\n").Select(c => (byte)c).ToArray();
-
     private readonly ClientServices _services;
     private readonly List<BoundAddress> _bound = [];
-    private readonly OverflowConnections _overflow = new();
+    private readonly ClientAcceptor _acceptor;
     private volatile bool _stopped;
-    private int _shakingHands;
 
     public Listener(ClientServices services)
     {
         _services = services;
-        services.Options.Table.OnApply(option => option.Name is "port" or "tls-port" or "bind", Move);
+        _acceptor = new ClientAcceptor(services);
+        services.Options.Table.OnApply(option => option.Name is "port" or "tls-port" or "bind", Rebind);
     }
 
-    private IEnumerable<(string Address, int Port, bool WithTls)> Wanted
+    private IEnumerable<(string Address, int Port, bool WithTls)> Configured
     {
         get
         {
             ServerOptions options = _services.Options;
-            (int Port, bool WithTls)[] ways = [(options.Port, false), (options.Tls.Port, true),
+            (int Port, bool WithTls)[] ports = [(options.Port, false), (options.Tls.Port, true),
                 .. _services.Hooks.Ports.Select(port => (port.Number, options.Port == 0))];
-            return from way in ways
-                   where way.Port > 0
+            return from listen in ports
+                   where listen.Port > 0
                    from address in options.Bind
-                   select (address, way.Port, way.WithTls);
+                   select (address, listen.Port, listen.WithTls);
         }
     }
 
-    /// <summary>Begins to listen.</summary>
-    /// <exception cref="SocketException">An address is in use or not this machine's, or there is none.</exception>
+    /// <summary>Starts listening.</summary>
+    /// <exception cref="SocketException">An address cannot be bound, or none is configured.</exception>
     public void Start()
     {
         ServerOptions options = _services.Options;
-        foreach ((string address, int port, bool withTls) in Wanted)
+        foreach ((string address, int port, bool withTls) in Configured)
         {
             Bind(address, port, withTls);
         }
@@ -79,25 +64,25 @@ internal sealed class Listener : IDisposable
     }
 
     /// <summary>
-    /// CONFIG SET port, tls-port, bind. Old addresses are closed before new ones are opened, as * takes the place of
-    /// each address. Connected clients stay.
+    /// Applies a change of port, tls-port or bind, and returns an error or null. Old sockets are closed first, because
+    /// a wildcard address conflicts with a specific one. A failure restores them. Clients stay connected.
     /// </summary>
-    private string? Move(IReadOnlyList<Option> changed)
+    private string? Rebind(IReadOnlyList<Option> changed)
     {
         if (_bound.Count == 0 || _stopped)
             return null;
 
-        (string Address, int Port, bool WithTls)[] wanted = [.. Wanted];
-        if (CutsNodesOff(wanted) is { } objection)
-            return objection;
+        (string Address, int Port, bool WithTls)[] wanted = [.. Configured];
+        if (CheckReachableByPeers(wanted) is { } error)
+            return error;
 
-        BoundAddress[] leaving = [.. _bound.Where(bound => bound.Port > 0 && !wanted.Any(bound.Is))];
-        Close(leaving);
-        BoundAddress[] staying = [.. _bound];
+        BoundAddress[] removed = [.. _bound.Where(bound => bound.Port > 0 && !wanted.Any(bound.Is))];
+        Close(removed);
+        BoundAddress[] kept = [.. _bound];
         try
         {
             foreach ((string address, int port, bool withTls) in wanted.Where(
-                one => !staying.Any(bound => bound.Is(one))))
+                one => !kept.Any(bound => bound.Is(one))))
             {
                 Bind(address, port, withTls);
             }
@@ -109,9 +94,9 @@ internal sealed class Listener : IDisposable
         }
         catch (SocketException exception)
         {
-            _services.Logger.LogWarning("{Option} stays as it was: {Reason}", changed[0].Name, exception.Message);
-            Close([.. _bound.Except(staying)]);
-            foreach (BoundAddress bound in leaving)
+            _services.Logger.LogWarning("{Option} is unchanged: {Reason}", changed[0].Name, exception.Message);
+            Close([.. _bound.Except(kept)]);
+            foreach (BoundAddress bound in removed)
                 Bind(bound.Address, bound.Port, bound.WithTls);
 
             return changed[0].Name == "bind" ? "Failed to bind to specified addresses."
@@ -120,29 +105,29 @@ internal sealed class Listener : IDisposable
     }
 
     /// <summary>
-    /// The other nodes must still reach this one: at raft.addr, which cannot change any more, or without it at another
-    /// address that it tells them.
+    /// Returns an error if the peers could no longer reach this node. With raft.addr its address is fixed; without, it
+    /// may move to any address that it can announce.
     /// </summary>
-    private string? CutsNodesOff(IReadOnlyList<(string Address, int Port, bool WithTls)> wanted)
+    private string? CheckReachableByPeers(IReadOnlyList<(string Address, int Port, bool WithTls)> wanted)
     {
         if (!_services.HasPeers)
             return null;
 
-        string named = _services.Options.Raft.Address;
+        string fixedAddress = _services.Options.Raft.Address;
         if (!wanted.Any(one => one.Port == _services.Options.AdvertisedPort))
         {
-            return named.Length > 0
-                ? $"the other nodes reach this one at raft.addr {named}"
+            return fixedAddress.Length > 0
+                ? $"the other nodes reach this one at raft.addr {fixedAddress}"
                 : "the other nodes reach this one at its port, and there would be none";
         }
 
-        string known = HostPort.Parse(_services.Host.Mesh.OwnAddress ?? named).Host;
+        string announced = HostPort.Parse(_services.Host.Mesh.OwnAddress ?? fixedAddress).Host;
         IEnumerable<string> before = _bound.Where(bound => bound.Port > 0).Select(bound => bound.Address);
         IEnumerable<string> after = wanted.Select(one => one.Address);
-        bool isLost = named.Length > 0 && IPAddress.TryParse(known, out IPAddress? address)
+        bool isLost = fixedAddress.Length > 0 && IPAddress.TryParse(announced, out IPAddress? address)
             ? OwnAddresses.IsListenedOn(address, before) && !OwnAddresses.IsListenedOn(address, after)
-            : !OwnAddresses.IsLoopback(known) && !before.All(IsLocal) && after.All(IsLocal);
-        return isLost ? $"the other nodes reach this one at {known}" : null;
+            : !OwnAddresses.IsLoopback(announced) && !before.All(IsLocal) && after.All(IsLocal);
+        return isLost ? $"the other nodes reach this one at {announced}" : null;
     }
 
     private static bool IsLocal(string address) => OwnAddresses.IsLoopback(address.TrimStart('-'));
@@ -158,14 +143,14 @@ internal sealed class Listener : IDisposable
 
     private void Bind(string address, int port, bool withTls)
     {
-        if (Platform.ListenIfSimulated(port, transport => Welcome(transport, isTcp: true)) is { } listener)
+        if (Platform.ListenIfSimulated(port, transport => _acceptor.Accept(transport, isTcp: true)) is { } listener)
         {
             _bound.Add(new BoundAddress(address, port, withTls, listener));
             return;
         }
 
         Socket? socket = new BindAddress(address).Listen(port, _services.Options.TcpBacklog, _services.Logger);
-        Open(new BoundAddress(address, port, withTls, socket));
+        StartAccepting(new BoundAddress(address, port, withTls, socket));
     }
 
     private void BindUnixSocket(string path)
@@ -187,10 +172,10 @@ internal sealed class Listener : IDisposable
             throw new SocketException(code, $"Could not listen on the unixsocket {path}: {exception.Message}");
         }
 
-        Open(new BoundAddress(path, 0, false, socket));
+        StartAccepting(new BoundAddress(path, 0, false, socket));
     }
 
-    private void Open(BoundAddress bound)
+    private void StartAccepting(BoundAddress bound)
     {
         _bound.Add(bound);
         if (bound.Socket is Socket socket)
@@ -198,157 +183,12 @@ internal sealed class Listener : IDisposable
             string tls = bound.WithTls ? ", TLS" : "";
             _services.Logger.LogInformation("Ready to accept connections on {Address}{Tls}", socket.LocalEndPoint, tls);
             _ = AcceptLoop.RunAsync(socket.AcceptAsync,
-                bound.WithTls ? client => _ = WelcomeWithTlsAsync(client) : Enter, _services.Logger);
+                bound.WithTls ? client => _ = _acceptor.AcceptTlsAsync(client) : _acceptor.AcceptPlain,
+                _services.Logger);
         }
     }
 
-    private void Enter(Socket socket)
-    {
-        Prepare(socket);
-        bool isTcp = socket.AddressFamily != AddressFamily.Unix;
-        Transport.Accept(socket, transport =>
-        {
-            try
-            {
-                Welcome(transport, isTcp);
-            }
-            catch (Exception exception)
-            {
-                _services.Logger.LogDebug("Error accepting a client connection: {Reason}", exception.Message);
-                transport.Close();
-            }
-        });
-    }
-
-    /// <summary>
-    /// A connection counts as a client from its TLS handshake on, so that strangers cannot hold more than maxclients
-    /// either.
-    /// </summary>
-    private async Task WelcomeWithTlsAsync(Socket socket)
-    {
-        string address = "";
-        try
-        {
-            address = $"{socket.RemoteEndPoint}";
-            if (_services.Clients.Count + Interlocked.Increment(ref _shakingHands) > _services.Options.MaxClients +
-                OverflowConnections.Most)
-            {
-                _services.Clients.CountRejected();
-                socket.Dispose();
-                return;
-            }
-
-            Prepare(socket);
-            Transport transport = await _services.Tls.AcceptAsync(socket).ConfigureAwait(false);
-            Welcome(transport, isTcp: true);
-        }
-        catch (CertificateRefusedException exception)
-        {
-            _services.Refusals.NoteCertificate(address, exception.Reason);
-        }
-        catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
-        {
-            _services.Logger.LogDebug("Error accepting a client connection: {Reason}", exception.Message);
-        }
-        finally
-        {
-            Interlocked.Decrement(ref _shakingHands);
-        }
-    }
-
-    private void Prepare(Socket socket)
-    {
-        if (socket.AddressFamily != AddressFamily.Unix)
-        {
-            socket.NoDelay = true;
-            ApplyKeepAlive(socket, (int)_services.Options.TcpKeepAlive.TotalSeconds);
-        }
-    }
-
-    private void Welcome(Transport transport, bool isTcp)
-    {
-        long places = _services.Options.MaxClients + (isTcp ? 0 : OverflowConnections.OnUnixSocket);
-        bool isRefused = _services.ProtectedMode.Refuses(transport.Remote);
-        if (_services.Clients.Count >= places)
-            _ = isRefused ? TurnAwayAsync(transport, TooManyClients) : HearAsync(transport, isTcp);
-        else if (isRefused)
-            _ = TurnAwayAsync(transport, Protected);
-        else
-            LetIn(transport, isTcp, isOverLimit: false);
-    }
-
-    private async Task HearAsync(Transport transport, bool isTcp)
-    {
-        ReadOnlyMemory<byte> first = await _overflow.HearAsync(transport).ConfigureAwait(false);
-        if (first.IsEmpty)
-            await TurnAwayAsync(transport, TooManyClients).ConfigureAwait(false);
-        else if (OverflowConnections.IsProbe(first.Span))
-            await DismissAsync(transport, HealthCommand.Reply(_services)).ConfigureAwait(false);
-        else
-            LetIn(transport, isTcp, isOverLimit: true);
-    }
-
-    private void LetIn(Transport transport, bool isTcp, bool isOverLimit)
-    {
-        ClientConnection client = new(_services, transport, new ClientSession
-        {
-            Id = _services.Clients.NextId(),
-            Address = isTcp ? $"{transport.Remote}" : $"{_services.Options.UnixSocket}:0",
-            LocalAddress = isTcp ? $"{transport.Local}" : $"{_services.Options.UnixSocket}:0",
-            Login = _services.Users.Anonymous,
-            IsOnUnixSocket = !isTcp,
-            ModulePort = _services.Hooks.Ports.Find(port => port.Number == (transport.Local as IPEndPoint)?.Port),
-        });
-        _services.Admit(client.Session);
-        _services.Clients.Add(client);
-        _ = client.RunAsync(isOverLimit);
-    }
-
-    private Task TurnAwayAsync(Transport transport, byte[] refusal)
-    {
-        _services.Clients.CountRejected();
-        return DismissAsync(transport, refusal);
-    }
-
-    private static async Task DismissAsync(Transport transport, byte[] lastWords)
-    {
-        try
-        {
-            await transport.SendAsync(lastWords).ConfigureAwait(false);
-            transport.Shutdown();
-        }
-        catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
-        {
-            // The client has closed the connection already.
-        }
-        finally
-        {
-            transport.Close();
-        }
-    }
-
-    private static void ApplyKeepAlive(Socket socket, int seconds)
-    {
-        if (seconds == 0)
-            return;
-
-        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        try
-        {
-            const SocketOptionLevel tcp = SocketOptionLevel.Tcp;
-            socket.SetSocketOption(tcp, SocketOptionName.TcpKeepAliveTime, seconds);
-            socket.SetSocketOption(tcp, SocketOptionName.TcpKeepAliveInterval, Math.Max(1, seconds / 3));
-            socket.SetSocketOption(tcp, SocketOptionName.TcpKeepAliveRetryCount, 3);
-        }
-        catch (SocketException)
-        {
-            // A system without these options (Wine) keeps its default intervals. Redis serves the client anyway, too.
-        }
-    }
-
-    /// <summary>
-    /// One address that is listened on; without a socket where the address is not this machine's and may be missing.
-    /// </summary>
+    /// <summary>A configured address. It has no socket if it is optional and this machine lacks it.</summary>
     private sealed record BoundAddress(string Address, int Port, bool WithTls, IDisposable? Socket)
     {
         public bool Is((string Address, int Port, bool WithTls) other) => (Address, Port, WithTls) == other;

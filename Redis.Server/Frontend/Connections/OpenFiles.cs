@@ -2,15 +2,15 @@ using System.Runtime.InteropServices;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Files and sockets of this process.</summary>
+/// <summary>This process's file descriptors and their limit.</summary>
 internal static partial class OpenFiles
 {
-    // macOS takes no more, whatever the hard limit says.
-    private const ulong MostOnMacOS = 10240;
+    // OPEN_MAX: macOS refuses a higher soft limit, regardless of the hard limit.
+    private const ulong MaxOnMacOS = 10240;
 
     /// <summary>
-    /// Lets the process open as many as the system allows it (ulimit -Hn), and answers how many these are; long.MaxValue
-    /// if there is no limit. CoreCLR does the same at its start, the native program does not.
+    /// Raises the soft limit to the hard limit (ulimit -Hn) and returns it, or long.MaxValue if there is none. CoreCLR
+    /// does this at startup, but Native AOT does not.
     /// </summary>
     public static long RaiseLimit()
     {
@@ -19,18 +19,19 @@ internal static partial class OpenFiles
         if (resource < 0 || ReadLimit(resource, out ResourceLimit limit) != 0)
             return long.MaxValue;
 
-        ulong most = OperatingSystem.IsMacOS() ? Math.Min(limit.Most, MostOnMacOS) : limit.Most;
-        ResourceLimit raised = new() { Current = most, Most = limit.Most };
-        if (limit.Current < most && WriteLimit(resource, raised) == 0)
+        ulong target = OperatingSystem.IsMacOS() ? Math.Min(limit.Hard, MaxOnMacOS) : limit.Hard;
+        ResourceLimit raised = new() { Soft = target, Hard = limit.Hard };
+        if (limit.Soft < target && WriteLimit(resource, raised) == 0)
             limit = raised;
 
-        return (long)Math.Min(limit.Current, long.MaxValue);
+        return (long)Math.Min(limit.Soft, long.MaxValue);
     }
 
-    /// <summary>How many are open.</summary>
-    public static int Count => Directory.Exists(Listing) ? Directory.EnumerateFileSystemEntries(Listing).Count() : 0;
+    /// <summary>The number of open descriptors.</summary>
+    public static int Count =>
+        Directory.Exists(DescriptorDirectory) ? Directory.EnumerateFileSystemEntries(DescriptorDirectory).Count() : 0;
 
-    private static string Listing => OperatingSystem.IsLinux() ? "/proc/self/fd" : "/dev/fd";
+    private static string DescriptorDirectory => OperatingSystem.IsLinux() ? "/proc/self/fd" : "/dev/fd";
 
     [LibraryImport("libc", EntryPoint = "getrlimit")]
     private static partial int ReadLimit(int resource, out ResourceLimit limit);
@@ -41,7 +42,7 @@ internal static partial class OpenFiles
     [StructLayout(LayoutKind.Sequential)]
     private struct ResourceLimit
     {
-        public ulong Current;
-        public ulong Most;
+        public ulong Soft;
+        public ulong Hard;
     }
 }

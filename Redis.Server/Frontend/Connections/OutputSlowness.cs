@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Whether a client reads too slowly, by the limit of its class (client-output-buffer-limit).</summary>
+/// <summary>Checks one client's unsent bytes against client-output-buffer-limit.</summary>
 internal sealed class OutputSlowness
 {
     private long _beyondSoftSince = -1;

@@ -1,45 +1,43 @@
 using System.Net.Sockets;
 using System.Text;
-using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Connections that arrive when all places are taken (maxclients). Other nodes still get in, and are recognised by what
-/// they send first: if clients could keep nodes out, the cluster would have no quorum. Probes are answered, or whoever
-/// watches the node would end it, and all its clients' connections.
+/// Inspects the first bytes of connections that arrive beyond maxclients. Peers must still get in, or clients could
+/// cost the cluster its quorum. Health probes must be answered, or an orchestrator would restart a busy node.
 /// </summary>
 internal sealed class OverflowConnections
 {
-    /// <summary>How many of them may be examined at a time; others are closed immediately.</summary>
-    public const int Most = 16;
+    /// <summary>The most connections that are inspected at a time. Further ones are rejected immediately.</summary>
+    public const int MaxPending = 16;
 
-    /// <summary>Extra places for operators of this machine, who use the Unix socket.</summary>
-    public const int OnUnixSocket = 8;
+    /// <summary>The connections beyond maxclients that local operators may open on the Unix socket.</summary>
+    public const int UnixSocketReserve = 8;
 
     // A node sends its handshake as soon as it is connected.
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan FirstReadTimeout = TimeSpan.FromSeconds(1);
 
-    private const int LongestHandshake = 4096;
+    private const int MaxPeekBytes = 4096;
 
-    private int _count;
+    private int _pending;
 
-    /// <summary>Whether these first bytes are those of a probe (RAFT.HEALTH).</summary>
+    /// <summary>Whether a connection's first bytes contain RAFT.HEALTH.</summary>
     public static bool IsProbe(ReadOnlySpan<byte> first) => Encoding.ASCII.GetString(first)
         .Contains("raft.health", StringComparison.OrdinalIgnoreCase);
 
-    /// <summary>What another node or a probe says first; empty if the other side is a client.</summary>
-    public async Task<ReadOnlyMemory<byte>> HearAsync(Transport transport)
+    /// <summary>Returns the first bytes of a peer or a probe without consuming them; empty for a client.</summary>
+    public async Task<ReadOnlyMemory<byte>> PeekPrivilegedAsync(Transport transport)
     {
         try
         {
-            if (Interlocked.Increment(ref _count) > Most)
+            if (Interlocked.Increment(ref _pending) > MaxPending)
                 return default;
 
             TransportReader input = transport.Reader;
-            await input.ReadAhead(LongestHandshake).WaitAsync(Patience, Platform.Time).ConfigureAwait(false);
+            await input.ReadAhead(MaxPeekBytes).WaitAsync(FirstReadTimeout, Platform.Time).ConfigureAwait(false);
             await input.ReadAsync().ConfigureAwait(false);
-            ReadOnlyMemory<byte> first = input.Unread[..Math.Min(input.Length, LongestHandshake)];
+            ReadOnlyMemory<byte> first = input.Unread[..Math.Min(input.Length, MaxPeekBytes)];
             return first.Span.IndexOf("raft.peer"u8) >= 0 || IsProbe(first.Span) ? first : default;
         }
         catch (Exception exception) when (exception is TimeoutException or IOException or SocketException
@@ -49,7 +47,7 @@ internal sealed class OverflowConnections
         }
         finally
         {
-            Interlocked.Decrement(ref _count);
+            Interlocked.Decrement(ref _pending);
         }
     }
 }

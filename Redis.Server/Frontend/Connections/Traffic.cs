@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Bytes and system calls of connections, and the requests that were answered.</summary>
+/// <summary>Counters of connections: bytes, reads and writes, and answered requests.</summary>
 internal readonly record struct Traffic(long BytesIn, long BytesOut, long Reads, long Writes, long Requests)
 {
     public static Traffic operator +(Traffic a, Traffic b) =>

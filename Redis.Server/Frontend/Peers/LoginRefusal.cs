@@ -1,12 +1,12 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>What a node answers to another one that it does not let in.</summary>
+/// <summary>Recognizes the errors with which a peer refuses a login.</summary>
 internal static class LoginRefusal
 {
-    public static bool Is(string answer) => answer.Split(' ')[0] is "NOAUTH" or "WRONGPASS" or "NOPERM";
+    public static bool Is(string reply) => reply.Split(' ')[0] is "NOAUTH" or "WRONGPASS" or "NOPERM";
 
-    /// <summary>The answer, and with such a one which options are to be looked at.</summary>
-    public static string Explain(string answer) => Is(answer)
-        ? $"{answer.TrimEnd('.')}: set raft.cluster-password, and raft.cluster-user if there is one, as on the other nodes"
-        : answer;
+    /// <summary>Appends the options to check if the reply is such an error.</summary>
+    public static string Explain(string reply) => Is(reply)
+        ? $"{reply.TrimEnd('.')}: set raft.cluster-password, and raft.cluster-user if there is one, as on the other nodes"
+        : reply;
 }

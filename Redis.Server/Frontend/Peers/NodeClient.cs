@@ -3,11 +3,11 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Asks another node a single question: connects, logs in as nodes do, and closes the connection.</summary>
+/// <summary>Sends RESP requests to other nodes on dedicated connections, with this node's login.</summary>
 internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
 {
-    /// <summary>The reply, which may be an error reply; also the one that refused the login.</summary>
-    /// <exception cref="IOException">There was no answer, for whatever reason.</exception>
+    /// <summary>Sends one request on a new connection. Returns its reply, or the error of the login.</summary>
+    /// <exception cref="IOException">No reply arrived.</exception>
     public async Task<RespReply> AskAsync(string address, IReadOnlyList<string> words, CancellationToken cancellation)
     {
         using RespClient client = await DialAsync(address, cancellation).ConfigureAwait(false);
@@ -15,8 +15,8 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
             ?? await client.CallAsync(words, cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>A connection for several requests, with this login or, if it is null, with that of nodes.</summary>
-    /// <exception cref="IOException">There is none; the message says why.</exception>
+    /// <summary>Opens a connection for several requests. A null login means this node's.</summary>
+    /// <exception cref="IOException">The connection or the login failed.</exception>
     public async Task<RespClient> ConnectAsync(string address, (string User, string Password)? login,
         CancellationToken cancellation)
     {
@@ -34,9 +34,9 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
         }
     }
 
-    /// <summary>Checks by a handshake that a node is at an address, and closes the connection.</summary>
+    /// <summary>Verifies by a handshake that a node is at an address, and closes the connection.</summary>
     /// <exception cref="NodeRemovedException">This node was removed from the cluster.</exception>
-    /// <exception cref="IOException">That node is not there; the message says what is.</exception>
+    /// <exception cref="IOException">The node is not at that address; the message says why.</exception>
     public async Task MeetAsync(Func<PeerIdentity> self, int nodeId, string address, CancellationToken cancellation)
     {
         try
@@ -45,13 +45,13 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
                 dial, address, self, nodeId, PeerPurpose.Proxy, cancellation).ConfigureAwait(false);
             connection.Transport.Close();
         }
-        catch (Exception exception) when (IsEnd(exception))
+        catch (Exception exception) when (IsConnectionFailure(exception))
         {
             throw new IOException(exception.Message, exception);
         }
     }
 
-    /// <summary>Null, or the error if the login was refused.</summary>
+    /// <summary>Returns the error reply if the login is refused, and otherwise null.</summary>
     private static async Task<RespReply?> LogInAsync(RespClient client, (string User, string Password)? login,
         CancellationToken cancellation)
     {
@@ -68,12 +68,12 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
             Transport transport = await dial(address, cancellation).ConfigureAwait(false);
             return new RespClient(transport, transport.Close);
         }
-        catch (Exception exception) when (IsEnd(exception))
+        catch (Exception exception) when (IsConnectionFailure(exception))
         {
             throw new IOException(exception.Message, exception);
         }
     }
 
-    private static bool IsEnd(Exception exception) =>
+    private static bool IsConnectionFailure(Exception exception) =>
         exception is SocketException or ObjectDisposedException or OperationCanceledException;
 }

@@ -4,23 +4,25 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Opens a stream to host:port, in the clear or by TLS.</summary>
+/// <summary>Connects to host:port, with TLS if it is configured.</summary>
 internal delegate Task<Transport> TransportDialer(string address, CancellationToken cancellation);
 
-/// <summary>What a connection between nodes is for.</summary>
+/// <summary>The purpose of a connection between nodes.</summary>
 internal enum PeerPurpose
 {
-    /// <summary>Raft's messages, one way: each node dials every other.</summary>
+    /// <summary>Raft messages. The connection is one-way, so each node dials every other.</summary>
     Raft,
 
-    /// <summary>Requests of a follower's clients, and the leader's replies (<c>ProxyCodec</c>).</summary>
+    /// <summary>Client requests that another node relays, and their replies.</summary>
     Proxy,
 }
 
 /// <summary>
-/// How a client connection becomes a peer's: AUTH where a password is set, then RAFT.PEER version cluster-id from to
-/// address [PROXY]. The answer +OK version says which version both sides speak from here on; frames follow: Raft's
-/// (<see cref="PeerCodec"/>) from the dialling side only, a proxy's both ways.
+/// The outbound side of the handshake that turns a client connection into a peer connection, so that a node needs only
+/// one port. The dialling node sends AUTH if it has a password, and <c>RAFT.PEER version cluster-id from to address
+/// [PROXY]</c>. The reply <c>+OK version</c> gives the negotiated version, and binary frames follow. The ids keep a
+/// node from talking to whichever process now has a member's old address. <see cref="PeerIntroduction"/> is the inbound
+/// side.
 /// </summary>
 internal static class PeerHandshake
 {
@@ -32,16 +34,16 @@ internal static class PeerHandshake
     public const int OtherGroup = 0;
 
     /// <summary>
-    /// How a refusal begins that tells a node that the group goes on without it. On the wire: it never changes.
+    /// The prefix of the error that tells a node that it has been removed. It is part of the wire format.
     /// </summary>
     public const string Removed = "ERR removed from the cluster";
 
     private const int MaxReplyLength = 4096;
 
-    /// <summary>Connects to a node.</summary>
+    /// <summary>Connects to a node and runs the handshake.</summary>
     /// <exception cref="NodeRemovedException">This node was removed from the cluster.</exception>
-    /// <exception cref="System.Net.Sockets.SocketException">Nobody is there.</exception>
-    /// <exception cref="IOException">The other side refused, closed, or is no node; the message says which.</exception>
+    /// <exception cref="System.Net.Sockets.SocketException">The address cannot be reached.</exception>
+    /// <exception cref="IOException">The handshake failed; the message says why.</exception>
     public static async Task<PeerConnection> ConnectAsync(TransportDialer dial, string address,
         Func<PeerIdentity> self, int to, PeerPurpose purpose, CancellationToken cancellation)
     {
@@ -59,19 +61,19 @@ internal static class PeerHandshake
         }
     }
 
-    /// <summary>Runs the dialling side. Answers the version that both sides speak.</summary>
+    /// <summary>Runs the handshake on an open connection, and returns the negotiated version.</summary>
     /// <exception cref="NodeRemovedException">This node was removed from the cluster.</exception>
-    /// <exception cref="IOException">The other side refused, closed, said nothing, or is no node; the message says
-    /// which.</exception>
+    /// <exception cref="IOException">The handshake failed or timed out; the message says why.</exception>
     public static async Task<int> DialAsync(Transport transport, PeerIdentity identity, int to, PeerPurpose purpose)
     {
         transport.SetUserTimeout(identity.Patience);
-        // The machine of a process that hangs acknowledges for it what is sent.
+
+        // The TCP timeout does not detect a hung process, because its kernel still acknowledges data.
         using CancellationTokenSource limit = Platform.NewTimeout(identity.Patience);
         using CancellationTokenRegistration closing = limit.Token.Register(transport.Close);
         try
         {
-            return await ShakeHandsAsync(transport, identity, to, purpose).ConfigureAwait(false);
+            return await ExchangeAsync(transport, identity, to, purpose).ConfigureAwait(false);
         }
         catch (Exception exception) when (limit.IsCancellationRequested && exception is not NodeRemovedException)
         {
@@ -79,7 +81,7 @@ internal static class PeerHandshake
         }
     }
 
-    private static async Task<int> ShakeHandsAsync(Transport transport, PeerIdentity identity, int to,
+    private static async Task<int> ExchangeAsync(Transport transport, PeerIdentity identity, int to,
         PeerPurpose purpose)
     {
         byte[] login = identity.Login is var (user, password) ? RespClient.Request("AUTH", user, password) : [];
@@ -118,17 +120,16 @@ internal static class PeerHandshake
         return line;
     }
 
-    /// <summary>The version to speak, out of a range that the other side knows, too.</summary>
-    /// <returns>0 when there is none.</returns>
+    /// <summary>The newest version that both sides support, or 0 if there is none.</summary>
     public static int Settle(long offered) =>
         offered < GroupVersion.Oldest ? 0 : (int)Math.Min(offered, GroupVersion.Newest);
 
     /// <summary>Why a peer with this version is refused in a group of that version; null if it is accepted.</summary>
     public static string? VersionRefusal(long offered, int groupVersion)
     {
-        int least = Math.Max(groupVersion, GroupVersion.OldestPeer);
-        return offered >= least ? null
-            : $"peer protocol {offered} is not spoken here any more, only {least} to {GroupVersion.Newest}: {Advice(offered)}";
+        int minimum = Math.Max(groupVersion, GroupVersion.OldestPeer);
+        return offered >= minimum ? null
+            : $"peer protocol {offered} is not spoken here any more, only {minimum} to {GroupVersion.Newest}: {Advice(offered)}";
     }
 
     private static string Advice(long version) => version is >= GroupVersion.Oldest and < GroupVersion.OldestPeer
@@ -137,12 +138,12 @@ internal static class PeerHandshake
 
     private static int ReadVersion(string answer, int groupVersion)
     {
-        int least = Math.Max(groupVersion, GroupVersion.OldestPeer);
+        int minimum = Math.Max(groupVersion, GroupVersion.OldestPeer);
         if (!int.TryParse(answer.AsSpan("+OK".Length), NumberStyles.AllowLeadingWhite, CultureInfo.InvariantCulture,
             out int version)
-            || version < least || version > GroupVersion.Newest)
+            || version < minimum || version > GroupVersion.Newest)
         {
-            throw new IOException($"the other side answered '{answer}', and this node needs peer protocols {least} to {GroupVersion.Newest}: {Advice(version)}");
+            throw new IOException($"the other side answered '{answer}', and this node needs peer protocols {minimum} to {GroupVersion.Newest}: {Advice(version)}");
         }
 
         return version;

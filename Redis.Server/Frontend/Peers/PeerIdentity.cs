@@ -1,12 +1,11 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Who this node is to its peers, and how it proves it.</summary>
-/// <param name="ClusterId">The cluster's 32 characters.</param>
-/// <param name="NodeId">Own node id.</param>
-/// <param name="Address">Where other nodes reach this one.</param>
-/// <param name="Login">As whom it logs in there; null: it does not.</param>
-/// <param name="Patience">How long a peer's machine may leave what is sent to it unacknowledged, and the peer its
-/// handshake unanswered.</param>
-/// <param name="GroupVersion">What its group needs a member to understand.</param>
+/// <summary>What this node presents in a <see cref="PeerHandshake"/>.</summary>
+/// <param name="ClusterId">The cluster's id, 32 characters.</param>
+/// <param name="NodeId">This node's id.</param>
+/// <param name="Address">The address at which peers reach this node.</param>
+/// <param name="Login">The credentials for AUTH, or null if there are none.</param>
+/// <param name="Patience">The timeout of the handshake, and for unacknowledged data afterwards.</param>
+/// <param name="GroupVersion">The lowest version that a peer must support.</param>
 internal sealed record PeerIdentity(string ClusterId, int NodeId, string Address,
     (string User, string Password)? Login, TimeSpan Patience, int GroupVersion);

@@ -4,32 +4,32 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Logs the refusal of nodes, and of connections that may come from nodes: at most one line a minute for each of them.
-/// Any thread.
+/// Logs refused connections that may come from other nodes. Those retry constantly, so each peer is logged at most once
+/// a minute. Thread-safe.
 /// </summary>
 internal sealed class PeerRefusals(ServerOptions options, Func<long> ticks, ILogger logger)
 {
-    private const int MostRemembered = 1024;
-    private const int Silence = 60_000;
+    private const int MaxTrackedPeers = 1024;
+    private const int IntervalMilliseconds = 60_000;
 
-    private readonly ConcurrentDictionary<string, long> _said = new();
+    private readonly ConcurrentDictionary<string, long> _loggedAt = new();
 
-    /// <summary>A handshake between nodes was refused.</summary>
-    /// <param name="address">host:port it came from.</param>
-    /// <param name="reason">What it was told.</param>
-    /// <param name="node">Its own address, where it has proved that it is a node.</param>
+    /// <summary>Logs a refused peer handshake.</summary>
+    /// <param name="address">The connection's remote address.</param>
+    /// <param name="reason">The error that the peer was sent.</param>
+    /// <param name="node">The peer's announced address, if it has authenticated.</param>
     public void Note(string address, string reason, string? node = null)
     {
-        if (IsNews(node ?? HostOf(address)))
+        if (ShouldLog(node ?? HostOf(address)))
             logger.LogWarning("Refused a connection from another node at {Address}: {Reason}", address, reason);
     }
 
     /// <summary>
-    /// A login failed. Logged only for the user as which nodes log in: it may have been a node that wanted to join.
+    /// Logs a failed login if it names the user of nodes, because it may come from a joining node.
     /// </summary>
     public void NoteLogin(string address, string user)
     {
-        if (options.NodeLogin is { } login && user == AclText.OfOption(login.User) && IsNews(HostOf(address)))
+        if (options.NodeLogin is { } login && user == AclText.OfOption(login.User) && ShouldLog(HostOf(address)))
         {
             logger.LogWarning(
                 "Refused a login as '{User}' from {Address}: wrong password. Nodes log in as this user, too: if it was one, set the same raft.cluster-password on all of them",
@@ -38,29 +38,29 @@ internal sealed class PeerRefusals(ServerOptions options, Func<long> ticks, ILog
         }
     }
 
-    /// <summary>A client or node showed no certificate, or an invalid one.</summary>
+    /// <summary>Logs a TLS handshake with a missing or invalid certificate.</summary>
     public void NoteCertificate(string address, string reason)
     {
-        if (IsNews(HostOf(address)))
+        if (ShouldLog(HostOf(address)))
             logger.LogWarning("Refused a TLS connection from {Address}: {Reason}", address, reason);
     }
 
     private static string HostOf(string address) => address[..Math.Max(0, address.LastIndexOf(':'))];
 
-    private bool IsNews(string peer)
+    private bool ShouldLog(string peer)
     {
         long now = ticks();
-        if (_said.Count >= MostRemembered)
+        if (_loggedAt.Count >= MaxTrackedPeers)
         {
-            foreach ((string known, long at) in _said)
+            foreach ((string known, long at) in _loggedAt)
             {
-                if (now - at >= Silence)
-                    _said.TryRemove(known, out _);
+                if (now - at >= IntervalMilliseconds)
+                    _loggedAt.TryRemove(known, out _);
             }
         }
 
-        return _said.TryGetValue(peer, out long saidAt)
-            ? now - saidAt >= Silence && _said.TryUpdate(peer, now, saidAt)
-            : _said.Count < MostRemembered && _said.TryAdd(peer, now);
+        return _loggedAt.TryGetValue(peer, out long loggedAt)
+            ? now - loggedAt >= IntervalMilliseconds && _loggedAt.TryUpdate(peer, now, loggedAt)
+            : _loggedAt.Count < MaxTrackedPeers && _loggedAt.TryAdd(peer, now);
     }
 }

@@ -5,15 +5,15 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A connection whose handshake (<see cref="PeerHandshake"/>) was accepted: hands it to the links between nodes.
+/// The inbound side of the <see cref="PeerHandshake"/>: validates RAFT.PEER, and then receives the peer's frames.
 /// </summary>
 internal sealed class PeerIntroduction(int from, string address, PeerPurpose purpose, AclUser user,
     ClientServices services)
 {
-    /// <summary>The version that both sides speak from here on.</summary>
+    /// <summary>The negotiated protocol version.</summary>
     public required int Version { get; init; }
 
-    /// <summary>Looks at RAFT.PEER version cluster-id from to address [PROXY].</summary>
+    /// <summary>Validates RAFT.PEER version cluster-id from to address [PROXY].</summary>
     public static bool TryAccept(CommandArgs args, ClientConnection client,
         [NotNullWhen(true)] out PeerIntroduction? introduction, out string refusal)
     {
@@ -28,17 +28,7 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
         }
 
         string clusterId = Encoding.Latin1.GetString(args[2]);
-        refusal = PeerHandshake.VersionRefusal(version, host.GroupVersion) is { } tooOld ? tooOld
-            : host.Admission.State == NodeState.Loading && !host.Consensus.IsStarted ? "this node is loading its data"
-            // or it is just joining, and has no RaftServer yet that could take messages
-            : !host.Consensus.IsStarted ? "this node is not a member of a cluster"
-            : clusterId != host.Self.ClusterId
-                ? $"this node belongs to cluster {host.Self.ClusterId}, not to {clusterId}"
-            : host.WasRemoved((int)from) ? $"{PeerHandshake.Removed["ERR ".Length..]}: it goes on without node {from}"
-            : to != host.Self.NodeId && from != PeerHandshake.OtherGroup ? $"this node is {host.Self.NodeId}, not {to}"
-            : args.Count > 6 && !args.Is(6, "proxy"u8)
-                ? $"connections for {Encoding.Latin1.GetString(args[6])} are not known here: run the same version on all nodes"
-            : Missing(client);
+        refusal = FindRefusal(args, client, version, clusterId, (int)from, to) ?? "";
         PeerPurpose purpose = args.Count > 6 ? PeerPurpose.Proxy : PeerPurpose.Raft;
         if (purpose == PeerPurpose.Raft && host.Consensus.IsStarted && clusterId != host.Self.ClusterId)
             services.Membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
@@ -52,12 +42,12 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
     }
 
     /// <summary>
-    /// Receives from the peer until the connection ends, its user may no longer be one, or its node is no member any
-    /// more.
+    /// Receives frames until the connection ends. Closes it if its user loses the permission for RAFT.PEER, or its node
+    /// is removed from the cluster.
     /// </summary>
     public async Task RunAsync(Transport transport)
     {
-        void Revoke(AclUser changed)
+        void CloseIfRevoked(AclUser changed)
         {
             if (changed == user
                 && (services.Users.Find(user.Name) != user
@@ -67,17 +57,17 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
             }
         }
 
-        void RevokeChanged(AclUser changed, AclRights before) => Revoke(changed);
+        void OnUserChanged(AclUser changed, AclRights before) => CloseIfRevoked(changed);
 
-        void Dismiss(int removed)
+        void OnMemberRemoved(int removed)
         {
             if (removed == from)
                 transport.Close();
         }
 
-        services.Users.Deleted += Revoke;
-        services.Users.Changed += RevokeChanged;
-        services.Membership.MemberRemoved += Dismiss;
+        services.Users.Deleted += CloseIfRevoked;
+        services.Users.Changed += OnUserChanged;
+        services.Membership.MemberRemoved += OnMemberRemoved;
         try
         {
             if (services.Host.WasRemoved(from))
@@ -87,9 +77,9 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
         }
         finally
         {
-            services.Users.Deleted -= Revoke;
-            services.Users.Changed -= RevokeChanged;
-            services.Membership.MemberRemoved -= Dismiss;
+            services.Users.Deleted -= CloseIfRevoked;
+            services.Users.Changed -= OnUserChanged;
+            services.Membership.MemberRemoved -= OnMemberRemoved;
         }
     }
 
@@ -106,14 +96,42 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
         return PeerSession.RunAsync(transport, from, services.Host.Consensus, services.Logger);
     }
 
-    /// <summary>Why the connection cannot be used between nodes; empty if it can.</summary>
-    private static string Missing(ClientConnection client)
+    private static string? FindRefusal(
+        CommandArgs args, ClientConnection client, long version, string clusterId, int from, long to)
+    {
+        var host = client.Services.Host;
+        if (PeerHandshake.VersionRefusal(version, host.GroupVersion) is { } tooOld)
+            return tooOld;
+
+        // A node that is loading or joining has no RaftServer yet that could take messages.
+        if (!host.Consensus.IsStarted)
+        {
+            return host.Admission.State == NodeState.Loading
+                ? "this node is loading its data" : "this node is not a member of a cluster";
+        }
+
+        if (clusterId != host.Self.ClusterId)
+            return $"this node belongs to cluster {host.Self.ClusterId}, not to {clusterId}";
+
+        if (host.WasRemoved(from))
+            return $"{PeerHandshake.Removed["ERR ".Length..]}: it goes on without node {from}";
+
+        if (to != host.Self.NodeId && from != PeerHandshake.OtherGroup)
+            return $"this node is {host.Self.NodeId}, not {to}";
+
+        if (args.Count > 6 && !args.Is(6, "proxy"u8))
+            return $"connections for {Encoding.Latin1.GetString(args[6])} are not known here: run the same version on all nodes";
+
+        return FindTlsRefusal(client);
+    }
+
+    private static string? FindTlsRefusal(ClientConnection client)
     {
         ServerOptions options = client.Services.Options;
-        return !options.PeersUseTls ? ""
+        return !options.PeersUseTls ? null
             : !client.Proof.IsEncrypted ? "nodes of this cluster talk over TLS: set tls-cluster on all of them"
             : options.Tls.AuthClients != TlsClientAuthentication.No && !client.Proof.ShowedCertificate
                 ? "a node has to show a certificate"
-            : "";
+            : null;
     }
 }

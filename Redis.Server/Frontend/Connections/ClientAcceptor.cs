@@ -1,0 +1,176 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Turns an accepted socket into a client: runs the TLS handshake, and enforces protected mode and maxclients.
+/// </summary>
+internal sealed class ClientAcceptor(ClientServices services)
+{
+    private static readonly byte[] TooManyClients = "-ERR max number of clients reached\r\n"u8.ToArray();
+
+    private static readonly byte[] ProtectedModeError = Encoding.ASCII.GetBytes(
+        "-DENIED Redis is running in protected mode because protected mode is enabled and no password is set for the default user. " +
+        "In this mode connections are only accepted from the loopback interface. " +
+        "If you want to connect from external computers to Redis you may adopt one of the following solutions: " +
+        "1) Just disable protected mode sending the command 'CONFIG SET protected-mode no' from the loopback interface by connecting to Redis " +
+        "from the same host the server is running, however MAKE SURE Redis is not publicly accessible from internet if you do so. " +
+        "Use CONFIG REWRITE to make this change permanent. " +
+        "2) Alternatively you can just disable the protected mode by editing the Redis configuration file, and setting the protected mode " +
+        "option to 'no', and then restarting the server. " +
+        "3) If you started the server manually just for testing, restart it with the '--protected-mode no' option. " +
+        "4) Setup a an authentication password for the default user. " +
+        "NOTE: You only need to do one of the above things in order for the server to start accepting connections from the outside.\r\n");
+
+    private readonly OverflowConnections _overflow = new();
+    private int _pendingHandshakes;
+
+    /// <summary>Takes ownership of a plain socket. Does not block.</summary>
+    public void AcceptPlain(Socket socket)
+    {
+        Configure(socket);
+        bool isTcp = socket.AddressFamily != AddressFamily.Unix;
+        Transport.Accept(socket, transport =>
+        {
+            try
+            {
+                Accept(transport, isTcp);
+            }
+            catch (Exception exception)
+            {
+                services.Logger.LogDebug("Error accepting a client connection: {Reason}", exception.Message);
+                transport.Close();
+            }
+        });
+    }
+
+    /// <summary>
+    /// Takes ownership of a socket on the TLS port. A pending handshake counts toward maxclients, so that
+    /// unauthenticated peers cannot exhaust the file descriptors.
+    /// </summary>
+    public async Task AcceptTlsAsync(Socket socket)
+    {
+        string address = "";
+        try
+        {
+            address = $"{socket.RemoteEndPoint}";
+            if (services.Clients.Count + Interlocked.Increment(ref _pendingHandshakes) > services.Options.MaxClients +
+                OverflowConnections.MaxPending)
+            {
+                services.Clients.CountRejected();
+                socket.Dispose();
+                return;
+            }
+
+            Configure(socket);
+            Transport transport = await services.Tls.AcceptAsync(socket).ConfigureAwait(false);
+            Accept(transport, isTcp: true);
+        }
+        catch (CertificateRefusedException exception)
+        {
+            services.Refusals.NoteCertificate(address, exception.Reason);
+        }
+        catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
+        {
+            services.Logger.LogDebug("Error accepting a client connection: {Reason}", exception.Message);
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _pendingHandshakes);
+        }
+    }
+
+    private void Configure(Socket socket)
+    {
+        if (socket.AddressFamily != AddressFamily.Unix)
+        {
+            socket.NoDelay = true;
+            ApplyKeepAlive(socket, (int)services.Options.TcpKeepAlive.TotalSeconds);
+        }
+    }
+
+    /// <summary>Admits or rejects an open connection.</summary>
+    public void Accept(Transport transport, bool isTcp)
+    {
+        long maxClients = services.Options.MaxClients + (isTcp ? 0 : OverflowConnections.UnixSocketReserve);
+        bool isRefused = services.ProtectedMode.Refuses(transport.Remote);
+        if (services.Clients.Count >= maxClients)
+            _ = isRefused ? RejectAsync(transport, TooManyClients) : AcceptOverLimitAsync(transport, isTcp);
+        else if (isRefused)
+            _ = RejectAsync(transport, ProtectedModeError);
+        else
+            StartClient(transport, isTcp, isOverLimit: false);
+    }
+
+    private async Task AcceptOverLimitAsync(Transport transport, bool isTcp)
+    {
+        ReadOnlyMemory<byte> first = await _overflow.PeekPrivilegedAsync(transport).ConfigureAwait(false);
+        if (first.IsEmpty)
+            await RejectAsync(transport, TooManyClients).ConfigureAwait(false);
+        else if (OverflowConnections.IsProbe(first.Span))
+            await ReplyAndCloseAsync(transport, HealthCommand.Reply(services)).ConfigureAwait(false);
+        else
+            StartClient(transport, isTcp, isOverLimit: true);
+    }
+
+    private void StartClient(Transport transport, bool isTcp, bool isOverLimit)
+    {
+        ClientConnection client = new(services, transport, new ClientSession
+        {
+            Id = services.Clients.NextId(),
+            Address = isTcp ? $"{transport.Remote}" : $"{services.Options.UnixSocket}:0",
+            LocalAddress = isTcp ? $"{transport.Local}" : $"{services.Options.UnixSocket}:0",
+            Login = services.Users.Anonymous,
+            IsOnUnixSocket = !isTcp,
+            ModulePort = services.Hooks.Ports.Find(port => port.Number == (transport.Local as IPEndPoint)?.Port),
+        });
+        services.Admit(client.Session);
+        services.Clients.Add(client);
+        _ = client.RunAsync(isOverLimit);
+    }
+
+    private Task RejectAsync(Transport transport, byte[] refusal)
+    {
+        services.Clients.CountRejected();
+        return ReplyAndCloseAsync(transport, refusal);
+    }
+
+    private static async Task ReplyAndCloseAsync(Transport transport, byte[] reply)
+    {
+        try
+        {
+            await transport.SendAsync(reply).ConfigureAwait(false);
+            transport.Shutdown();
+        }
+        catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
+        {
+            // The client has closed the connection already.
+        }
+        finally
+        {
+            transport.Close();
+        }
+    }
+
+    private static void ApplyKeepAlive(Socket socket, int seconds)
+    {
+        if (seconds == 0)
+            return;
+
+        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        try
+        {
+            const SocketOptionLevel tcp = SocketOptionLevel.Tcp;
+            socket.SetSocketOption(tcp, SocketOptionName.TcpKeepAliveTime, seconds);
+            socket.SetSocketOption(tcp, SocketOptionName.TcpKeepAliveInterval, Math.Max(1, seconds / 3));
+            socket.SetSocketOption(tcp, SocketOptionName.TcpKeepAliveRetryCount, 3);
+        }
+        catch (SocketException)
+        {
+            // A system without these options (Wine) keeps its default intervals. Redis ignores the failure, too.
+        }
+    }
+}
