@@ -19,9 +19,9 @@ public interface ISendTarget
 /// next takes all that was appended meanwhile, so a busy connection costs one system call per batch.
 /// </summary>
 /// <remarks>
-/// A pipe's writer cannot do this job: it allows one producer, and no writes during a flush, while consensus and the
-/// apply loop must never wait for a slow receiver. Callers enforce their limits through <see cref="Waiting"/>. The
-/// pipe of a socket passes the queue's blocks on without copying them.
+/// A connection's own writer allows one producer, and no writes during a flush, but consensus and the apply loop must
+/// never wait for a slow receiver. A second pipe as the queue would copy large replies, and take several times as long
+/// per flush. Callers enforce their limits through <see cref="Waiting"/>.
 /// </remarks>
 /// <param name="transport">The connection.</param>
 /// <param name="onFailure">Called after a failed send or allocation has closed the queue.</param>
