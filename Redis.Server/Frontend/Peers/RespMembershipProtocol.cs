@@ -65,15 +65,11 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
             .ConfigureAwait(false);
         if (request.Change == MembershipChange.Join && Has(reply, "ERR wrong number of arguments"))
         {
-            if (request.ClusterName.Length > 0)
-            {
-                return new(MembershipStatus.Denied, "cluster name differs: raft.cluster-name is not set in the "
-                    + $"cluster, and '{request.ClusterName}' on the new node");
-            }
-
-            // A leader of release 0.1.0 takes no instance.
-            reply = await client.AskAsync(address, ["RAFT.NODE", .. words[..^1]], cancellationToken)
-                .ConfigureAwait(false);
+            // Release 0.2.0 takes no cluster name, and release 0.1.0 not even an instance.
+            return new(MembershipStatus.Denied, request.ClusterName.Length > 0
+                ? "cluster name differs: raft.cluster-name is not set in the cluster, "
+                    + $"and '{request.ClusterName}' on the new node"
+                : "the leader runs release 0.1.0: upgrade one release at a time");
         }
 
         return reply.Items is [var nodeId, var clusterId]
