@@ -3,7 +3,6 @@ using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Modules.Backups;
 
 namespace Redis.Server;
 
@@ -20,8 +19,6 @@ internal sealed class Node : INode
     private readonly AccessComparison _access;
     private readonly CertificateWatch _certificates;
     private readonly Listener _listener;
-    private readonly ScheduledBackups _backups;
-    private readonly RestoreLog _restoreLog;
     private readonly ClientUpkeep _upkeep;
     private bool _led;
     private bool _knewLeader;
@@ -55,9 +52,6 @@ internal sealed class Node : INode
         _access = new AccessComparison(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, users,
             options, loggers.CreateRaftLogger<AccessComparison>());
         _certificates = new CertificateWatch(() => tls.Terms, loggers.CreateLogger<CertificateWatch>());
-        _backups = new ScheduledBackups(_host.Consensus, _host.Admission, _host.Self, () => _host.Time,
-            context.BackupTimes, options, loggers.CreateLogger<ScheduledBackups>());
-        _restoreLog = new RestoreLog(context.Restoring, () => _host.Time, loggers.CreateLogger<RestoreLog>()).Attach();
         CommandTable commands = RenamedCommands.Of(state.Table, options.Security.RenamedCommands);
         ClientServices services = new()
         {
@@ -70,8 +64,6 @@ internal sealed class Node : INode
             Databases = context.Databases,
             Channels = context.Channels,
             Scripts = context.Scripts,
-            BackupTimes = context.BackupTimes,
-            Restoring = context.Restoring,
             Invalidations = context.Invalidations,
             Access = _access,
             Membership = _host.Membership,
@@ -172,11 +164,15 @@ internal sealed class Node : INode
     }
 
     /// <summary>A node's state without any connection to other nodes or clients (recover).</summary>
-    public static RaftHost CreateIsolated(ServerOptions options, ILoggerFactory loggers)
+    public static (RaftHost Host, CommandContext State) CreateIsolated(ServerOptions options, ILoggerFactory loggers)
     {
         State state = State.New(options);
-        return new RaftHost(options, state.Context, state.Users,
-            (_, _) => throw new IOException("this node is isolated"), loggers);
+
+        // A script gets the replies to INFO and the like from the log. This one is used only if the log has none.
+        state.Context.Scripts.NodeAnswers = static command => command is LocalCommand { InScript: not null }
+            ? static (_, reply) => reply.Error("ERR the node is being recovered") : null;
+        return (new RaftHost(options, state.Context, state.Users,
+            (_, _) => throw new IOException("this node is isolated"), loggers), state.Context);
     }
 
     public Task StartAsync()
@@ -189,7 +185,6 @@ internal sealed class Node : INode
         _access.Start();
         _certificates.Start();
         _upkeep.Start();
-        _backups.Start();
         Array.ForEach(_modules, module => module.Start());
         return Task.CompletedTask;
     }
@@ -206,8 +201,6 @@ internal sealed class Node : INode
         _listener.Dispose();
         _host.Membership.Dispose();
         Array.ForEach(_modules, module => module.Dispose());
-        _backups.Dispose();
-        _restoreLog.Dispose();
         _metrics.Dispose();
         _access.Dispose();
         _certificates.Dispose();

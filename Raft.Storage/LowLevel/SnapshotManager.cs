@@ -83,6 +83,13 @@ internal sealed class SnapshotManager
     /// <summary>The number of snapshots received from a leader, and found intact, since the start.</summary>
     public long ReceivedCount { get; private set; }
 
+    /// <summary>
+    /// Returns the index after which a reader outside the cluster, such as an archiver, still needs the entries. They
+    /// survive compaction while they take at most half of the log's limit, and an automatic snapshot is postponed for
+    /// them as for a lagging follower. Beyond that they are discarded, so a slow reader never fills the disk.
+    /// </summary>
+    public Func<long>? RetainAfter { get; set; }
+
     private SnapshotStore Store => _replica.Files!.Snapshots;
 
     /// <summary>Takes a snapshot that holds every entry applied before this call.</summary>
@@ -166,8 +173,16 @@ internal sealed class SnapshotManager
         long limit = _replica.Disk.LogLimit;
         long hardLimit = limit < _format.MaxLogBytes ? limit + (limit / 4) : TransferAllowance * limit;
         return size > limit && MayRetry()
-            && (size > hardLimit || !_replica.Read(static server => server.IsSendingSnapshot, false));
+            && (size > hardLimit || !_replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false));
     }
+
+    /// <summary>Within a step: whether <see cref="RetainAfter"/> asks for more than compaction is likely to keep.</summary>
+    private bool IsReaderLagging() => _replica.Files!.Log! is var log
+        && RetainedCount(log.Last.Index) > (log.Last.Index - log.Base.Index) / 3;
+
+    /// <summary>Within a step: the entries up to an index that the reader needs; 0 if it has lost some already.</summary>
+    private long RetainedCount(long through) =>
+        RetainAfter?.Invoke() is { } after && after >= _replica.Files!.Log!.Base.Index ? Math.Max(0, through - after) : 0;
 
     /// <summary>A failed snapshot is repeated early if the state has shrunk, because it may fit now.</summary>
     private bool MayRetry() => ConsecutiveFailures == 0 || _time.Milliseconds() > Volatile.Read(ref _retryAt)
@@ -259,7 +274,7 @@ internal sealed class SnapshotManager
             ulong checksum = capture.Write(file);
             if (file.Commit(checksum) is { } id)
             {
-                _replica.Step(server => _replica.Disk.SnapshotTaken(server, id, keepsTail));
+                _replica.Step(server => _replica.Disk.SnapshotTaken(server, id, keepsTail, RetainedCount(id.Last.Index)));
                 _logger.LogInformation(
                     "Snapshot up to entry {Last}: {Bytes} bytes in {File}", id.Last, id.Size, Store.Path);
             }

@@ -155,7 +155,7 @@ internal sealed class DiskRoom(Func<long> mostLog, Func<long> mostState, TimePro
     }
 
     /// <summary>Tells Raft of a new snapshot: what the log keeps behind it has to fit, too.</summary>
-    public void SnapshotTaken(RaftServer server, SnapshotId id, bool keepsTail = true)
+    public void SnapshotTaken(RaftServer server, SnapshotId id, bool keepsTail = true, long retained = 0)
     {
         RaftOptions options = server.Options;
         server.Options = options with
@@ -163,6 +163,16 @@ internal sealed class DiskRoom(Func<long> mostLog, Func<long> mostState, TimePro
             KeptEntries = keepsTail ? options.KeptEntries : 0,
             KeptBytes = Math.Min(options.KeptBytes, LogLimit / 4),
         };
+        long budget = (LogLimit / 2) - (retained * LogRecord.HeadSize);
+        if (retained > 0 && budget > 0)
+        {
+            server.Options = options with
+            {
+                KeptEntries = (int)Math.Clamp(retained, server.Options.KeptEntries, int.MaxValue),
+                KeptBytes = Math.Max(server.Options.KeptBytes, budget),
+            };
+        }
+
         server.SnapshotTaken(id);
         server.Options = options;
         Log.LookForRoom();

@@ -13,7 +13,8 @@ internal sealed class RecoveryTests() : FreshCluster(1)
     {
         TestNode node = Cluster.Nodes[0];
         Assert.That(await RunAsync("", node.Directory), Is.EqualTo(ExitCode.DirectoryLocked), "a node runs on it");
-        Assert.That(await node.AskAsync("SET", "kept", "yes"), Is.EqualTo("+OK"));
+        Assert.That(await node.AskAsync("EVAL", "redis.call('info'); return redis.call('set', 'kept', 'yes')", "0"),
+            Is.EqualTo("+OK"), "the replay needs the reply to INFO from the log");
         string id = (await node.InfoAsync()).Field("raft_dbid");
         Assert.That(await node.TerminateAsync(), Is.Zero);
 

@@ -46,6 +46,8 @@ internal sealed class SubcommandSyntaxTests
     [TestCase("backup a:1 --to . --keep 0", "expected a number from 1")]
     [TestCase("backup a:1 --to . --pasword secret", "'--pasword': unknown option")]
     [TestCase("restore --from .", "name the nodes")]
+    [TestCase("restore a:1 --from . --until 14:03", "expected a date and time")]
+    [TestCase("restore a:1 --from . --until 2026-07-31T14:03 --before 9", "only one of")]
     [TestCase("recover --yes", "--dir")]
     [TestCase("log", "Required command")]
     [TestCase("log show", "Required argument missing")]

@@ -1,18 +1,26 @@
 using Microsoft.Extensions.Logging.Abstractions;
-using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Tools;
 
 namespace Redis.Server;
 
 /// <summary>A replica without connections, for subcommands that replay a data directory.</summary>
-internal sealed class IsolatedNode(ServerOptions options) : IIsolatedNode
+internal sealed class IsolatedNode : IIsolatedNode
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
-    private readonly RaftHost _host = Node.CreateIsolated(options, NullLoggerFactory.Instance);
+    private readonly RaftHost _host;
 
-    public RaftStatus? Status => _host.Consensus.Read<RaftStatus?>((server, _) => server.Status(), null);
+    public IsolatedNode(ServerOptions options) =>
+        (_host, State) = Node.CreateIsolated(options, NullLoggerFactory.Instance);
+
+    public IConsensus Consensus => _host.Consensus;
+
+    public CommandContext State { get; }
+
+    public long AppliedIndex => _host.Application.AppliedIndex;
+
+    public Exception? Failure => _host.Ended.Exception?.InnerException;
 
     public async Task OpenAsync()
     {

@@ -158,8 +158,11 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         output.WriteLine(asked.IsUninitialized
             ? "not a member of a cluster yet"
             : $"cluster {asked.Field("raft_dbid")}{name}  term {asked.Term}  leader {leading}");
-        if (asked.Field("raft_restore_warning") is { Length: > 0 } restore)
-            output.WriteLine($"WARNING: {restore}");
+        foreach (string field in (string[])["raft_restore_warning", "raft_archive_warning"])
+        {
+            if (asked.Field(field) is { Length: > 0 } warning)
+                output.WriteLine($"WARNING: {warning}");
+        }
         output.WriteLine(MemberStatus.Headings);
         foreach (MemberStatus member in members)
             output.WriteLine(member.ToLine(member.Id == leader, lastIndex));

@@ -1,12 +1,18 @@
-using Raft.Core;
-
 namespace Redis.Server.Tools;
 
 /// <summary>A node that works on a data directory without listening or connecting to peers. The host implements it.</summary>
 internal interface IIsolatedNode : IDisposable
 {
-    /// <summary>The Raft state after <see cref="OpenAsync"/>; null if the directory belongs to no cluster.</summary>
-    RaftStatus? Status { get; }
+    /// <summary>The Raft member, which runs after <see cref="OpenAsync"/> if the directory belongs to a cluster.</summary>
+    IConsensus Consensus { get; }
+
+    /// <summary>The replicated state.</summary>
+    CommandContext State { get; }
+
+    long AppliedIndex { get; }
+
+    /// <summary>The error that has stopped the node, or null.</summary>
+    Exception? Failure { get; }
 
     /// <summary>Opens the data directory and loads its snapshot.</summary>
     /// <exception cref="Raft.Storage.StorageException">The directory is in use or damaged.</exception>

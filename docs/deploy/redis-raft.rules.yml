@@ -94,6 +94,24 @@ groups:
           summary: "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
           action: "The nodes' logs say why the last backup failed. Check the directory or program of backup-to."
 
+      - alert: RedisRaftArchiveLate
+        expr: max by (job) (raft_archive_overdue_seconds) > 30
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The log archive of {{ $labels.job }} is {{ $value }} s overdue"
+          action: "The leader's log says why. Check the directory or program of backup-to on all nodes."
+
+      - alert: RedisRaftArchiveGap
+        expr: max by (job) (raft_archive_recent_gap) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The log archive of {{ $labels.job }} has a gap, in which no moment can be restored"
+          action: "backup list shows the gap. Use a faster destination, or raise raft.log-max-file-size."
+
       - alert: RedisRaftRestoreUnfinished
         expr: max by (job) (raft_restore_unfinished) > 0
         for: 5m

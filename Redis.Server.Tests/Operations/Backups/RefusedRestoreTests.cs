@@ -1,5 +1,8 @@
 using NUnit.Framework;
+using Redis.Server.Engine;
 using Redis.Server.Frontend;
+using Redis.Server.Protocol;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations.Backups;
 
@@ -64,6 +67,23 @@ internal sealed class RefusedRestoreTests
         await Tool.RunAsync(ExitCode.Success, "backup", node.Address, "--to", backups);
         Assert.That(await Tool.RunAsync(ExitCode.CommandFailed, "restore", node.Address, "--from", backups, "--replace"),
             Does.Contain("has memory for").And.Contain("FLUSHALL"));
+
+        // A caller that skips the tool's checks is stopped before the data enters the log.
+        string restore = (await node.AskAsync("RAFT.RESTORE", "BEGIN", "REPLACE")).TrimStart(':');
+        using (RdbOutput header = new(compress: false))
+        using (RespWriter request = new())
+        using (LeaderLink leader = new(NodeAccess.Plain, [node.Address]))
+        {
+            RdbFile.WriteHeader(header, [], 0, usedMemory: 80_000_000);
+            request.ArrayHeader(5);
+            foreach (string word in (string[])["RAFT.RESTORE", "PIECE", restore, "0"])
+                request.BulkString(word);
+
+            request.BulkString(header.Written);
+            Assert.That(leader.Call(request.WrittenMemory).Text, Does.StartWith("OOM this node has memory for"));
+        }
+
+        Assert.That(await node.AskAsync("RAFT.RESTORE", "ABORT"), Is.EqualTo("+OK"));
         Assert.That(await node.AskAsync("FLUSHALL"), Is.EqualTo("+OK"));
         Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", node.Address, "--from", backups),
             Does.Match(@"sent .* \(5\d %\)").And.Contain($": {keys} keys"));

@@ -30,7 +30,11 @@ internal sealed partial class AlertTests
         int[] ports = [LoopbackPorts.Next(), LoopbackPorts.Next(), LoopbackPorts.Next(), LoopbackPorts.Next()];
         using TestCluster cluster = new();
         for (int i = 0; i < 3; i++)
-            await cluster.AddAsync("--metrics-port", $"{ports[i]}", "--backup-to", "nowhere");
+        {
+            await cluster.AddAsync(
+                "--metrics-port", $"{ports[i]}", "--backup-to", "nowhere", "--backup-archive-every", "0");
+        }
+
         await cluster.FormAsync();
         TestNode leader = await cluster.LeaderAsync();
         int at = cluster.Nodes.ToList().IndexOf(leader);

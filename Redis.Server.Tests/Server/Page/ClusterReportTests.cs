@@ -93,6 +93,10 @@ internal sealed class ClusterReportTests
         "node1:6379 has found nodes of another cluster: clients may reach either cluster")]
     [TestCase("RedisRaftAccessDiffers", "raft_access_differs", 0, 1,
         "node1:6379 and another node have different users or passwords for clients")]
+    [TestCase("RedisRaftArchiveLate", "raft_archive_overdue_seconds", 30, 31,
+        "The log archive of the cluster is 31 s overdue")]
+    [TestCase("RedisRaftArchiveGap", "raft_archive_recent_gap", 0, 1,
+        "The log archive of the cluster has a gap, in which no moment can be restored")]
     [TestCase("RedisRaftRestoreUnfinished", "raft_restore_unfinished", 0, 1,
         "The cluster refuses writes: a restore is unfinished")]
     [TestCase("RedisRaftClockOff", "process_clock_seconds", 2, 2.5, "The clock of node1:6379 is 2 s off")]
@@ -180,6 +184,8 @@ internal sealed class ClusterReportTests
             "RedisRaftMemoryFull" => Healthy with { Memory = (long)value, MemoryLimit = 1000 },
             "RedisRaftForeignClusters" => Healthy with { ForeignClusters = (int)value },
             "RedisRaftAccessDiffers" => Healthy with { AccessDiffers = value > 0 },
+            "RedisRaftArchiveLate" => Healthy with { ArchiveOverdue = value },
+            "RedisRaftArchiveGap" => Healthy with { HasArchiveGap = value > 0 },
             "RedisRaftRestoreUnfinished" => Healthy with { IsRestoring = value > 0 },
             _ => Healthy,
         };

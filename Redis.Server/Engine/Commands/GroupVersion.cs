@@ -140,6 +140,9 @@ internal static class GroupVersion
     /// <summary>Snapshots record which cluster's backup was restored.</summary>
     public const int BackupOrigins = 4;
 
+    /// <summary>The log and snapshots record how far the log is archived.</summary>
+    public const int LogArchive = 4;
+
     /// <summary>
     /// Every node replies to its own clients: entries carry a proposal id (<c>NamedPayload</c>), and
     /// blocked commands survive a leader change.

@@ -1,7 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Frontend;
 
@@ -48,11 +47,6 @@ internal sealed class ClientServices
         field ??= new SubscriptionStarts(Host.Application, Host.Consensus, () => Options.Raft.ProxyResponseTimeout);
 
     public required Scripts Scripts { get; init; }
-
-    /// <summary>When the cluster was last backed up.</summary>
-    public required BackupTimes BackupTimes { get; init; }
-
-    public required Restoring Restoring { get; init; }
 
     /// <summary>Null in a build that replicates only within the Raft group.</summary>
     public IExternalReplication? ExternalReplication { get; set; }

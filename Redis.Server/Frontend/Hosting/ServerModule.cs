@@ -30,6 +30,9 @@ internal abstract class ServerModule
     {
     }
 
+    /// <summary>The groups that share the slots according to a replicated state, for tools that replay a log.</summary>
+    public virtual ITopology? TopologyOf(CommandContext context) => null;
+
     /// <summary>Adds INFO rows and connection hooks to a node that has not started yet.</summary>
     /// <returns>The module's background work on this node; null if it has none.</returns>
     public virtual IModuleService? Attach(ClientServices services) => null;

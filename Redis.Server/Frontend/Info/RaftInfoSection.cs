@@ -2,13 +2,12 @@ using System.Globalization;
 using System.Text;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>INFO raft, with RedisRaft's fields.</summary>
 internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, InfoRows rows,
-    Func<Databases> databases, Func<string> accessWarning, ClusterMembership membership, Restoring restoring)
+    Func<Databases> databases, Func<string> accessWarning, ClusterMembership membership)
 {
     public void Write(StringBuilder text)
     {
@@ -30,9 +29,7 @@ internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, Info
         if (string.Join("; ", membership.ForeignClusterWarnings) is { Length: > 0 } foreign)
             Field(text, "cluster_warning", foreign);
 
-        if (restoring.Progress is { } restore)
-            Field(text, "restore_warning", restore.Warning(host.Time));
-
+        rows.Write("raft_warnings", text);
         Section(text, "stats");
         Field(text, "appendreq_received", host.Consensus.Counters.AppendsReceived);
         Field(text, "appendreq_with_entry_received", host.Consensus.Counters.AppendsWithEntriesReceived);

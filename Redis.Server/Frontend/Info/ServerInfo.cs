@@ -27,7 +27,7 @@ internal sealed class ServerInfo
     {
         _services = services;
         RaftInfoSection raft = new(services.Host, services.Options, services.InfoRows, () => services.Databases,
-            () => services.Access.Warning, services.Membership, services.Restoring);
+            () => services.Access.Warning, services.Membership);
         CommandStatistics statistics = services.Meter.Statistics;
         _sections =
         [

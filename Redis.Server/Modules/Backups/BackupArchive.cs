@@ -114,6 +114,15 @@ internal static class BackupArchive
         }
     }
 
+    /// <summary>Reads the log position of each group's snapshot, by short id. It verifies no checksum.</summary>
+    /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
+    public static Dictionary<string, LogPoint> ReadPositions(Stream input)
+    {
+        using TarReader archive = new(input, leaveOpen: true);
+        return ReadContents(archive).Groups.ToDictionary(
+            group => group.ShortId, group => SnapshotFile.ReadPosition(NextFile(archive, group).DataStream!).Last);
+    }
+
     private static InvalidDataException EndsEarly(Exception? cause) => new("it ends too early", cause);
 
     private static byte[] HashHeader(DateTimeOffset time)

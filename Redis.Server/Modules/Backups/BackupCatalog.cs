@@ -16,6 +16,7 @@ internal sealed class BackupCatalog
     {
         _store = store;
         IReadOnlyList<string> names = store.List();
+        Archive = ArchiveName.In(names);
         _markers = store.IsAtomic ? [] : [.. names.Where(BackupName.IsUnfinished)];
         _all =
         [
@@ -31,6 +32,9 @@ internal sealed class BackupCatalog
                 Merge(summary.Contents.Groups.Select(group => group.ShortId));
         }
     }
+
+    /// <summary>The files of the log archive.</summary>
+    public IReadOnlyList<ArchiveName> Archive { get; }
 
     public bool IsEmpty => _all.Count == 0;
 
@@ -56,9 +60,8 @@ internal sealed class BackupCatalog
     /// <exception cref="IOException">The choice is the operator's; the message says between what.</exception>
     public string? Choose(string clusterId, Func<IEnumerable<string>> targetGroups, Action<string> output)
     {
-        clusterId = clusterId[..Math.Min(clusterId.Length, BackupName.ClusterLength)];
         List<Cluster> candidates = _clusters.FindAll(cluster => cluster.Finished.Any()
-            && cluster.Groups.Any(group => group.StartsWith(clusterId, StringComparison.OrdinalIgnoreCase)));
+            && cluster.Groups.Any(group => BackupName.Matches(group, clusterId)));
         if (candidates.Count == 0 && clusterId.Length > 0)
             return null;
 
@@ -99,21 +102,36 @@ internal sealed class BackupCatalog
     {
         Cluster own = Merge(contents.Groups.Select(group => group.ShortId));
         int complete = 1;
+        StoredBackup oldestKept = new(_store, written, isMarked: false);
         foreach ((int newer, StoredBackup backup) in BackupsOf(own).Where(backup => backup.Name != written).Index())
         {
             bool isOwn = own.Backups.Contains(backup);
             if (isOwn && complete < keep && backup.IsComplete)
-                complete++;
+                (complete, oldestKept) = (complete + 1, backup);
             else if ((isOwn && complete == keep) || (backup.IsDamaged && newer + 1 >= keep))
                 Delete(backup, output);
+        }
+
+        // Until there are that many backups, the archive may reach further back than they do.
+        if (complete == keep && Archive.Count > 0 && oldestKept.Positions is { } positions)
+        {
+            HashSet<string> removed = [.. own.Groups.Except(contents.Groups.Select(group => group.ShortId))];
+            foreach (ArchiveName file in ArchiveCatalog.Obsolete(Archive, positions, removed))
+            {
+                if (!TryDelete($"{file}", output))
+                    break;
+            }
         }
 
         // Markers of backups that never arrived, unless one may still be on its way.
         string oldest = own.Backups.LastOrDefault()?.Name ?? written;
         foreach (string name in _markers.Select(marker => marker[..^BackupName.Unfinished.Length]))
         {
-            if (own.Groups.Contains(BackupName.GroupOf(name) ?? "") && string.CompareOrdinal(name, oldest) < 0)
+            if (BackupName.IsBackup(name) && own.Groups.Contains(BackupName.GroupOf(name) ?? "")
+                && string.CompareOrdinal(name, oldest) < 0)
+            {
                 TryDelete(name + BackupName.Unfinished, output);
+            }
         }
     }
 

@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>Metrics of backups and restores. Alerts and the cluster page read them by name.</summary>
 internal static class BackupMetrics
 {
-    public static void Publish(ClientServices services)
+    public static void Publish(ClientServices services, LogArchiver archiver)
     {
         MetricRegistry metrics = services.Metrics;
         BackupTimes times = services.Context.BackupTimes;
@@ -15,6 +15,10 @@ internal static class BackupMetrics
         metrics.Gauge("raft.backup.interval.seconds", "backup-every of this node", Interval, "s");
         metrics.Gauge("raft.restore.unfinished", "1 while a restore is in progress and writes are refused",
             () => restoring.IsOn ? 1 : 0);
+        metrics.Gauge("raft.archive.overdue.seconds", "Seconds by which the log archive lags beyond backup-archive-every",
+            () => archiver.OverdueSeconds, "s");
+        metrics.Gauge("raft.archive.recent.gap", "1 for a day after a gap in the log archive",
+            () => archiver.HasRecentGap ? 1 : 0);
         metrics.Unexported("raft.backup.last.age.seconds", SinceLastBackup);
 
         double? SinceLastBackup() => times.LastAt > 0 ? SecondsSince(times.LastAt) : null;

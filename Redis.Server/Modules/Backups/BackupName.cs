@@ -18,14 +18,21 @@ internal static class BackupName
 
     private const string Prefix = "redis-raft-";
 
+    public static string ShortId(string groupId) => groupId[..ClusterLength];
+
+    /// <summary>Whether an operator's text, which is a prefix of an id, selects the group with this short id.</summary>
+    public static bool Matches(string shortId, string prefix) =>
+        shortId.StartsWith(prefix[..Math.Min(prefix.Length, ClusterLength)], StringComparison.OrdinalIgnoreCase);
+
     public static string Of(DateTimeOffset time, string groupId) => string.Create(CultureInfo.InvariantCulture,
-        $"{Prefix}{time.UtcDateTime:yyyyMMdd'T'HHmmss'Z'}-{groupId[..ClusterLength]}{Extension}");
+        $"{Prefix}{time.UtcDateTime:yyyyMMdd'T'HHmmss'Z'}-{ShortId(groupId)}{Extension}");
 
     public static bool IsBackup(string name) =>
         name.StartsWith(Prefix, StringComparison.Ordinal) && name.EndsWith(Extension, StringComparison.Ordinal);
 
     public static bool IsUnfinished(string name) =>
-        name.EndsWith(Unfinished, StringComparison.Ordinal) && IsBackup(name[..^Unfinished.Length]);
+        name.EndsWith(Unfinished, StringComparison.Ordinal) && name[..^Unfinished.Length] is var target
+        && (IsBackup(target) || ArchiveName.Parse(target) is not null);
 
     /// <summary>The group in a backup's name, or null.</summary>
     public static string? GroupOf(string name) =>

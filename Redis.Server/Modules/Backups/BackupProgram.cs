@@ -33,9 +33,12 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
 
     public void Put(string name, Action<Stream> write, Action<Stream> check)
     {
-        // If this process is killed, the program sees the end of its input and keeps a part. The marker shows that.
-        string marker = name + BackupName.Unfinished;
-        Send(marker, _ => { });
+        // If this process is killed, the program sees the end of its input and stores a truncated file. A marker
+        // reveals that for a backup. The archive needs none, because its writer repeats whatever it has not verified.
+        string? marker = BackupName.IsBackup(name) ? name + BackupName.Unfinished : null;
+        if (marker is not null)
+            Send(marker, _ => { });
+
         try
         {
             Send(name, write);
@@ -43,13 +46,14 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
         }
         catch
         {
-            if (TryDelete(name) || IsAbsent(name))
+            if ((TryDelete(name) || IsAbsent(name)) && marker is not null)
                 TryDelete(marker);
 
             throw;
         }
 
-        TryDelete(marker); // if it stays, the backup is only checked again before it counts
+        if (marker is not null)
+            TryDelete(marker); // if it stays, the backup is only verified again before it counts
     }
 
     public void Read(string name, Action<Stream> read) => Get(name, stream =>

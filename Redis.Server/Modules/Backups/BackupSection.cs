@@ -14,16 +14,23 @@ internal sealed class BackupSection(OptionTable table)
     // Protected, because the value may name a program that the server will run.
     private readonly TextOption _to = table.Add(new TextOption(
         "backup-to", "", OptionFlags.Ours | OptionFlags.Protected,
-        "Where backups go: a directory, or a program that keeps them.", accepts: "path"));
+        "Where backups and the log archive are stored: a directory, or a storage program.", accepts: "path"));
 
     /// <summary>The directory or program that receives backups; empty if none is configured.</summary>
     public string To => _to.Value;
 
     private readonly IntegerOption _keep = table.Add(new IntegerOption(
         "backup-keep", 7, 0, int.MaxValue, "", OptionFlags.Ours,
-        "How many backups there are to be; older ones are deleted. 0: all stay."));
+        "How many backups are kept. Older ones are deleted, with the archived log before them; 0: keep all."));
 
     public int Keep => (int)_keep.Value;
+
+    private readonly IntegerOption _archiveEvery = table.Add(new IntegerOption(
+        "backup-archive-every", 30, 0, 3600, "s", OptionFlags.Ours,
+        "How often the leader copies new log entries to backup-to, for point-in-time recovery; 0: never."));
+
+    /// <summary>The longest interval between uploads of the log; zero disables the archive.</summary>
+    public TimeSpan ArchiveEvery => TimeSpan.FromSeconds(_archiveEvery.Value);
 }
 
 internal static class BackupOptions

@@ -3,6 +3,9 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>Finds out what an operator means by a path.</summary>
 internal static class BackupStores
 {
+    /// <summary>How long a storage program may make no progress.</summary>
+    public static readonly TimeSpan DefaultTimeout = TimeSpan.FromMinutes(5);
+
     /// <summary>A directory, or a program.</summary>
     /// <exception cref="FormatException">There is neither.</exception>
     public static IBackupStore Open(string path, TimeSpan patience, CancellationToken stop) =>

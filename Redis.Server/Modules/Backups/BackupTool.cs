@@ -1,9 +1,10 @@
 using System.Diagnostics;
+using Raft.Core;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>The subcommands <c>backup</c> and <c>backup list</c>.</summary>
+/// <summary>The subcommands <c>backup</c>, <c>backup list</c> and <c>backup log</c>.</summary>
 internal static class BackupTool
 {
     public static Subcommand Subcommand =>
@@ -11,7 +12,8 @@ internal static class BackupTool
 
     private static void Define(SubcommandSyntax syntax)
     {
-        syntax.Add(new Subcommand("list", "Lists the backups at a destination.", DefineList));
+        syntax.Add(new Subcommand("list", "Lists the backups and the archived log at a destination.", DefineList));
+        syntax.Add(new Subcommand("log", "Prints archived log entries with their times and commands.", DefineLog));
         Lazy<IReadOnlyList<IReadOnlyList<string>>> nodes =
             syntax.Positional("host:port", "One or more nodes of a group.", StoreOptions.Addresses);
         Lazy<string?> to = syntax.Text("--to", "directory|program", "Where backups are stored.", isRequired: true);
@@ -38,6 +40,44 @@ internal static class BackupTool
             BackupCatalog catalog = new(BackupStores.Open(from.Value!, timeout.Value, stop));
             foreach (string line in catalog.IsEmpty ? [$"there is no backup in {from.Value}"] : catalog.Lines())
                 context.Report(line);
+
+            foreach (string line in ArchiveCatalog.Lines(catalog.Archive))
+                context.Report(line);
+        });
+    }
+
+    private static void DefineLog(SubcommandSyntax syntax)
+    {
+        Lazy<string?> from = syntax.Text("--from", "directory|program", "Where backups are stored.", isRequired: true);
+        Lazy<string?> cluster = syntax.Text("--cluster", "id", "Only this group's entries.");
+        Lazy<EntryText> filter = LogCommand.DefineFilter(syntax);
+        Lazy<TimeSpan> timeout = syntax.ProgramTimeout();
+        syntax.HandleStoreCommand("backup log", (context, stop) =>
+        {
+            EntryText entries = filter.Value;
+            using StoreHistory store = new(BackupStores.Open(from.Value!, timeout.Value, stop), stop);
+            History history = new([store]);
+            List<string> problems = [];
+            context.Report($"{"group",-8} {"index",12}  {"time",-24}  commands");
+            foreach (IGrouping<string, LogRange> group in history.Ranges.OrderBy(range => range.First)
+                .GroupBy(range => range.Group).Where(group => BackupName.Matches(group.Key, cluster.Value ?? "")))
+            {
+                // Reading ends at each gap, and continues with the next range after it.
+                long last = 0;
+                foreach (LogRange range in group.Where(range => range.Last > last))
+                {
+                    foreach (LogEntry entry in history.Read(group.Key, Math.Max(last, range.First - 1), null, problems))
+                    {
+                        stop.ThrowIfCancellationRequested();
+                        last = entry.Index;
+                        if (entry.Type == EntryType.Application && entries.Describe(entry.Payload.Span) is { } text)
+                            context.Output.WriteLine($"{group.Key} {last,12}  {LogPoint.Format(entry.Time)}  {text}");
+                    }
+                }
+            }
+
+            if (problems.Count > 0 || entries.Matches == 0)
+                throw new IOException(problems.Count > 0 ? string.Join("; ", problems.Distinct()) : "no entry matches");
         });
     }
 }

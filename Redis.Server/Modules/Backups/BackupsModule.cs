@@ -2,7 +2,7 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Scheduled backups, and the backup and restore subcommands.</summary>
+/// <summary>Scheduled backups, the log archive, and the backup and restore subcommands.</summary>
 internal sealed class BackupsModule : ServerModule, ISubcommandSource
 {
     public IEnumerable<Subcommand> Subcommands => [BackupTool.Subcommand, RestoreTool.Subcommand];
@@ -24,11 +24,9 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
     {
         context.SnapshotParts.Add(context.BackupTimes);
         context.SnapshotParts.Add(new BackupOrigins(context));
+        context.SnapshotParts.Add(context.Archive);
+        context.TermBegan += context.Archive.OnTermBegan;
     }
 
-    public override IModuleService? Attach(ClientServices services)
-    {
-        BackupMetrics.Publish(services);
-        return null;
-    }
+    public override IModuleService Attach(ClientServices services) => new BackupService(services);
 }

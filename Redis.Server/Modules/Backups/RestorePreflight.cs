@@ -15,20 +15,12 @@ internal sealed record RestorePlace(MappedGroup? Group, IReadOnlyList<string> Na
 /// </summary>
 internal sealed class RestorePreflight(RestoreRequest wanted, Action<string> output)
 {
-    private const long WorkingMemory = 64 << 20;
-
     private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(5);
 
     /// <summary>Of the groups that exist already.</summary>
     public IEnumerable<string> GroupIds => Places.Select(place => place.Group?.Id).OfType<string>();
 
     private List<RestorePlace> Places => field ??= FindPlaces();
-
-    /// <summary>
-    /// The most data that a process can hold during a restore. The rest of its memory is for the program, garbage, and
-    /// pieces of the backup on their way.
-    /// </summary>
-    public static long DataCapacity(long memory) => memory - Math.Max(memory / 4, Math.Min(memory / 2, WorkingMemory));
 
     /// <summary>The place of each group, in the order of the backup.</summary>
     /// <param name="contents">The backup.</param>
@@ -136,7 +128,7 @@ internal sealed class RestorePreflight(RestoreRequest wanted, Action<string> out
     private void CheckCapacity(string node, RaftInfo info, long incoming, long size)
     {
         long used = info.Number("used_memory");
-        long capacity = DataCapacity(info.Number("total_system_memory"));
+        long capacity = RestoreAdmission.DataCapacity(info.Number("total_system_memory"));
         if (capacity > 0 && used + incoming > capacity)
         {
             throw new IOException($"{node} has memory for {InfoText.Human(capacity)} of data, and would need "

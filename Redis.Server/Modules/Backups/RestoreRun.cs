@@ -29,7 +29,7 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
         BackupContents contents = Read(store, name, "checked", (group, piece) =>
         {
             if (!_memory.ContainsKey(group.Id))
-                _memory[group.Id] = Math.Max(group.Size, UsedMemoryOf(piece));
+                _memory[group.Id] = Math.Max(group.Size, RestoreAdmission.DeclaredMemory(piece.Span));
         });
         Describe(contents, Output);
         return contents;
@@ -88,23 +88,6 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
 
             target.Dispose();
         }
-    }
-
-    /// <summary>What the first piece of an RDB file says that its writer used; 0 if it does not say.</summary>
-    private static long UsedMemoryOf(ReadOnlyMemory<byte> piece)
-    {
-        using MemoryStream start = new(piece.ToArray());
-        RdbReader reader = new(start, new DataOptions());
-        try
-        {
-            reader.ReadFields();
-        }
-        catch (Exception exception) when (exception is RdbFormatException or EndOfStreamException)
-        {
-            // Later fields may reach beyond the piece. Damage shows in the checksum.
-        }
-
-        return reader.UsedMemory;
     }
 
     private BackupContents Read(IBackupStore store, string name, string verb,

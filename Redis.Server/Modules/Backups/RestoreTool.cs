@@ -15,8 +15,15 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
     private readonly Lazy<IReadOnlyList<IReadOnlyList<string>>> _groups = syntax.Positional("host:port,...",
         "The nodes of each group: commas between nodes, spaces between groups.", StoreOptions.Addresses, min: 0);
 
-    private readonly Lazy<string?> _from =
-        syntax.Text("--from", "directory|program|file", "Where backups are stored, or one backup.", isRequired: true);
+    private readonly Lazy<IReadOnlyList<string>> _from = syntax.Values("--from", "directory|program|file",
+        "Where backups are stored, or one backup. With --until or --before also a node's directory, and repeatable.",
+        text => text, isRequired: true);
+
+    private readonly Lazy<IReadOnlyList<long>> _until = syntax.Values("--until", "time",
+        "Restore the state at this time, such as 2026-07-31T14:02:59Z. Default zone: UTC.", RecoveryTarget.ParseTime);
+
+    private readonly Lazy<long?> _before =
+        syntax.Number("--before", "index", "Restore the state before this log entry.", 2, long.MaxValue - 1);
 
     private readonly Lazy<string?> _name = syntax.Text("--name", "name", "The backup to restore. Default: the newest.");
     private readonly Lazy<string?> _cluster = syntax.Text("--cluster", "id", "Use only this cluster's backups.");
@@ -25,7 +32,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
     private readonly Lazy<TimeSpan> _timeout = syntax.ProgramTimeout();
     private readonly Lazy<NodeAccess> _access = syntax.Connection();
 
-    public static Subcommand Subcommand => new("restore", "Loads a backup into a cluster, which it forms if necessary.",
+    public static Subcommand Subcommand => new("restore", "Loads a backup or a past moment into a new or existing cluster.",
         syntax => syntax.HandleStoreCommand("restore", new RestoreTool(syntax).Run));
 
     private void Run(ToolContext context, CancellationToken stop)
@@ -35,13 +42,11 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
 
         long start = Stopwatch.GetTimestamp();
         RestoreRequest request = new(_groups.Value, _access.Value, _replace.Value);
-        (IBackupStore store, string? file) = BackupStores.Find(_from.Value!, _timeout.Value, stop);
         RestorePreflight preflight = new(request, context.Report);
-        string cluster = _cluster.Value ?? "";
-        string name = file ?? (_name.Value is { Length: > 0 } given ? given : null)
-            ?? new BackupCatalog(store).Choose(cluster, () => _dryRun.Value ? [] : preflight.GroupIds, context.Report)
-            ?? throw new IOException(
-                $"there is no backup {(cluster.Length > 0 ? $"of cluster {cluster} " : "")}in {_from.Value}");
+        RecoveryTarget? target = ReadTarget();
+        using PointInTimeBackup? replay = target is null ? null : new(context, stop);
+        (IBackupStore store, string name) =
+            replay is null ? FindBackup(preflight, context, stop) : Replay(replay, target!, preflight);
         using RestoreRun restore = new(request, preflight, context, stop);
         try
         {
@@ -55,7 +60,35 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             throw new IOException($"{exception.Message}. The backup before it is {before}: see --name", exception);
         }
 
-        context.Report(_dryRun.Value ? $"{name} is whole; nothing was restored"
-            : $"restored in {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s");
+        context.Report(!_dryRun.Value ? $"restored in {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s"
+            : $"{(replay is null ? $"{name} is whole" : "this moment can be restored")}; nothing was restored");
+    }
+
+    private RecoveryTarget? ReadTarget() => (_until.Value, _before.Value, _name.Value) switch
+    {
+        ([], null, _) => null,
+        ([.., var time], null, null) => RecoveryTarget.Until(time),
+        ([], { } index, null) => RecoveryTarget.Before(index),
+        _ => throw syntax.Invalid("give only one of --until, --before and --name"),
+    };
+
+    private (IBackupStore Store, string Name) FindBackup(
+        RestorePreflight preflight, ToolContext context, CancellationToken stop)
+    {
+        (string from, string cluster) = (_from.Value[^1], _cluster.Value ?? "");
+        (IBackupStore store, string? file) = BackupStores.Find(from, _timeout.Value, stop);
+        return (store, file ?? (_name.Value is { Length: > 0 } given ? given : null)
+            ?? new BackupCatalog(store).Choose(cluster, () => _dryRun.Value ? [] : preflight.GroupIds, context.Report)
+            ?? throw new IOException($"there is no backup {(cluster.Length > 0 ? $"of cluster {cluster} " : "")}in {from}"));
+    }
+
+    private (IBackupStore Store, string Name) Replay(
+        PointInTimeBackup replay, RecoveryTarget target, RestorePreflight preflight)
+    {
+        foreach (string path in _from.Value)
+            replay.AddSource(path, _timeout.Value);
+
+        // Without --replace the nodes are new, and their own log is not the one that is meant.
+        return replay.Build(target, _cluster.Value ?? "", () => _replace.Value ? preflight.GroupIds : []);
     }
 }

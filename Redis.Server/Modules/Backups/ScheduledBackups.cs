@@ -5,12 +5,10 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// backup-every: one node of the cluster backs it up when it is time (<see cref="Replication.BackupTimes"/> decides
+/// backup-every: one node of the cluster backs it up when it is time (<see cref="BackupTimes"/> decides
 /// which), on a thread that runs only when the others leave it time.
 /// </summary>
-internal sealed partial class ScheduledBackups(
-    IConsensus consensus, Admission admission, NodeIdentity self, Func<long> now, BackupTimes times,
-    ServerOptions options, ILogger logger) : IDisposable
+internal sealed partial class ScheduledBackups(ClientServices services, ILogger logger) : IDisposable
 {
     private const int Niceness = 10;
 
@@ -18,21 +16,22 @@ internal sealed partial class ScheduledBackups(
     private static readonly TimeSpan RenewInterval = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan LongestPause = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan TimeToEnd = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan ProgramPatience = TimeSpan.FromMinutes(5);
 
     private readonly CancellationTokenSource _stop = new();
     private readonly Lock _gate = new();
     private Thread? _thread;
 
-    private TimeSpan Every => options.Backups.Every;
+    private ServerOptions Options => services.Options;
 
-    private bool IsDue => Every > TimeSpan.Zero && admission.State == NodeState.Up
-        && now() - times.LastAt >= Every.TotalMilliseconds;
+    private TimeSpan Every => Options.Backups.Every;
+
+    private bool IsDue => Every > TimeSpan.Zero && services.Host.Admission.State == NodeState.Up
+        && services.Host.Time - services.Context.BackupTimes.LastAt >= Every.TotalMilliseconds;
 
     /// <summary>Begins to look whether it is time, as soon as backup-every is set.</summary>
     public void Start()
     {
-        options.Table.Changed += _ => Look();
+        Options.Table.Changed += _ => Look();
         Look();
     }
 
@@ -98,15 +97,15 @@ internal sealed partial class ScheduledBackups(
         try
         {
             NodeAccess access = Access();
-            IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(access, [options.AdvertisedAddress]);
+            IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(access, [Options.AdvertisedAddress]);
             using LeaderLink leader = new(access, groups[0].Addresses);
             if (!MayBackUp(leader))
                 return "";
 
-            IBackupStore store = BackupStores.Open(options.PathOf(options.Backups.To), ProgramPatience, _stop.Token);
+            IBackupStore store = BackupStores.Open(Options.PathOf(Options.Backups.To), BackupStores.DefaultTimeout, _stop.Token);
             using Timer renewing = new(_ => Renew(leader), null, RenewInterval, RenewInterval);
             (string name, BackupContents contents) = new BackupRun(access, groups[0].Addresses, store,
-                line => logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(options.Backups.Keep);
+                line => logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(Options.Backups.Keep);
             logger.LogInformation("The cluster is backed up: {Name}, {Bytes} bytes", name, contents.Size);
             return "";
         }
@@ -124,12 +123,12 @@ internal sealed partial class ScheduledBackups(
     /// <summary>As nodes log in to each other.</summary>
     private NodeAccess Access()
     {
-        (string user, string password) = options.NodeLogin ?? ("", "");
-        return new NodeAccess(user, password, options.PeersUseTls ? TlsSettings.Load(options).ClientTo : null);
+        (string user, string password) = Options.NodeLogin ?? ("", "");
+        return new NodeAccess(user, password, Options.PeersUseTls ? TlsSettings.Load(Options).ClientTo : null);
     }
 
     private bool MayBackUp(LeaderLink leader) => leader.Call("RAFT.BACKUP", "BEGIN",
-        GroupView.Of(consensus, self).NameOf(self.NodeId), ((long)Every.TotalMilliseconds).ToString()) switch
+        services.Host.Group.NameOf(services.Host.Self.NodeId), ((long)Every.TotalMilliseconds).ToString()) switch
     {
         { IsError: true } refusal => throw new IOException(refusal.Text),
         var reply => reply.Text == "1",

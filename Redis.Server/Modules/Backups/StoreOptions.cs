@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
@@ -12,7 +13,8 @@ internal static class StoreOptions
             "Kill a storage program that makes no progress for this long. Default: 300.", 1);
 
         // A timer accepts at most 49 days.
-        return new(() => TimeSpan.FromSeconds(Math.Min(seconds.Value ?? 300, TimeSpan.SecondsPerDay * 20)));
+        return new(() => seconds.Value is { } given
+            ? TimeSpan.FromSeconds(Math.Min(given, TimeSpan.SecondsPerDay * 20)) : BackupStores.DefaultTimeout);
     }
 
     /// <summary>Parses a comma-separated list of host:port.</summary>
@@ -32,7 +34,8 @@ internal static class StoreOptions
             {
                 throw syntax.Invalid(exception.Message);
             }
-            catch (Exception e) when (e is IOException or InvalidDataException or OperationCanceledException)
+            catch (Exception e) when (e is IOException or InvalidDataException or OperationCanceledException
+                or StorageException or UnauthorizedAccessException)
             {
                 context.Report(e is OperationCanceledException ? "stopped" : $"{command} failed: {e.Message}");
                 return ExitCode.CommandFailed;

@@ -7,6 +7,7 @@ namespace Redis.Server.Modules.Backups;
 internal sealed class StoredBackup(IBackupStore store, string name, bool isMarked)
 {
     private BackupSummary? _summary;
+    private Dictionary<string, LogPoint>? _positions;
     private bool _isVerified;
 
     public string Name => name;
@@ -31,6 +32,18 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
                 TryRead(() => store.ReadStart(name, stream => _summary = BackupArchive.ReadSummary(stream)));
 
             return _summary;
+        }
+    }
+
+    /// <summary>The log position of each group, by short id; null if the backup cannot be read.</summary>
+    public IReadOnlyDictionary<string, LogPoint>? Positions
+    {
+        get
+        {
+            if (_positions is null)
+                TryRead(() => store.ReadStart(name, stream => _positions = BackupArchive.ReadPositions(stream)));
+
+            return _positions;
         }
     }
 

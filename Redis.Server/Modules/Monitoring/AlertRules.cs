@@ -37,6 +37,7 @@ internal static class AlertRules
     // Thresholds that the expressions share with the page's own evaluation.
     public const int MaxSilenceSeconds = 10;
     public const long MinFreeDiskBytes = 1_000_000_000;
+    public const int MaxArchiveOverdueSeconds = 30;
     public const int MaxMemoryPercent = 90;
     public const int MinCertificateDays = 14;
     public const int MaxSnapshotDays = 7;
@@ -98,6 +99,16 @@ internal static class AlertRules
         "max by (job) (raft_backup_age_seconds) > 2 * max by (job) (raft_backup_interval_seconds)",
         "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old",
         "The nodes' logs say why the last backup failed. Check the directory or program of backup-to."));
+
+    public static AlertRule ArchiveLate { get; } = Add(new("RedisRaftArchiveLate", Warning, For: "1m",
+        $"max by (job) (raft_archive_overdue_seconds) > {MaxArchiveOverdueSeconds}",
+        "The log archive of {{ $labels.job }} is {{ $value }} s overdue",
+        "The leader's log says why. Check the directory or program of backup-to on all nodes."));
+
+    public static AlertRule ArchiveGap { get; } = Add(new("RedisRaftArchiveGap", Warning, For: "1m",
+        "max by (job) (raft_archive_recent_gap) > 0",
+        "The log archive of {{ $labels.job }} has a gap, in which no moment can be restored",
+        "backup list shows the gap. Use a faster destination, or raise raft.log-max-file-size."));
 
     public static AlertRule RestoreUnfinished { get; } = Add(new("RedisRaftRestoreUnfinished", Critical, For: "5m",
         "max by (job) (raft_restore_unfinished) > 0",

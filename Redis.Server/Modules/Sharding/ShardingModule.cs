@@ -26,6 +26,8 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
         context.SnapshotParts.Add(shards.Announcements);
     }
 
+    public override ITopology? TopologyOf(CommandContext context) => context.Shards.Table;
+
     public override IModuleService Attach(ClientServices services)
     {
         ShardingService service = services.Sharding;

@@ -25,6 +25,37 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
     public static bool Run(string directory, string? snapshotName, TextWriter output) =>
         new DirectoryCheck(directory, output).Run(snapshotName);
 
+    /// <summary>Guesses dbfilename, which the directory does not record. Copies of a snapshot have a suffix.</summary>
+    public static string FindSnapshot(string directory)
+    {
+        IReadOnlyList<string> names = Disk.List(directory);
+        if (names.FirstOrDefault(name => name is DefaultSnapshot or EmbeddedSnapshot) is { } usual)
+            return usual;
+
+        string[] found = [.. names.Where(name => name.EndsWith(".rdb", StringComparison.Ordinal)
+            || (!name.Contains(".rdb", StringComparison.Ordinal) && !name.EndsWith(".tmp", StringComparison.Ordinal)
+                && new FileInfo(Path.Combine(directory, name)).Length > 0 && IsRdbFile(Path.Combine(directory, name))))];
+        return found.Length > 1
+            ? throw new StorageException($"Say with --dbfilename which file is the snapshot: {string.Join(", ", found.Order(StringComparer.Ordinal))}.")
+            : found.FirstOrDefault(DefaultSnapshot);
+    }
+
+    /// <summary>Copies the metadata and the log of a data directory, and returns the log's name.</summary>
+    /// <exception cref="StorageException">The directory does not have exactly one log.</exception>
+    public static string CopyLog(string directory, string destination)
+    {
+        string log = LogTool.LogsIn(directory) is [var only] ? only
+            : throw new StorageException($"There is not exactly one log in '{directory}'.");
+        foreach (string name in LogTool.SegmentsIn(directory).Append(MetadataFile.FileName))
+        {
+            using DiskFileStream from = new(Disk.Open(Path.Combine(directory, name), DiskOpen.Read));
+            using FileStream to = File.Create(Path.Combine(destination, name));
+            from.CopyTo(to);
+        }
+
+        return log;
+    }
+
     private static bool IsRdbFile(string path)
     {
         using IDiskFile file = Disk.Open(path, DiskOpen.Read);
@@ -44,7 +75,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         foreach (string log in logs)
             Check(() => CheckLog(log));
 
-        Check(() => CheckSnapshot(Path.Combine(directory, snapshotName ?? FindSnapshot())));
+        Check(() => CheckSnapshot(Path.Combine(directory, snapshotName ?? FindSnapshot(directory))));
         output.WriteLine(_isSound ? "The directory is sound." : "A node cannot start from this directory.");
         return _isSound;
     }
@@ -87,21 +118,6 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         }
 
         _logBase = LogTool.Verify(directory, log, output);
-    }
-
-    /// <summary>The directory does not record dbfilename. Copies of a snapshot have its name and a suffix.</summary>
-    private string FindSnapshot()
-    {
-        IReadOnlyList<string> names = Disk.List(directory);
-        if (names.FirstOrDefault(name => name is DefaultSnapshot or EmbeddedSnapshot) is { } usual)
-            return usual;
-
-        string[] found = [.. names.Where(name => name.EndsWith(".rdb", StringComparison.Ordinal)
-            || (!name.Contains(".rdb", StringComparison.Ordinal) && !name.EndsWith(".tmp", StringComparison.Ordinal)
-                && new FileInfo(Path.Combine(directory, name)).Length > 0 && IsRdbFile(Path.Combine(directory, name))))];
-        return found.Length > 1
-            ? throw new StorageException($"Say with --dbfilename which file is the snapshot: {string.Join(", ", found.Order(StringComparer.Ordinal))}.")
-            : found.FirstOrDefault(DefaultSnapshot);
     }
 
     private void CheckSnapshot(string path)

@@ -12,6 +12,15 @@ internal static class LogCommand
         syntax.Add(new Subcommand("verify", "Checks the metadata, log and snapshot of a data directory.", DefineVerify));
     });
 
+    /// <summary>Declares the options that select entries.</summary>
+    public static Lazy<EntryText> DefineFilter(SubcommandSyntax syntax)
+    {
+        Lazy<string?> command = syntax.Text("--command", "name", "Only entries with this command.");
+        Lazy<string?> text = syntax.Text("--grep", "text", "Only commands that contain this text, ignoring case.");
+        return new(() => command.Value is "" || text.Value is "" ? throw syntax.Invalid("the text to search for is empty")
+            : new EntryText(command.Value ?? "", ByteText.Bytes(text.Value ?? "")));
+    }
+
     private static void DefineVerify(SubcommandSyntax syntax)
     {
         Lazy<IReadOnlyList<string>> path = syntax.Positional("directory", "A data directory.", text => text, max: 1);
@@ -23,11 +32,8 @@ internal static class LogCommand
     private static void DefineShow(SubcommandSyntax syntax)
     {
         Lazy<IReadOnlyList<string>> paths = syntax.Positional("path", "Log segments or data directories.", text => text);
-        Lazy<string?> command = syntax.Text("--command", "name", "Only entries with this command.");
-        Lazy<string?> text = syntax.Text("--grep", "text", "Only commands that contain this text, ignoring case.");
-        syntax.Handle(context => command.Value is "" || text.Value is ""
-            ? throw syntax.Invalid("the text to search for is empty")
-            : Show(paths.Value, new EntryText(command.Value ?? "", ByteText.Bytes(text.Value ?? "")), context.Output));
+        Lazy<EntryText> filter = DefineFilter(syntax);
+        syntax.Handle(context => Show(paths.Value, filter.Value, context.Output));
     }
 
     private static int Show(IReadOnlyList<string> paths, EntryText entries, TextWriter output)

@@ -1,3 +1,5 @@
+using Raft.Core;
+
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
@@ -9,10 +11,13 @@ internal static class BackupCommands
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti
         | CommandFlags.SkipMonitor | CommandFlags.SkipSlowlog | CommandFlags.Logged;
 
+    public static Command RestoreRow { get; } =
+        new("raft.restore", -2, Flags, AclCategories.None, Restore) { Since = GroupVersion.Backups };
+
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("raft.backup", -2, Flags, AclCategories.None, Backup) { Since = GroupVersion.Backups },
-        new("raft.restore", -2, Flags, AclCategories.None, Restore) { Since = GroupVersion.Backups },
+        RestoreRow,
     ];
 
     /// <summary>BEGIN node milliseconds: 1 if this node is to do it now. DONE: there is one.</summary>
@@ -27,6 +32,17 @@ internal static class BackupCommands
         {
             context.BackupTimes.Done();
             context.Reply.Ok();
+        }
+        else if (args.Count == 5 && context.Version >= GroupVersion.LogArchive
+            && (args.Is(1, "archived"u8) || args.Is(1, "gap"u8)))
+        {
+            if (context.TryInteger(args[2], 0, context.Entry.Term, out long term)
+                && context.TryInteger(args[3], 0, context.Entry.Index - 1, out long index)
+                && context.TryInteger(args[4], 0, context.Now, out long time))
+            {
+                context.Archive.Advance(new LogPoint(new EntryId(term, index), time), isAfterGap: args.Is(1, "gap"u8));
+                context.Reply.Ok();
+            }
         }
         else
         {

@@ -10,5 +10,8 @@ internal static class BackupParts
 
         /// <summary>When the cluster was last backed up, and who is at it.</summary>
         public BackupTimes BackupTimes => context.Parts.Get(static own => new BackupTimes(own));
+
+        /// <summary>How far the log is archived.</summary>
+        public ArchiveState Archive => context.Parts.Get(static own => new ArchiveState(own));
     }
 }

@@ -33,6 +33,13 @@ internal static class AlertEvaluator
         if (fresh.Any(member => member.Latest!.IsRestoring))
             firing.Add(AlertRules.RestoreUnfinished.Fire());
 
+        double overdue = fresh.Select(member => member.Latest!.ArchiveOverdue).DefaultIfEmpty().Max();
+        if (overdue > AlertRules.MaxArchiveOverdueSeconds)
+            firing.Add(AlertRules.ArchiveLate.Fire(("value", Number((long)overdue))));
+
+        if (fresh.Any(member => member.Latest!.HasArchiveGap))
+            firing.Add(AlertRules.ArchiveGap.Fire());
+
         double every = fresh.Select(member => member.Latest!.BackupEvery).DefaultIfEmpty().Max();
         double age = fresh.Select(member => member.Latest!.BackupAge).DefaultIfEmpty().Max();
         if (every > 0 && age > 2 * every)

@@ -92,6 +92,12 @@ internal sealed record NodeReport
     /// <summary>Whether a restore is in progress or was interrupted.</summary>
     public bool IsRestoring { get; init; }
 
+    /// <summary>Seconds by which the log archive lags beyond its interval.</summary>
+    public double ArchiveOverdue { get; init; }
+
+    /// <summary>Whether the log archive has had a gap within the last day.</summary>
+    public bool HasArchiveGap { get; init; }
+
     public required IReadOnlyList<CertificateReport> Certificates { get; init; }
 
     /// <summary>Its metrics-port, or 0.</summary>
@@ -147,6 +153,8 @@ internal sealed record NodeReport
             LastBackupAge = metrics.Read("raft.backup.last.age.seconds"),
             ForeignClusters = services.Membership.ForeignClusterWarnings.Count,
             AccessDiffers = services.Access.Warning.Length > 0,
+            ArchiveOverdue = metrics.Read("raft.archive.overdue.seconds") ?? 0,
+            HasArchiveGap = metrics.Read("raft.archive.recent.gap") > 0,
             IsRestoring = metrics.Read("raft.restore.unfinished") > 0,
             Certificates = [.. services.Tls.Terms.Select(term =>
                 new CertificateReport(term.Option, (term.End - DateTime.UtcNow).TotalSeconds))],

@@ -1,0 +1,64 @@
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>Describes and prunes the log archive in a store, by the names of its files.</summary>
+internal static class ArchiveCatalog
+{
+    /// <summary>For each group, a line for each base and each continuous range of entries, and for each gap.</summary>
+    public static IEnumerable<string> Lines(IEnumerable<ArchiveName> files)
+    {
+        foreach (IGrouping<string, ArchiveName> group in files.GroupBy(file => file.Group).OrderBy(group => group.Key, StringComparer.Ordinal))
+        {
+            yield return $"log archive of group {group.Key}";
+            ArchiveName? previous = null;
+            foreach (ArchiveName part in Ranges(group).Concat(group.Where(file => file.IsBase))
+                .OrderBy(part => part.First).ThenBy(part => part.IsBase))
+            {
+                if (previous is not null && part.First > previous.Last + 1)
+                    yield return $"  GAP from {LogPoint.Format(previous.To)} to {LogPoint.Format(part.From)}";
+
+                yield return part.IsBase ? $"  snapshot at entry {part.Last}, {LogPoint.Format(part.To)}"
+                    : $"  entries {part.First} to {part.Last}, {LogPoint.Format(part.From)} to {LogPoint.Format(part.To)}";
+                previous = previous?.Last > part.Last ? previous : part;
+            }
+        }
+    }
+
+    /// <summary>Merges the adjacent and overlapping segments of one group.</summary>
+    public static List<ArchiveName> Ranges(IEnumerable<ArchiveName> files)
+    {
+        List<ArchiveName> ranges = [];
+        foreach (ArchiveName file in files.Where(file => !file.IsBase).OrderBy(file => file.First))
+        {
+            if (ranges is not [.., var last] || file.First > last.Last + 1)
+                ranges.Add(file);
+            else if (file.Last > last.Last)
+                ranges[^1] = last with { Last = file.Last, To = file.To };
+        }
+
+        return ranges;
+    }
+
+    /// <summary>The files of a cluster that its oldest retained backup makes unnecessary.</summary>
+    /// <param name="files">The archive of all clusters.</param>
+    /// <param name="oldest">The log position of each group in that backup, by short id.</param>
+    /// <param name="removed">Groups that are no longer part of the cluster.</param>
+    public static IEnumerable<ArchiveName> Obsolete(
+        IEnumerable<ArchiveName> files, IReadOnlyDictionary<string, LogPoint> oldest, IReadOnlySet<string> removed)
+    {
+        long time = oldest.Values.Min(point => point.Time);
+        foreach (IGrouping<string, ArchiveName> group in files.GroupBy(file => file.Group))
+        {
+            // The newest file stays: it shows a new leader that the archive can be continued.
+            long newest = group.Max(file => file.Last);
+            bool isInBackup = oldest.TryGetValue(group.Key, out LogPoint point);
+            foreach (ArchiveName file in group)
+            {
+                if (isInBackup ? file.Last <= point.Index && file.To <= point.Time && file.Last < newest
+                    : removed.Contains(group.Key) && group.All(other => other.To < time))
+                {
+                    yield return file;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,46 @@
+using System.Globalization;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// The name of a file in the log archive: <c>archive-GROUP-FIRST-LAST-FROM-TO-TERM.log</c> for a segment, and
+/// <c>.rdb</c> for a base snapshot. Restores and retention are planned from a listing alone.
+/// </summary>
+/// <param name="Group">The group's short id.</param>
+/// <param name="First">The index of the first entry; for a base, the same as <paramref name="Last"/>.</param>
+/// <param name="Last">The index of the last entry.</param>
+/// <param name="From">The timestamp of the first entry.</param>
+/// <param name="To">The timestamp of the last entry.</param>
+/// <param name="Term">
+/// The term of the leader that wrote the file. A deposed leader may still be uploading, and must never overwrite or
+/// delete a file of its successor.
+/// </param>
+/// <param name="IsBase">Whether the file is a snapshot.</param>
+internal sealed record ArchiveName(string Group, long First, long Last, long From, long To, long Term, bool IsBase)
+{
+    private const string TimeFormat = "yyyyMMdd'T'HHmmssfff'Z'";
+
+    /// <summary>Null for any other file name.</summary>
+    public static ArchiveName? Parse(string name) =>
+        name.Split('-', '.') is
+            ["archive", { Length: BackupName.ClusterLength } group, var first, var last, var from, var to, var term, var kind]
+        && (Number(first), Number(last), Time(from), Time(to), Number(term)) is ({ } a, { } b, { } c, { } d, { } e)
+        && new ArchiveName(group, a, b, c, d, e, kind == "rdb") is var parsed && parsed.ToString() == name
+            ? parsed : null;
+
+    /// <summary>The archive's files among a store's names.</summary>
+    public static List<ArchiveName> In(IEnumerable<string> names) => [.. names.Select(Parse).OfType<ArchiveName>()];
+
+    public override string ToString() => string.Create(CultureInfo.InvariantCulture,
+        $"archive-{Group}-{First:D12}-{Last:D12}-{Text(From)}-{Text(To)}-{Term}.{(IsBase ? "rdb" : "log")}");
+
+    private static string Text(long time) =>
+        DateTimeOffset.FromUnixTimeMilliseconds(time).ToString(TimeFormat, CultureInfo.InvariantCulture);
+
+    private static long? Number(string text) =>
+        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null;
+
+    private static long? Time(string text) => DateTimeOffset.TryParseExact(
+        text, TimeFormat, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out DateTimeOffset time)
+        ? time.ToUnixTimeMilliseconds() : null;
+}

@@ -1,0 +1,84 @@
+using Raft.Core;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>Appends to one group's archive on behalf of the leader of one term.</summary>
+/// <remarks>
+/// Every file is read back and verified before <see cref="Position"/> advances. A killed writer can therefore leave a
+/// truncated file only among entries that its successor archives again. A small segment is superseded by the next one,
+/// which repeats its entries, so that a quiet cluster does not produce thousands of files a day.
+/// </remarks>
+internal sealed class ArchiveWriter(
+    IBackupStore store, string groupId, long term, LogPoint start, CancellationToken stop) : IDisposable
+{
+    private const int MaxSegmentBytes = 16 << 20;
+    private const int SmallSegmentBytes = 32 << 10;
+
+    private ArchiveSegment _segment = new(groupId, start);
+    private ArchiveName? _superseded;
+    private bool _canDelete = true;
+
+    /// <summary>The last entry that is stored and verified.</summary>
+    public LogPoint Position { get; private set; } = start;
+
+    /// <summary>The index of the next entry that <see cref="Add"/> expects.</summary>
+    public long NextIndex => _segment.Last.Index + 1;
+
+    /// <summary>Whether <see cref="Flush"/> must be called before more entries are added.</summary>
+    public bool IsFull => _segment.Length >= MaxSegmentBytes;
+
+    public void Add(in LogEntry entry) => _segment.Add(entry);
+
+    /// <summary>Stores the entries that were added; false if there are none. After a failure they stay buffered.</summary>
+    /// <exception cref="IOException">The store has failed.</exception>
+    /// <exception cref="InvalidDataException">The store returned other bytes than it received.</exception>
+    public bool Flush()
+    {
+        if (_segment.Last == Position)
+            return false;
+
+        ArchiveName name = _segment.NameIn(term);
+        store.Put(name.ToString(), _segment.WriteTo, stream => ArchiveSegment.Read(stream));
+        Position = _segment.Last;
+        DeleteSuperseded();
+        if (_canDelete && _segment.Length < SmallSegmentBytes)
+            _superseded = name;
+        else
+            BeginSegment();
+
+        return true;
+    }
+
+    /// <summary>Stores a snapshot as a base, and continues after its last entry.</summary>
+    /// <exception cref="IOException">The store has failed.</exception>
+    /// <exception cref="InvalidDataException">The snapshot or the stored copy is corrupt.</exception>
+    public void WriteBase(Stream snapshot, LogPoint last)
+    {
+        ArchiveName name = new(BackupName.ShortId(groupId), last.Index, last.Index, last.Time, last.Time, term, true);
+        store.Put(name.ToString(),
+            output => SnapshotFile.Copy(snapshot, output, stop), stored => SnapshotFile.Copy(stored, Stream.Null, stop));
+        Position = last;
+        BeginSegment();
+    }
+
+    public void Dispose() => _segment.Dispose();
+
+    private void BeginSegment()
+    {
+        _segment.Dispose();
+        (_segment, _superseded) = (new ArchiveSegment(groupId, Position), null);
+    }
+
+    private void DeleteSuperseded()
+    {
+        try
+        {
+            if (_superseded is not null)
+                store.Delete(_superseded.ToString());
+        }
+        catch (IOException)
+        {
+            _canDelete = false; // an append-only store; overlapping segments are harmless
+        }
+    }
+}

@@ -1,0 +1,51 @@
+using System.Text;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>The module's work on one node: scheduled backups, the log archive, and the supervision of restores.</summary>
+internal sealed class BackupService : IModuleService
+{
+    private readonly ClientServices _services;
+    private readonly ScheduledBackups _backups;
+    private readonly RestoreLog _restoreLog;
+    private readonly LogArchiver _archiver;
+
+    public BackupService(ClientServices services)
+    {
+        _services = services;
+        _backups = new ScheduledBackups(services, services.Loggers.CreateLogger<ScheduledBackups>());
+        _archiver = new LogArchiver(services, services.Loggers.CreateLogger<LogArchiver>());
+        _restoreLog = new RestoreLog(
+            services.Context.Restoring, () => services.Host.Time, services.Loggers.CreateLogger<RestoreLog>()).Attach();
+        RestoreAdmission.Attach(services);
+        BackupMetrics.Publish(services, _archiver);
+        services.InfoRows.Add("raft_warnings", WriteWarnings);
+        services.InfoRows.Add("raft_stats", _archiver.WriteInfo);
+    }
+
+    public void Start()
+    {
+        _backups.Start();
+        _archiver.Start();
+    }
+
+    public void OnLeaderChanged(in RaftChange change) => _archiver.Wake();
+
+    public void Dispose()
+    {
+        _backups.Dispose();
+        _archiver.Dispose();
+        _restoreLog.Dispose();
+    }
+
+    private void WriteWarnings(StringBuilder text)
+    {
+        if (_services.Context.Restoring.Progress is { } restore)
+            InfoText.Fields(text, ("raft_restore_warning", restore.Warning(_services.Host.Time)));
+
+        if (_archiver.Warning is { } warning)
+            InfoText.Fields(text, ("raft_archive_warning", warning));
+    }
+}

@@ -1,0 +1,99 @@
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// The snapshot and the log in a node's data directory, as a source for a replay. Opening a log repairs its tail, so
+/// this works on a copy, and neither locks nor changes the directory.
+/// </summary>
+internal sealed class DirectoryHistory : IHistorySource
+{
+    private readonly string _path;
+    private readonly CancellationToken _stop;
+    private readonly FileStream? _snapshot;
+    private readonly DataDirectory? _copy;
+    private readonly RaftLog _log = null!;
+    private readonly string _groupId = "";
+
+    /// <param name="path">The data directory.</param>
+    /// <param name="scratch">An empty directory for the copy.</param>
+    /// <param name="stop">Cancels the copying.</param>
+    /// <exception cref="StorageException">The files are damaged.</exception>
+    public DirectoryHistory(string path, string scratch, CancellationToken stop)
+    {
+        (_path, _stop) = (path, stop);
+        try
+        {
+            // Opened first, because a running node may replace it with one that is too new.
+            string snapshot = Path.Combine(path, DirectoryCheck.FindSnapshot(path));
+            _snapshot = File.Exists(snapshot)
+                ? new FileStream(snapshot, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete) : null;
+            string logName = DirectoryCheck.CopyLog(path, scratch);
+            _copy = DataDirectory.Open(scratch, new PosixDisk());
+            using MetadataFile metadata = MetadataFile.Open(_copy);
+            _groupId = metadata.Current.ClusterId;
+            _log = RaftLog.Open(_copy,
+                new RaftLogOptions { ClusterId = _groupId, NodeId = metadata.Current.NodeId, FileName = logName });
+        }
+        catch
+        {
+            Dispose();
+            throw;
+        }
+    }
+
+    public static bool IsDataDirectory(string path) => File.Exists(Path.Combine(path, MetadataFile.FileName));
+
+    public IEnumerable<LogRange> ListRanges()
+    {
+        (long first, long last) = (_log.Base.Index + 1, _log.Last.Index);
+
+        // An empty log is listed too: it shows that nothing happened after the snapshot.
+        long from = first <= last ? _log.TimeAt(first) : ReadSnapshotPosition()?.Time ?? 0;
+        long to = first <= last ? _log.TimeAt(last) : from;
+        return
+        [
+            new LogRange($"the log in {_path}", BackupName.ShortId(_groupId), first, last, from, to,
+                () => new LogExcerpt(_groupId, _log.Base, null, ReadEntries())) { IsNodeLog = true },
+        ];
+    }
+
+    public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target)
+    {
+        if (group == BackupName.ShortId(_groupId) && ReadSnapshotPosition() is { } last
+            && target.Includes(last.Index, last.Time))
+        {
+            yield return new ReplayBase(_snapshot!.Name, last.Index, last.Time, output =>
+            {
+                _snapshot.Position = 0;
+                SnapshotFile.Copy(_snapshot, output, _stop);
+            });
+        }
+    }
+
+    public void Dispose()
+    {
+        _log?.Dispose();
+        _copy?.Dispose();
+        _snapshot?.Dispose();
+    }
+
+    private LogPoint? ReadSnapshotPosition()
+    {
+        _snapshot?.Position = 0;
+        return _snapshot is null ? null : SnapshotFile.ReadPosition(_snapshot).Last;
+    }
+
+    private IEnumerable<LogEntry> ReadEntries()
+    {
+        for (long next = _log.Base.Index + 1; next <= _log.Last.Index;)
+        {
+            LogEntry[] entries = _log.Slice(next, int.MaxValue, long.MaxValue).ToArray();
+            next += entries.Length;
+            foreach (LogEntry entry in entries)
+                yield return entry;
+        }
+    }
+}

@@ -1,0 +1,95 @@
+using Raft.Core;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>Combines the snapshots and entries of several sources into the log of each group.</summary>
+internal sealed class History(IReadOnlyList<IHistorySource> sources)
+{
+    private List<LogRange> _ranges = [.. sources.SelectMany(source => source.ListRanges())];
+
+    /// <summary>All ranges, as of the last listing.</summary>
+    public IReadOnlyList<LogRange> Ranges => _ranges;
+
+    /// <summary>The snapshots from which a replay to the target can begin, the newest first.</summary>
+    public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target) => sources
+        .SelectMany(source => source.FindBases(group, target))
+        .OrderByDescending(found => (found.Time, found.Index))
+        .Concat(_ranges.Where(range => range.Group == group && range.First == 1 && target.Includes(1, range.From))
+            .Take(1).Select(_ => new ReplayBase("the empty state", 0, 0, null)));
+
+    /// <summary>The last range that follows an index without a gap, judged by the listing alone.</summary>
+    public LogRange? FindEnd(string group, long index)
+    {
+        LogRange? end = null;
+        foreach (LogRange range in _ranges.Where(range => range.Group == group).OrderBy(range => range.First))
+        {
+            if (range.First <= index + 1 && (range.Last > index || (range.Last == index && range.IsNodeLog)))
+                (end, index) = (range, range.Last);
+        }
+
+        return end;
+    }
+
+    /// <summary>The full id of a group whose first entry is available.</summary>
+    /// <exception cref="IOException">The entry cannot be read.</exception>
+    public string ReadGroupId(string group)
+    {
+        List<string> problems = [];
+        return Open(group, 1, [], problems)?.Excerpt.GroupId ?? throw new IOException(string.Join("; ", problems));
+    }
+
+    /// <summary>Reads a group's entries after an index, until none of the sources has the next one.</summary>
+    /// <param name="group">The group's short id.</param>
+    /// <param name="index">The index before the first entry to read.</param>
+    /// <param name="expected">The entry at that index, if it is known.</param>
+    /// <param name="problems">Receives a line for each range that was skipped.</param>
+    public IEnumerable<LogEntry> Read(string group, long index, LogPoint? expected, List<string> problems)
+    {
+        HashSet<string> tried = [];
+        while (Open(group, index + 1, tried, problems) is var (range, excerpt))
+        {
+            (EntryId previous, long? previousTime) = (excerpt.Previous, excerpt.PreviousTime);
+            foreach (LogEntry entry in excerpt.Entries)
+            {
+                if (entry.Index > index)
+                {
+                    // Log matching (Raft paper, section 5.3): entries continue a log only if their predecessor is in it.
+                    if (entry.Index != index + 1
+                        || (expected is { } last && (previous, previousTime ?? last.Time) != (last.Id, last.Time)))
+                    {
+                        problems.Add($"{range.Name} belongs to a different history");
+                        break;
+                    }
+
+                    (index, expected) = (entry.Index, LogPoint.Of(entry));
+                    yield return entry;
+                }
+
+                (previous, previousTime) = (entry.Id, entry.Time);
+            }
+        }
+    }
+
+    /// <summary>Opens a range that has an entry. Archived entries are preferred, because they are committed.</summary>
+    private (LogRange Range, LogExcerpt Excerpt)? Open(string group, long index, HashSet<string> tried, List<string> problems)
+    {
+        while (_ranges.Where(range => range.Group == group && range.First <= index && range.Last >= index
+            && !tried.Contains(range.Name)).MaxBy(range => (!range.IsNodeLog, range.Last)) is { } next)
+        {
+            tried.Add(next.Name);
+            try
+            {
+                return (next, next.Read());
+            }
+            catch (Exception exception) when (exception is IOException or InvalidDataException)
+            {
+                // A running leader replaces its newest segment with a longer one, which is no problem.
+                _ranges = [.. sources.SelectMany(source => source.ListRanges())];
+                if (_ranges.Exists(range => range.Name == next.Name))
+                    problems.Add($"{next.Name}: {exception.Message}");
+            }
+        }
+
+        return null;
+    }
+}

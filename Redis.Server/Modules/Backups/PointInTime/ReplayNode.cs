@@ -1,0 +1,110 @@
+using System.Diagnostics;
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// An isolated node that is fed entries as a follower is fed by its leader. Entries are applied by the same code as in
+/// the cluster, and the node compacts its log by itself, so memory and disk use do not grow with the length of a replay.
+/// </summary>
+internal sealed class ReplayNode : IDisposable
+{
+    /// <summary>The snapshot's name in the directory: first the base, and after <see cref="Finish"/> the result.</summary>
+    public const string SnapshotName = "dump.rdb";
+
+    // No member has these ids, so that the replayed membership changes never concern this node.
+    private const int NodeId = 2_000_000_001;
+    private const int LeaderId = 2_000_000_002;
+
+    private const int BatchBytes = 1 << 20;
+    private const int EntryOverhead = 64;
+    private const int MaxUnappliedBatches = 16;
+
+    private static readonly TimeSpan MaxStall = TimeSpan.FromSeconds(1);
+
+    private readonly IIsolatedNode _node;
+    private readonly IReadOnlyList<ServerModule> _modules;
+    private readonly CancellationToken _stop;
+    private readonly List<LogEntry> _batch = [];
+    private readonly Queue<long> _unapplied = new();
+    private long _batchBytes;
+    private EntryId _sent;
+
+    /// <param name="context">Creates the node.</param>
+    /// <param name="directory">Holds the base snapshot, unless the replay begins with the first entry.</param>
+    /// <param name="groupId">The group's full id.</param>
+    /// <param name="start">The snapshot's last entry.</param>
+    /// <param name="stop">Cancels the replay.</param>
+    public ReplayNode(ToolContext context, string directory, string groupId, EntryId start, CancellationToken stop)
+    {
+        using (DataDirectory opened = DataDirectory.Open(directory, new PosixDisk()))
+        using (MetadataFile metadata = MetadataFile.Open(opened))
+            metadata.Save(metadata.Current with { ClusterId = groupId, NodeId = NodeId, Term = start.Term });
+
+        (_modules, _sent, _stop) = (context.Modules, start, stop);
+        _node = context.CreateIsolatedNode(CommandLine.Parse(_modules,
+            ["--dir", directory, "--dbfilename", SnapshotName, "--raft.addr", "127.0.0.1:1", "--raft.log-fsync", "no",
+                "--raft.log-max-file-size", "1gb"], TextReader.Null));
+        try
+        {
+            _node.OpenAsync().WaitAsync(stop).GetAwaiter().GetResult();
+        }
+        catch
+        {
+            _node.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Appends the next entry as committed. Its payload must stay valid.</summary>
+    public void Append(in LogEntry entry)
+    {
+        _batch.Add(entry);
+        _batchBytes += entry.Payload.Length + EntryOverhead;
+        if (_batchBytes >= BatchBytes)
+            Send();
+    }
+
+    /// <summary>Applies all entries and writes the snapshot.</summary>
+    /// <returns>The groups that shared the slots at that moment; null if this group was alone.</returns>
+    public ITopology? Finish()
+    {
+        Send();
+        _node.RecoverAloneAsync().WaitAsync(_stop).GetAwaiter().GetResult();
+        return _modules.Select(module => module.TopologyOf(_node.State)).OfType<ITopology>().FirstOrDefault();
+    }
+
+    public void Dispose() => _node.Dispose();
+
+    private void Send()
+    {
+        _stop.ThrowIfCancellationRequested();
+        if (_batch is not [.., var last])
+            return;
+
+        AppendRequest request = new(last.Term, LeaderId, _sent, last.Index, Round: 0, _batch.ToArray());
+        _node.Consensus.Step(server => server.Receive(LeaderId, request));
+        if (_node.Failure is not null || _node.Consensus.Read(static (_, log) => log.Last, default) != last.Id)
+            throw new IOException($"the replay has failed before entry {last.Index}: {_node.Failure?.Message}", _node.Failure);
+
+        (_sent, _batchBytes) = (last.Id, 0);
+        _batch.Clear();
+        _unapplied.Enqueue(last.Index);
+        if (_unapplied.Count > MaxUnappliedBatches)
+            WaitForApply(_unapplied.Dequeue());
+    }
+
+    /// <summary>Gives up if nothing is applied, because a script may be waiting for an entry that was not sent yet.</summary>
+    private void WaitForApply(long index)
+    {
+        (long applied, long progressAt) = (_node.AppliedIndex, Stopwatch.GetTimestamp());
+        while (applied < index && Stopwatch.GetElapsedTime(progressAt) < MaxStall)
+        {
+            Thread.Sleep(1);
+            if (_node.AppliedIndex > applied)
+                (applied, progressAt) = (_node.AppliedIndex, Stopwatch.GetTimestamp());
+        }
+    }
+}

@@ -1,0 +1,55 @@
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>The log archive and the backups in a store, as a source for a replay.</summary>
+internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) : IHistorySource
+{
+    /// <summary>The newest suitable backup, and a fallback in case that is damaged.</summary>
+    private const int BackupsToOffer = 2;
+
+    private readonly Dictionary<string, StoredBackup> _backups = [];
+    private IReadOnlyList<string> _names = [];
+
+    public IEnumerable<LogRange> ListRanges() => ArchiveName.In(_names = store.List()).Where(file => !file.IsBase)
+        .Select(file => new LogRange($"{file}", file.Group, file.First, file.Last, file.From, file.To, () =>
+        {
+            LogExcerpt? excerpt = null;
+            store.Read($"{file}", stream => excerpt = ArchiveSegment.Read(stream));
+            return excerpt!;
+        }));
+
+    public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target) =>
+        ArchiveName.In(_names).Where(file => file.IsBase && file.Group == group && target.Includes(file.Last, file.To))
+            .Select(file => new ReplayBase($"{file}", file.Last, file.To,
+                output => store.Read($"{file}", stream => SnapshotFile.Copy(stream, output, stop))))
+            .Concat(FindBackups(group, target).Take(BackupsToOffer));
+
+    public void Dispose()
+    {
+    }
+
+    private IEnumerable<ReplayBase> FindBackups(string group, RecoveryTarget target)
+    {
+        foreach (string name in _names.Where(BackupName.IsBackup).OrderDescending(StringComparer.Ordinal))
+        {
+            stop.ThrowIfCancellationRequested();
+            if (!_backups.TryGetValue(name, out StoredBackup? backup))
+                _backups[name] = backup = new StoredBackup(store, name, isMarked: false);
+
+            // The description is at the beginning, but finding a group's position may mean downloading the others.
+            if (backup.Summary?.Contents is { } contents && contents.Groups.Any(saved => saved.ShortId == group)
+                && contents.Time.ToUnixTimeMilliseconds() - TimeSpan.MillisecondsPerMinute <= target.MaxTime
+                && backup.Positions?[group] is { } last && target.Includes(last.Index, last.Time))
+            {
+                yield return new ReplayBase(name, last.Index, last.Time, output => Extract(name, group, output));
+            }
+        }
+    }
+
+    private void Extract(string name, string group, Stream output) =>
+        store.Read(name, stream => BackupArchive.Read(stream, take: (saved, chunk) =>
+        {
+            stop.ThrowIfCancellationRequested();
+            if (saved.ShortId == group)
+                output.Write(chunk.Span);
+        }));
+}
