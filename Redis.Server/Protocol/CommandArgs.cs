@@ -31,6 +31,9 @@ internal readonly ref struct CommandArgs
     /// </summary>
     public bool IsWhole { get; }
 
+    /// <summary>The positions of the arguments in <see cref="Frame"/>.</summary>
+    public ReadOnlySpan<ArgRange> Ranges => _ranges;
+
     /// <summary>Number of arguments, the command's name included.</summary>
     public int Count => _ranges.Length;
 

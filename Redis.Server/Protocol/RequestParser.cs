@@ -65,6 +65,15 @@ internal sealed class RequestParser
     /// <summary>The arguments of the complete request, as views of its frame.</summary>
     public CommandArgs Args(ReadOnlySpan<byte> frame) => new(frame, _ranges.AsSpan(0, _count));
 
+    /// <summary>Restores the arguments of a short request that another parser has completed.</summary>
+    public void Restore(ReadOnlySpan<ArgRange> ranges)
+    {
+        for (int i = 0; i < ranges.Length; i++)
+            _ranges[i] = ranges[i];
+
+        _count = ranges.Length;
+    }
+
     /// <summary>Discards the progress made on an incomplete request.</summary>
     public void Reset()
     {

@@ -218,7 +218,8 @@ internal sealed class Application : ApplyLoop<Work>, IApplyLoop
         {
             ApplyRaftEntry(entry);
         }
-        else if (!_runner.Prepare(entry.Payload) && isInline)
+        else if (!_runner.Prepare(entry.Payload, request?.Command, request is null ? default : request.Arguments)
+            && isInline)
         {
             return false;
         }

@@ -12,13 +12,15 @@ namespace Redis.Server.Engine;
 internal sealed class CommandRunner(
     CommandContext context, ICommandMeter? meter = null, Action<Exception>? onDefect = null)
 {
-    // Keys that fall due together are removed over several entries, so that none of them takes long.
-    private const int ExpiriesAnEntry = 64;
+    // Keys that expire together are removed over several entries, so that no entry takes long.
+    private const int MaxExpiriesPerEntry = 64;
 
     // Copying this much is slow, whatever the command does.
     private const int LongPayload = 1024 * 1024;
 
     private readonly Channels _channels = context.Channels;
+    private readonly Invalidations _invalidations = context.Invalidations;
+    private readonly OnceRuns _once = context.Once;
     private TrackingSession? _scriptReader;
     private Action<Command, CommandArgs>? _scriptReads;
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
@@ -33,7 +35,7 @@ internal sealed class CommandRunner(
     private ReadOnlyMemory<byte> _watched;
     private readonly OrderedRights _rights = new(context);
 
-    /// <summary>What is run, and on what.</summary>
+    /// <summary>The replicated state.</summary>
     public CommandContext Context => context;
 
     /// <summary>Prefetches the keys of the next requests.</summary>
@@ -46,23 +48,26 @@ internal sealed class CommandRunner(
     public bool IsWritingFunction => _command is ScriptCommand { IsReadByState: true } call
         && !call.IsRead(context.Scripts, ArgsIn(_payload.Span));
 
-    /// <summary>Makes a payload the next to be run. True when running it is quick.</summary>
-    public bool Prepare(ReadOnlyMemory<byte> payload)
+    /// <summary>Decodes the next payload to be run. Returns true if running it is quick.</summary>
+    /// <param name="payload">An entry or a read.</param>
+    /// <param name="command">Its command, if <paramref name="ranges"/> is given.</param>
+    /// <param name="ranges">Its arguments, if they are known (<see cref="ParsedCommand"/>).</param>
+    public bool Prepare(ReadOnlyMemory<byte> payload, Command? command = null, ReadOnlySpan<ArgRange> ranges = default)
     {
-        context.Once.ReplyDefect ??= ReplyDefect;
+        _once.ReplyDefect ??= ReplyDefect;
         int replyAt = context.Reply.Length;
         try
         {
-            return Decode(payload);
+            return Decode(payload, command, ranges);
         }
         catch (Exception exception) when (SharedDefect.Is(exception))
         {
             ReplyDefect(exception, replyAt); // the entry would otherwise stop every node, and again at each start
-            return Decode(EntryPayload.TickBytes);
+            return Decode(EntryPayload.TickBytes, null, default);
         }
     }
 
-    private bool Decode(ReadOnlyMemory<byte> payload)
+    private bool Decode(ReadOnlyMemory<byte> payload, Command? known, ReadOnlySpan<ArgRange> ranges)
     {
         context.ScriptLimits = ScriptLimits.Default;
         context.Caller = null;
@@ -95,6 +100,10 @@ internal sealed class CommandRunner(
         _hasToken = _answerVersion > 0;
         switch (bytes[0])
         {
+            case EntryPayload.Command when !ranges.IsEmpty && known!.Since <= context.Version:
+                _parser.Restore(ranges);
+                _command = known;
+                return payload.Length < LongPayload && known.IsQuickCall(_parser.Args(bytes));
             case EntryPayload.Command:
                 Parse(bytes);
                 CommandArgs args = _parser.Args(bytes);
@@ -114,7 +123,7 @@ internal sealed class CommandRunner(
         }
     }
 
-    /// <summary>Notes what a payload says of the request inside of it, and returns that.</summary>
+    /// <summary>Applies the headers of a payload to the context, and returns the request inside.</summary>
     private ReadOnlyMemory<byte> Unwrap(ReadOnlyMemory<byte> payload, out int database)
     {
         Envelope envelope = new(payload.Span);
@@ -131,8 +140,8 @@ internal sealed class CommandRunner(
 
         if (database > 0 && (context.Version < GroupVersion.Databases || context.Slots is not null))
         {
-            // As an unknown command (see Resolve), which it is to a member of an earlier release. Several groups have
-            // one database.
+            // A no-op, as for a member of an earlier release, which sees an unknown command (see Resolve). A sharded
+            // cluster has only database 0.
             context.Reply.Error(context.Slots is null ? Errors.OnlyFirstDatabase : Errors.NoSelectInCluster);
             database = 0;
             return EntryPayload.TickBytes;
@@ -150,7 +159,7 @@ internal sealed class CommandRunner(
 
         if (envelope.AnswerVersion > 0 && context.Version < GroupVersion.Once)
         {
-            context.Reply.Error(Errors.NotKnownToAll(OnceCommand.Row.Name)); // as above
+            context.Reply.Error(Errors.NotKnownToAll(OnceCommand.Row.Name)); // a no-op, as above
             return EntryPayload.TickBytes;
         }
 
@@ -160,13 +169,13 @@ internal sealed class CommandRunner(
     }
 
     /// <summary>
-    /// Applies the entry whose payload was prepared; <paramref name="client"/> is who proposed it here, if anyone.
+    /// Applies the prepared entry. <paramref name="client"/> is given only on the node that owes the reply.
     /// </summary>
     public void Apply(EntryPosition entry, long time, EngineClient? client = null)
     {
         context.BeginEntry(entry, time);
         Run(client);
-        context.EndEntry(context.ExpiresActively ? ExpiriesAnEntry : 0);
+        context.EndEntry(context.ExpiresActively ? MaxExpiriesPerEntry : 0);
     }
 
     /// <summary>
@@ -182,18 +191,19 @@ internal sealed class CommandRunner(
             context.TermBegan?.Invoke();
         }
 
-        context.EndEntry(context.ExpiresActively ? ExpiriesAnEntry : 0);
+        context.EndEntry(context.ExpiresActively ? MaxExpiriesPerEntry : 0);
     }
 
     /// <summary>
-    /// Runs the prepared payload as a read. False, with nothing to be used of the reply, when it is to be run again: it
-    /// met a key that is due by the leader's clock and not yet by cluster time, or has findings to be kept by an entry.
+    /// Runs the prepared payload as a read. Returns false, and the reply must be discarded, if it has to run again: it
+    /// met a key that has expired by the leader's clock but not by cluster time, has a result that an entry must cache,
+    /// or has a reply too long for this thread.
     /// </summary>
-    /// <param name="at">The last entry.</param>
-    /// <param name="clusterTime">Its time.</param>
-    /// <param name="now">The time by this node's clock.</param>
+    /// <param name="at">The last applied entry.</param>
+    /// <param name="clusterTime">That entry's time.</param>
+    /// <param name="now">The leader's wall clock.</param>
     /// <param name="isByClusterTime">Whether expiry is decided by cluster time alone, as in a second run.</param>
-    /// <param name="client">Who asks.</param>
+    /// <param name="client">The sender.</param>
     public bool Read(EntryPosition at, long clusterTime, long now, bool isByClusterTime, EngineClient? client)
     {
         Databases databases = context.Databases;
@@ -226,7 +236,7 @@ internal sealed class CommandRunner(
         context.Select(before);
     }
 
-    /// <summary>The words of the command that runs; none inside of a transaction.</summary>
+    /// <summary>The arguments of the running command; empty inside a transaction.</summary>
     public IReadOnlyList<byte[]> RunningWords()
     {
         List<byte[]> words = [];
@@ -245,7 +255,7 @@ internal sealed class CommandRunner(
     private void Run(EngineClient? client)
     {
         context.Databases.LeavesAccessTimes = client is { LeavesAccessTimes: true };
-        Invalidations? invalidations = context.Invalidations is { IsActive: true } active ? active : null;
+        Invalidations? invalidations = _invalidations.IsActive ? _invalidations : null;
         if (invalidations is not null)
             invalidations.Running = client?.Subscriber;
 
@@ -269,7 +279,7 @@ internal sealed class CommandRunner(
             switch (payload[0])
             {
                 case EntryPayload.Command when _command is null:
-                    break; // it has been answered
+                    break; // Decode has written the error
                 case EntryPayload.Command or EntryPayload.Transaction
                     when _rights.IsDue && !_rights.Allows(payload, client?.DenialWitness):
                 case EntryPayload.Transaction when !_watched.IsEmpty && !AreWatchedKeysUnchanged():
@@ -297,15 +307,15 @@ internal sealed class CommandRunner(
                     context.Waiting.EndRuns(node, except, context.Slots is { } guard ? guard.RefusalOf : null);
                     break;
                 case EntryPayload.ScriptAnswer:
-                    break; // it is the answer to an earlier script (ScriptAnswers)
+                    break; // the script has consumed it already, when it was committed
                 case EntryPayload.Options:
                     DataOptions options = DataOptionsCodec.Decode(payload[1..]);
-                    context.Once.OnOptionsChanging(options);
+                    _once.OnOptionsChanging(options);
                     context.Options = options;
                     break;
                 case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
                     if (context.Version < GroupVersion.OrderedRights)
-                        context.Users.BeginCounting(); // members of earlier releases have not counted
+                        context.Users.BeginCounting(); // earlier releases have no revision of the users
 
                     context.Version = Math.Max(context.Version, payload[1]);
                     context.VersionRaised?.Invoke();
@@ -323,7 +333,9 @@ internal sealed class CommandRunner(
         }
     }
 
-    /// <summary>Whether the transaction runs; if a watched key is known to have changed, it has been answered.</summary>
+    /// <summary>
+    /// Whether the transaction runs. Writes the null reply if a watched key is known to have changed.
+    /// </summary>
     private bool AreWatchedKeysUnchanged()
     {
         WatchVerdict verdict = context.ReplicatedWatches.Decide(WatchedPayload.Read(_watched));
@@ -334,17 +346,18 @@ internal sealed class CommandRunner(
         return verdict == WatchVerdict.Unchanged;
     }
 
-    /// <summary>Runs a request with a token, unless it has been answered before.</summary>
+    /// <summary>Runs a request with an idempotency token, or repeats its stored reply.</summary>
     private void RunOnce(ReadOnlySpan<byte> payload, EngineClient? client)
     {
         OnceRequest request = OnceRequestOf(payload);
-        if (context.Once.IsSettled(request, out ReadOnlySpan<byte> repeated))
+        if (_once.IsSettled(request, out ReadOnlySpan<byte> repeated))
         {
             client?.Database = _commands.DatabaseAfter(payload, repeated, context.Keyspace.Number);
             return;
         }
 
-        // Only here, because what has run is answered whatever has become of the memory and of the cluster since.
+        // These checks come second: a request that has run gets its stored reply, whatever the state of the cluster is
+        // now.
         if (context.WriteGuard is { IsReadOnly: true } guard && _commands.Any(payload, guard.Forbids))
         {
             context.Reply.Error(Errors.ReadOnly);
@@ -356,7 +369,7 @@ internal sealed class CommandRunner(
         }
         else if (IsAdmitted(payload))
         {
-            context.Once.Begin(request.Version);
+            _once.Begin(request.Version);
             try
             {
                 RunRequest(payload, client);
@@ -366,7 +379,7 @@ internal sealed class CommandRunner(
                 ReplyDefect(exception, replyAt: 0);
             }
 
-            context.Once.End(request);
+            _once.End(request);
         }
     }
 
@@ -397,7 +410,7 @@ internal sealed class CommandRunner(
         return _hasToken ? args.From(OnceCommand.HeadWords) : args;
     }
 
-    /// <summary>Whether a request runs in this group; if not, it has been answered.</summary>
+    /// <summary>Whether this shard group serves the request. Writes the redirection if not.</summary>
     private bool IsAdmitted(ReadOnlySpan<byte> payload) => context.Slots is not { } slots
         || (_command is null ? slots.AdmitsAll(payload[TransactionPayload.Read(payload).FramesAt..])
             : slots.Admits(_command, ArgsIn(payload)));
@@ -416,11 +429,13 @@ internal sealed class CommandRunner(
             meter?.Ran(_exec, default, started, failed: false, client);
     }
 
-    /// <summary>The client of the running script is to be told when a key changes that it has read.</summary>
+    /// <summary>Tracks the keys that a script reads, for its client's cache.</summary>
     private void Remember(Command command, CommandArgs args) =>
-        context.Invalidations.Remember(_scriptReader!, command, args);
+        _invalidations.Remember(_scriptReader!, command, args);
 
-    /// <summary>A bug ended a command, but no node differs from the others by it: the cluster goes on.</summary>
+    /// <summary>
+    /// Reports an exception that has ended a command in the same way on every node, so that the cluster can continue.
+    /// </summary>
     private void ReplyDefect(Exception exception, int replyAt)
     {
         onDefect?.Invoke(exception);
@@ -432,7 +447,7 @@ internal sealed class CommandRunner(
     {
         if (context.Forbids(command))
         {
-            context.Reply.Error(Errors.ReadOnly); // the node that took it could not know
+            context.Reply.Error(Errors.ReadOnly); // the cluster became read-only after the gate had checked it
             return;
         }
 
@@ -445,7 +460,7 @@ internal sealed class CommandRunner(
         long started = meter?.Start() ?? 0;
         int replyStart = context.Reply.Length;
         context.Run(command, args);
-        client?.Database = context.Keyspace.Number; // as it was asked for, or as SELECT in a transaction makes it
+        client?.Database = context.Keyspace.Number; // SELECT in a transaction may have changed it
         context.CallWitness = null;
         context.ScriptReads = null;
         if (!context.IsRunAgain)
@@ -453,11 +468,11 @@ internal sealed class CommandRunner(
             meter?.Ran(command, args, started, context.Reply.ErrorCount > errors, client,
                 context.Reply.Length - replyStart);
             if (client?.Tracking is { } session && command.Has(CommandFlags.ReadOnly) && command is not ScriptCommand)
-                context.Invalidations.Remember(session, command, args);
+                _invalidations.Remember(session, command, args);
         }
     }
 
-    /// <summary>EXEC: the queued commands in order, nothing in between, one array of replies.</summary>
+    /// <summary>Runs the commands of a transaction in order, and writes the array of their replies.</summary>
     private void RunTransaction(ReadOnlySpan<byte> payload, EngineClient? client)
     {
         (int count, int framesAt) = TransactionPayload.Read(payload);
@@ -485,7 +500,7 @@ internal sealed class CommandRunner(
         context.IsInTransaction = false;
     }
 
-    /// <summary>Whether the queued commands run: an EXEC that asks for something stands before them.</summary>
+    /// <summary>Evaluates and skips the frame of an EXEC with conditions, which precedes the queued commands.</summary>
     private bool AreConditionsMet(ref ReadOnlySpan<byte> frames)
     {
         if (frames.IsEmpty)
@@ -501,8 +516,8 @@ internal sealed class CommandRunner(
     }
 
     /// <summary>
-    /// The command of a request. One that a member of an earlier release may not know does nothing here either: decided
-    /// at its place in the log, where all members know the same version of the group.
+    /// Looks a command up, or writes the error. A command that is newer than the group version is refused, so that it
+    /// is a no-op on all members, as on those that do not know it.
     /// </summary>
     private Command? Resolve(CommandArgs args)
     {
@@ -514,7 +529,7 @@ internal sealed class CommandRunner(
         return null;
     }
 
-    /// <summary>A local command inside MULTI touches no data: only the node that owes the reply runs it.</summary>
+    /// <summary>A local command in a transaction touches no data, so only the client's own node runs it.</summary>
     private void RunQueued(Command? command, CommandArgs args, EngineClient? client)
     {
         if (command?.Handler is not null)

@@ -71,6 +71,7 @@ internal sealed class ClientRequest
 
     private byte[] _buffer = [];
     private byte[]? _rented;
+    private ParsedCommand _parsed;
 
     /// <summary>The position in its connection's requests, from 1.</summary>
     public long Number { get; private set; }
@@ -115,6 +116,9 @@ internal sealed class ClientRequest
     /// <summary>Whether <see cref="Reply"/> comes from another shard group.</summary>
     public bool WasRelayed { get; private set; }
 
+    /// <summary>The positions of a plain command's arguments in its frame; empty if they were not kept.</summary>
+    public ReadOnlySpan<ArgRange> Arguments => _parsed.Ranges;
+
     /// <summary>The number of bytes that <see cref="CopyTo"/> writes.</summary>
     public int Length => LengthOf(Header, Database, Payload.Length);
 
@@ -134,6 +138,8 @@ internal sealed class ClientRequest
         else
             Keep(header, database, bytes.Span);
     }
+
+    public void KeepArguments(CommandArgs args) => _parsed.Set(args);
 
     /// <summary>Replaces the payload of a staged write by a copy that includes its headers.</summary>
     public void ReplacePayload(ReadOnlyMemory<byte> copy) => (Payload, Header, Database) = (copy, null, 0);
@@ -203,6 +209,7 @@ internal sealed class ClientRequest
         Become(RequestState.Free);
         (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
         CarriesWatches = MayBlock = UsesClusterTime = IsFailedCall = WasRelayed = false;
+        _parsed.Clear();
         if (_rented is { } rented)
         {
             _rented = null;

@@ -85,7 +85,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
             return false;
 
         client.Session.LastCommand = command.FullName;
-        pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
+        pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame).KeepArguments(args);
         return true;
     }
 

@@ -9,7 +9,8 @@ namespace Redis.Server.Frontend;
 /// estimate of PFCOUNT, the script of EVAL_RO), it is proposed itself. It waits only once, whatever becomes of the
 /// entry: it is confirmed already, so the state at cluster time is a correct answer too.
 /// </remarks>
-internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, Responder responder, IRequestHost host)
+internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
+    IRequestHost host)
 {
     private static readonly byte[] Loading = "-LOADING Redis is loading the dataset in memory\r\n"u8.ToArray();
 
@@ -37,7 +38,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, Responde
             BeginRun(stream, read.Number);
 
         responder.BeginReply(stream);
-        if (!runner.Prepare(read.Payload) && isInline)
+        if (!runner.Prepare(read.Payload, read.Command, read.Arguments) && isInline)
             return HandOver(stream);
 
         if (runner.IsWritingFunction && TryPromote(stream, read))
@@ -56,7 +57,12 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, Responde
             return true;
         }
 
-        if (runner.Read(loop.LastApplied.Position, loop.ClusterTime, _now, read.UsesClusterTime || runsOnce, stream))
+        meter.NextCommand = read.Number < _runThrough && read.Number < stream.ConfirmedThrough
+            ? stream[read.Number + 1].Command : null;
+        bool isAnswered =
+            runner.Read(loop.LastApplied.Position, loop.ClusterTime, _now, read.UsesClusterTime || runsOnce, stream);
+        meter.NextCommand = null;
+        if (isAnswered)
         {
             if (responder.TryRedirect(stream, read.Payload))
                 return false;
@@ -79,7 +85,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, Responde
         responder.BeginReply(stream);
         if (!IsAborted(read, time))
         {
-            runner.Prepare(read.Payload);
+            runner.Prepare(read.Payload, read.Command, read.Arguments);
             runner.Read(loop.LastApplied.Position, time, time, isByClusterTime: true, stream);
         }
 

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
@@ -58,6 +59,10 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         else if (!token.IsInFrame)
         {
             frame = WithOriginalName(command, args, frame);
+
+            // Two headers have the form of a command. Neither has the name and arity of a real one.
+            if (!Envelope.IsBareCommand(frame.Span))
+                throw new UnreachableException($"A call of {command.FullName} looks like a header of a log entry.");
         }
 
         if (client.Transaction.IsOpen && command is not LocalCommand { IsNeverQueued: true })

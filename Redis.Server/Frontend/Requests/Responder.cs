@@ -37,7 +37,7 @@ internal sealed class Responder
         _reply.ErrorWritten = meter.Statistics.CountError;
         _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
         _reply.IsExpendable = true;
-        _reads = new ReadRunner(loop, runner, this, host);
+        _reads = new ReadRunner(loop, runner, meter, this, host);
     }
 
     /// <summary>The client whose request is running; null for an entry of another node.</summary>

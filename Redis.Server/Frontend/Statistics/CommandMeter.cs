@@ -7,10 +7,21 @@ namespace Redis.Server.Frontend;
 /// Times each command for the statistics, the slow log and the latency monitor. When commands run back to back, the end
 /// of one is the start of the next, which saves a clock read. Apply thread only.
 /// </summary>
+/// <remarks>
+/// Reading the clock is a measurable part of a GET. So a client's pipelined calls of one fast read command with short
+/// arguments and replies are timed together: the total is exact, and the histogram gets their average.
+/// </remarks>
 internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICallMeter
 {
+    private const int MaxUntimedBytes = 1024;
+
+    // Microseconds. Below this threshold the slow log wants the time of every call.
+    private const int MinSlowLogThreshold = 1000;
+
     private readonly DiagnosticsSection _options = options.Diagnostics;
     private long _lastEnd;
+    private Command? _untimedCommand;
+    private int _untimedCalls;
 
     public CommandStatistics Statistics { get; } = new();
 
@@ -22,6 +33,9 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     public HotKeySearch? HotKeys { get; set; }
 
     public MonitorFeed Monitors { get; } = new(new SecretArguments(options.Table));
+
+    /// <summary>The command that will run directly after the running one, if that is known.</summary>
+    public Command? NextCommand { get; set; }
 
     /// <summary>The start timestamp for the next command.</summary>
     public long Start() => _lastEnd != 0 ? _lastEnd : Platform.Timestamp;
@@ -42,8 +56,20 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         if (Monitors.Count > 0 && client is not null)
             Monitors.Show(command, args, client);
 
+        if (command == NextCommand && !failed && args.Frame.Length + replyBytes <= MaxUntimedBytes
+            && MayTimeTogether(command))
+        {
+            (_untimedCommand, _lastEnd) = (command, started);
+            _untimedCalls++;
+            Statistics.Ran(command, 0, failed: false, isTracked: false);
+            return;
+        }
+
         _lastEnd = Platform.Timestamp;
         long nanoseconds = (_lastEnd - started) * (1_000_000_000 / Stopwatch.Frequency);
+        if (_untimedCalls > 0)
+            nanoseconds = ShareWithUntimedCalls(nanoseconds, client);
+
         Statistics.Ran(command.Form?.Of ?? command, nanoseconds, failed, _options.LatencyTracking);
         client?.Took(nanoseconds);
         if (HotKeys is not null && args.Count > 0)
@@ -117,6 +143,23 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
             if (Monitors.Count > 0)
                 Monitors.Show(command, default, client);
         }
+    }
+
+    private bool MayTimeTogether(Command command) => command.Has(CommandFlags.Fast) && command.Form is null
+        && (_untimedCalls == 0 || command == _untimedCommand) && HotKeys is null
+        && (ulong)_options.SlowLogSlowerThanMicroseconds >= MinSlowLogThreshold;
+
+    /// <summary>Gives each untimed call its share of the time, and returns what remains for the timed one.</summary>
+    private long ShareWithUntimedCalls(long nanoseconds, IClientIdentity? client)
+    {
+        // A long time is the work of the timed call, or a pause of the process. The slow log has to see it.
+        const long maxShare = 10_000;
+        long share = Math.Min(nanoseconds / (_untimedCalls + 1), maxShare);
+        long shared = share * _untimedCalls;
+        Statistics.Find(_untimedCommand!)?.AddTime(share, _untimedCalls, _options.LatencyTracking);
+        client?.Took(shared);
+        _untimedCalls = 0;
+        return nanoseconds - shared;
     }
 
     private void LogIfSlow(Command command, CommandArgs args, long microseconds, IClientIdentity? client)

@@ -31,6 +31,14 @@ internal sealed class CommandRecord(Command command)
             (_histogram ??= new LatencyHistogram()).Record(nanoseconds);
     }
 
+    /// <summary>Adds the time of calls that were counted without one.</summary>
+    public void AddTime(long nanosecondsEach, int calls, bool isTracked)
+    {
+        Nanoseconds += nanosecondsEach * calls;
+        if (isTracked)
+            (_histogram ??= new LatencyHistogram()).Record(nanosecondsEach, calls);
+    }
+
     public void CountRejected() => Rejected++;
 
     public void CountFailed() => Failed++;

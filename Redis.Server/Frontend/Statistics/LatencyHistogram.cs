@@ -18,10 +18,10 @@ internal sealed class LatencyHistogram
     /// <summary>The number of recorded durations.</summary>
     public long Count { get; private set; }
 
-    public void Record(long nanoseconds)
+    public void Record(long nanoseconds, int calls = 1)
     {
-        _counts[IndexOf(Math.Clamp(nanoseconds, 1, MaxNanoseconds))]++;
-        Count++;
+        _counts[IndexOf(Math.Clamp(nanoseconds, 1, MaxNanoseconds))] += calls;
+        Count += calls;
     }
 
     /// <summary>
