@@ -282,7 +282,8 @@ internal sealed class Application : ApplyLoop<Work>, IApplyLoop
             return;
         }
 
-        _responder.EndReply(stream, write);
+        if (!_responder.TryDelayNewPassword(stream, write, entry.Time))
+            _responder.EndReply(stream, write);
     }
 
     /// <summary>Drops an entry that the snapshot which is about to replace the state contains.</summary>

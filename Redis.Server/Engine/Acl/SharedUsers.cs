@@ -48,6 +48,9 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
     /// </summary>
     public bool LocksOut(long admittedAt) => Volatile.Read(ref _lockedAt) is > 0 and long at && admittedAt > at;
 
+    /// <summary>The time of the entry since which the default user needs a password; 0 if it does not.</summary>
+    public long LockedAt => Volatile.Read(ref _lockedAt);
+
     /// <summary>
     /// Resets the counters when the group reaches <see cref="GroupVersion.OrderedRights"/>, so that all members agree
     /// on them.

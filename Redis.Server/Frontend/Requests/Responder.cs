@@ -14,6 +14,7 @@ internal sealed class Responder
     /// <summary>A longer reply takes a millisecond or more, so it is not written on a network thread.</summary>
     public const int MaxInlineReply = 1024 * 1024;
 
+    private static readonly TimeSpan ClockResolution = TimeSpan.FromMilliseconds(3);
     private static readonly byte[] NoReplyFromGroup = [(byte)'-', .. Errors.NoReplyFromLeader, .. "\r\n"u8];
 
     private readonly IApplyLoop _loop;
@@ -143,6 +144,27 @@ internal sealed class Responder
         _context.Slots is { LastRefusal: { Length: > 0 } refusal } && stream.InFlight == 1
             && _host.Router?.TryRedirect(stream, refusal, payload) == true;
 
+    /// <summary>
+    /// Delays the reply briefly if the write has just given the default user a password; otherwise returns false.
+    /// </summary>
+    /// <remarks>
+    /// A lagging node tells later connections from earlier ones by its estimate of the leader's clock
+    /// (<see cref="SharedUsers.LocksOut"/>), which is rounded down twice. Without the delay, a connection that is opened
+    /// right after the reply could pass for an earlier one, and need no password.
+    /// </remarks>
+    public bool TryDelayNewPassword(RequestStream stream, ClientRequest write, long entryTime)
+    {
+        // The connection stages nothing after either kind of request until it is answered.
+        bool mayChangeUsers = write.Command is null ? !stream.Client.IsProxied
+            : write.Command.Form?.Of == AclCommands.SetUser;
+        if (!mayChangeUsers || _context.Users.LockedAt != entryTime)
+            return false;
+
+        write.MarkDeferred();
+        _ = CompleteLaterAsync(stream, _reply.Written.ToArray());
+        return true;
+    }
+
     /// <inheritdoc cref="IApplyLoop.Push"/>
     public void Push(RequestStream stream, ReadOnlySpan<byte> message, bool isAhead)
     {
@@ -256,6 +278,12 @@ internal sealed class Responder
         }
 
         return true;
+    }
+
+    private async Task CompleteLaterAsync(RequestStream stream, byte[] reply)
+    {
+        await Platform.Delay(ClockResolution).ConfigureAwait(false);
+        _loop.Complete(stream, writer => writer.Raw(reply));
     }
 
     private async Task ResumeAsync(RequestStream stream)
