@@ -159,7 +159,8 @@ internal static class EffectForms
     }.ToFrozenDictionary();
 
     public static EffectForm Of(Command command, int groupVersion) =>
-        groupVersion >= GroupVersion.StoredTies && LaterForms.TryGetValue(command.FullName, out EffectForm later) ? later
+        groupVersion >= GroupVersion.StoredTies && LaterForms.TryGetValue(command.FullName, out EffectForm later)
+            ? later
         : Forms.TryGetValue(command.FullName, out EffectForm form) ? form
         : command.IsWrite ? EffectForm.Verbatim
         : EffectForm.None;

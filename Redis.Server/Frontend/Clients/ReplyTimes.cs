@@ -45,7 +45,8 @@ internal sealed class ReplyTimes
         lock (_lock)
         {
             long[] sorted = [.. _times.Take((int)Math.Min(_count, Kept)).Order()];
-            return sorted.Length == 0 ? (0, 0) : (sorted[(sorted.Length - 1) / 2], sorted[(sorted.Length - 1) * 99 / 100]);
+            return sorted.Length == 0 ? (0, 0)
+                : (sorted[(sorted.Length - 1) / 2], sorted[(sorted.Length - 1) * 99 / 100]);
         }
     }
 

@@ -40,7 +40,8 @@ internal static class ServerCommands
         if (args.Count > 2 && args.Is(1, "version"u8) && !Numbers.TryParseInteger(args[2], out _))
             reply.Error(Errors.NotInteger);
         else
-            reply.VerbatimString("txt"u8, Encoding.ASCII.GetBytes($"Redis ver. {RedisVersion.Of(services.Host.GroupVersion)}\n"));
+            reply.VerbatimString("txt"u8,
+                Encoding.ASCII.GetBytes($"Redis ver. {RedisVersion.Of(services.Host.GroupVersion)}\n"));
     }
 
     private static void Info(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -29,7 +29,8 @@ internal static class SubscribeCommands
             Traits = CommandTraits.NamesChannels | (kind == SubscriptionKind.Pattern ? CommandTraits.NamesPatterns : 0),
         };
 
-    private static LocalCommand UnsubscribeRow(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
+    private static LocalCommand UnsubscribeRow(
+        string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
         new(name, -1, Flags, AclCategories.None, (client, args, reply) => End(client, args, reply, kind), keys)
         { IsAllowedToSubscribers = true };
 
@@ -45,7 +46,8 @@ internal static class SubscribeCommands
         byte[][] names = new byte[args.Count - 1][];
         for (int i = 0; i < names.Length; i++)
             names[i] = args[i + 1].ToArray();
-        if (kind == SubscriptionKind.ShardChannel && client.Services.Context.Slots?.RefusalOfChannels(names) is { } refusal)
+        if (kind == SubscriptionKind.ShardChannel
+            && client.Services.Context.Slots?.RefusalOfChannels(names) is { } refusal)
         {
             reply.Error(refusal);
             return true;

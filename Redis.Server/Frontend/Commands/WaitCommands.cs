@@ -99,7 +99,8 @@ internal static class WaitCommands
     private static (bool IsLocal, int Others) Count(ClientConnection client, Wanted wanted)
     {
         (bool isLocal, int others) = client.Services.Host.Consensus.HowManyHold(wanted.Index);
-        int external = client.Services.ExternalReplication?.CountAcknowledged(wanted.Offset, wanted.Arguments.IsAof) ?? 0;
+        int external =
+            client.Services.ExternalReplication?.CountAcknowledged(wanted.Offset, wanted.Arguments.IsAof) ?? 0;
         return (isLocal, others + external);
     }
 

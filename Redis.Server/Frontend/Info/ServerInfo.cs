@@ -64,8 +64,7 @@ internal sealed class ServerInfo
         bool all = wanted.Contains("all") || wanted.Contains("everything");
         bool standard = wanted.Count == 0 || wanted.Contains("default");
         StringBuilder text = new();
-        IEnumerable<InfoSection> sections = port is null ? _sections
-            : [new("server", true, own => WriteServer(own, port.Mode, port.Number)), .. port.InfoSections(_sections[1..])];
+        IEnumerable<InfoSection> sections = port is null ? _sections : SectionsOf(port);
         foreach ((string name, bool isDefault, Action<StringBuilder> write) in sections)
         {
             if (all || (standard && isDefault) || wanted.Contains(name))
@@ -79,6 +78,9 @@ internal sealed class ServerInfo
 
         return text.ToString();
     }
+
+    private InfoSection[] SectionsOf(IModulePort port) =>
+        [new("server", true, text => WriteServer(text, port.Mode, port.Number)), .. port.InfoSections(_sections[1..])];
 
     /// <summary>System, release and machine, as uname prints them.</summary>
     private static string OperatingSystemName { get; } = OperatingSystem.IsLinux()
@@ -114,7 +116,8 @@ internal sealed class ServerInfo
             ("executable", Environment.ProcessPath ?? ""),
             ("config_file", _services.Options.ConfigFile ?? ""),
             ("io_threads_active", 0));
-        InfoText.Fields(text, [.. Listeners(_services.Options).Select((listener, i) => ($"listener{i}", (object)listener))]);
+        InfoText.Fields(text,
+            [.. Listeners(_services.Options).Select((listener, i) => ($"listener{i}", (object)listener))]);
         InfoText.Fields(text, ("redis_on_raft_version", ServerVersion.Text));
     }
 

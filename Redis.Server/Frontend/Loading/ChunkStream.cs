@@ -27,7 +27,7 @@ internal sealed class ChunkStream : Stream
         set => throw new NotSupportedException();
     }
 
-    /// <summary>Takes ownership of a chunk. Blocks while more than <paramref name="maxQueuedBytes"/> bytes are queued.</summary>
+    /// <summary>Takes ownership of a chunk. Blocks while the queue exceeds the given size.</summary>
     public void Add(byte[] chunk, long maxQueuedBytes)
     {
         lock (_gate)

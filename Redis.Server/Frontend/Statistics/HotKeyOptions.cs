@@ -56,7 +56,9 @@ internal sealed class HotKeyOptions
                 return null;
             }
 
-            if (args.Is(at, "slots"u8) ? !options.TryParseSlots(args, ref at, reply) : !options.TryParseNumericOption(args, at, reply))
+            bool isValid = args.Is(at, "slots"u8)
+                ? options.TryParseSlots(args, ref at, reply) : options.TryParseNumericOption(args, at, reply);
+            if (!isValid)
                 return null;
         }
 
@@ -142,7 +144,8 @@ internal sealed class HotKeyOptions
 
         if (args.Is(at, "sample"u8))
         {
-            bool isValid = TryRead(operand, 1, int.MaxValue, reply, "ERR SAMPLE ratio must be positive"u8, out long ratio);
+            bool isValid = TryRead(operand, 1, int.MaxValue, reply, "ERR SAMPLE ratio must be positive"u8,
+                out long ratio);
             Ratio = ratio;
             return isValid;
         }

@@ -101,7 +101,8 @@ internal static class DebugCommands
         return true;
     };
 
-    private static LocalHandler Switch(Func<DataOptions, bool, DataOptions> change) => Immediate((client, args, reply) =>
+    private static LocalHandler Switch(
+        Func<DataOptions, bool, DataOptions> change) => Immediate((client, args, reply) =>
     {
         // As with atoi in Redis, anything that is not a number counts as 0.
         bool isOn = Numbers.TryParseInteger(args[2], out long value) && value != 0;
@@ -174,7 +175,8 @@ internal static class DebugCommands
     }
 
     /// <summary>Changes a setting that affects the data. A log entry carries it to all nodes.</summary>
-    private static void ChangeDataOptions(ClientConnection client, RespWriter reply, Func<DataOptions, DataOptions> change)
+    private static void ChangeDataOptions(
+        ClientConnection client, RespWriter reply, Func<DataOptions, DataOptions> change)
     {
         client.Services.Host.OverrideDataOptions(change);
         reply.Ok();

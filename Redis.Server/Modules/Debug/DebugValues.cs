@@ -28,7 +28,8 @@ internal static class DebugValues
         using DumpPayload dump = new();
         int idle = client.Keyspace.IdleSeconds(args[2], client.Services.Host.Time);
         long clock = ((RaftClock.Now / 1000) - idle) & 0xFFFFFF;
-        string list = value.Object is QuickList quickList && value.Encoding == "quicklist" ? ListDetails(quickList) : "";
+        string list = value.Object is QuickList quickList && value.Encoding == "quicklist"
+            ? ListDetails(quickList) : "";
         reply.SimpleString(Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture,
             $"Value at:0x{value.GetHashCode():x12} refcount:{ObjectCommands.RefCountOf(value)} encoding:{value.Encoding} " +
             $"serializedlength:{dump.Write(value).Length - DumpFrame} lru:{clock} lru_seconds_idle:{idle}{list}")));

@@ -210,14 +210,15 @@ internal static class RaftDebugCommands
         {
             reply.Error("ERR invalid node id"u8);
         }
-        else if (services.Host.Consensus.Read((server, _) => server.Configuration.Find((int)id), null) is not { } member)
+        else if (services.Host.Group.LeaderFirst.FirstOrDefault(one => one.Id == id) is not { } member)
         {
             reply.Error("ERR node does not exist"u8);
         }
         else
         {
             reply.BulkString(Encoding.UTF8.GetBytes(string.Create(
-                CultureInfo.InvariantCulture, $"id={member.Id} voting={(member.IsVoter ? 1 : 0)} addr={member.Address}")));
+                CultureInfo.InvariantCulture,
+                    $"id={member.Id} voting={(member.IsVoter ? 1 : 0)} addr={member.Address}")));
         }
     }
 }

@@ -24,7 +24,8 @@ internal sealed class MetricsEndpoint(
         "Protected mode: without a password only this machine is served. Set requirepass, or protected-mode no.\n";
 
     // The page loads only from this node, never executes data as script, and cannot be embedded by other sites.
-    private const string SecurityHeaders = "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; "
+    private const string SecurityHeaders =
+        "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; "
         + "connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'\r\n"
         + "Cross-Origin-Resource-Policy: same-origin\r\nX-Content-Type-Options: nosniff\r\n"
         + "Referrer-Policy: no-referrer\r\nCache-Control: no-store\r\n";

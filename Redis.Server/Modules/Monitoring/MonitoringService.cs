@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>Monitoring on one node: its metrics, the HTTP endpoint, and the report that other members request.</summary>
+/// <summary>One node's metrics, its HTTP endpoint, and the report that other members request.</summary>
 internal sealed class MonitoringService : IModuleService
 {
     private readonly ClientServices _services;
@@ -27,8 +27,9 @@ internal sealed class MonitoringService : IModuleService
     public void Start()
     {
         MonitoringOptions options = _services.Options.Monitoring;
+        IReadOnlyList<string> addresses = options.MetricsBind is [] ? _services.Options.Bind : options.MetricsBind;
         if (options.MetricsPort > 0)
-            _endpoint.Start(options.MetricsBind is [] ? _services.Options.Bind : options.MetricsBind, options.MetricsPort);
+            _endpoint.Start(addresses, options.MetricsPort);
     }
 
     public void Dispose()

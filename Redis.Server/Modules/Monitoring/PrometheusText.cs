@@ -67,7 +67,8 @@ internal sealed class PrometheusText : IDisposable
         {
             _lastMetricName = name;
             _text.Append(
-                CultureInfo.InvariantCulture, $"# HELP {name} {instrument.Description}\n# TYPE {name} {(isCounter ? "counter" : "gauge")}\n");
+                CultureInfo.InvariantCulture,
+                    $"# HELP {name} {instrument.Description}\n# TYPE {name} {(isCounter ? "counter" : "gauge")}\n");
         }
 
         _text.Append(name);

@@ -24,6 +24,8 @@ internal static class LoopDetection
     public static bool LeadsBack(ReadOnlySpan<byte> sender, string clusterId, FollowedSource? source)
     {
         string[] parts = ByteText.Of(sender).Split(':', 2);
-        return parts[0] == clusterId || (parts is [_, { Length: > 0 } replicationId] && DerivedReplicationId.AreSame(source?.ReplicationId ?? "", replicationId));
+        return parts[0] == clusterId
+            || (parts is [_, { Length: > 0 } replicationId]
+                && DerivedReplicationId.AreSame(source?.ReplicationId ?? "", replicationId));
     }
 }

@@ -21,7 +21,8 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
             (address, cancellation) =>
                 services.Tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation),
             services.Loggers.CreateRaftLogger<SourceConnector>());
-        ReplicaOfFilter filter = new(_consensus, services.Host.Self, services.Host.NodeClient, options, services.Logger);
+        ReplicaOfFilter filter =
+            new(_consensus, services.Host.Self, services.Host.NodeClient, options, services.Logger);
         services.Hooks.CheckRequest = filter.Refusal;
         services.ExternalReplication = this;
         services.NodeSubcommands["replicas"] = RenewFeed;

@@ -4,7 +4,7 @@ internal sealed class SentinelOptions(OptionTable table)
 {
     private readonly IntegerOption _port = table.BeginBefore("dir", OptionSection.Network).Add(new IntegerOption(
         "sentinel-port", 0, 0, 65535, "", OptionFlags.Immutable | OptionFlags.Ours,
-        "Port on which the node acts as a Redis Sentinel. Its distance from port must be the same on all nodes. 0: none."));
+        "Port that acts as a Redis Sentinel. Its distance from port must be the same on all nodes. 0: none."));
 
     /// <summary>The port that serves the Sentinel protocol; 0 disables it.</summary>
     public int Port => (int)_port.Value;

@@ -33,7 +33,8 @@ internal sealed class SentinelView(
 
     public int Majority => (Group.LeaderFirst.Count(member => member.IsVoter) / 2) + 1;
 
-    private Raft.Core.Member? PreviousMaster => _master ?? Group.LeaderFirst.FirstOrDefault(member => member.Id == _lastLeader);
+    private Raft.Core.Member? PreviousMaster =>
+        _master ?? Group.LeaderFirst.FirstOrDefault(member => member.Id == _lastLeader);
 
     /// <summary>Whether a master name refers to this cluster. Any name does unless sentinel-name is set.</summary>
     public bool AcceptsName(string name)
@@ -72,7 +73,8 @@ internal sealed class SentinelView(
             {
                 _isDown = true;
                 Publish("+sdown", (name, endpoint) => $"master {name} {endpoint(previous)}");
-                Publish("+odown", (name, endpoint) => $"master {name} {endpoint(previous)} #quorum {Majority}/{Majority}");
+                Publish("+odown",
+                    (name, endpoint) => $"master {name} {endpoint(previous)} #quorum {Majority}/{Majority}");
             }
 
             return;
@@ -103,7 +105,8 @@ internal sealed class SentinelView(
         foreach (string name in Names)
         {
             // sentinel-port uses TLS only if the node has no plain port.
-            Channels.Publish(channel, Encoding.UTF8.GetBytes(details(name, member => Endpoint(member, withTls: false))));
+            string message = details(name, member => Endpoint(member, withTls: false));
+            Channels.Publish(channel, Encoding.UTF8.GetBytes(message));
             PublishToClients(channel, endpoint => details(name, endpoint));
         }
     }

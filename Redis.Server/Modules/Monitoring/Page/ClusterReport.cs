@@ -87,7 +87,8 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
         NodeReport? latest = members.Where(member => member.Trouble == "").Select(member => member.Latest)
             .OfType<NodeReport>().OrderByDescending(node => node.Term).ThenByDescending(node => node.Leads)
             .FirstOrDefault();
-        return latest is not null && members.Any(member => member.Id == latest.Leader && member.Trouble != MemberReportCache.Unreachable)
+        return latest is not null
+            && members.Any(member => member.Id == latest.Leader && member.Trouble != MemberReportCache.Unreachable)
             ? latest.Leader : 0;
     }
 
@@ -109,7 +110,8 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
                 .Select(node => node.Steps[^(back - node.Passed)])]))];
     }
 
-    private static int StepsOf(double age) => (int)Math.Min(age * 1000 / ActivityHistory.StepLength, ActivityHistory.Steps);
+    private static int StepsOf(double age) =>
+        (int)Math.Min(age * 1000 / ActivityHistory.StepLength, ActivityHistory.Steps);
 
     private static IEnumerable<SlowReport> SlowOf(MemberReport member) => member.Latest!.Slow.Select(slow =>
         new SlowReport(member.Id, Math.Max(0, (member.Latest.Time / 1000.0) - slow.Time) + member.Age, slow));

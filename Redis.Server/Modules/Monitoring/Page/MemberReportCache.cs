@@ -8,7 +8,8 @@ namespace Redis.Server.Modules.Monitoring;
 /// Collects the members' reports on demand, at most once a second however many browsers poll. It keeps the last report
 /// of a member that stops responding.
 /// </summary>
-internal sealed class MemberReportCache(ClientServices services, Func<IReadOnlyList<SlowLogEntry>, NodeReport> ownReport)
+internal sealed class MemberReportCache(
+    ClientServices services, Func<IReadOnlyList<SlowLogEntry>, NodeReport> ownReport)
 {
     /// <summary>The status of a member to which this node has no connection.</summary>
     public const string Unreachable = "does not answer";

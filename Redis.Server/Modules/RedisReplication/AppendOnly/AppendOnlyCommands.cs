@@ -46,7 +46,10 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
             Array.Resize(ref _buffer, (int)Math.Min(Array.MaxLength, 2L * _buffer.Length));
 
         if (_length == _buffer.Length)
-            throw new StorageException($"'{file.Name}' has a transaction of more than {_length >> 20} MB, which cannot be loaded");
+        {
+            throw new StorageException(
+                $"'{file.Name}' has a transaction of more than {_length >> 20} MB, which cannot be loaded");
+        }
 
         int count = file.Read(_buffer, _length, _buffer.Length - _length);
         _length += count;
@@ -62,11 +65,13 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
             case ParseStatus.Incomplete:
                 return false;
             case ParseStatus.Error:
-                throw new StorageException($"'{file.Name}' is damaged near byte {file.Position - rest.Length}: {_parser.Error}. Copy it again, or check it with redis-check-aof.");
+                throw new StorageException($"'{file.Name}' is damaged near byte {file.Position - rest.Length}: "
+                    + $"{_parser.Error}. Copy it again, or check it with redis-check-aof.");
         }
 
-        if (SourceCommandClassifier.Of(_parser.Args(_parser.Frame(rest, length))) is (SourceCommandKind.Multi or SourceCommandKind.Exec) and var word)
-            isInTransaction = word == SourceCommandKind.Multi;
+        SourceCommandKind kind = SourceCommandClassifier.Of(_parser.Args(_parser.Frame(rest, length)));
+        if (kind is SourceCommandKind.Multi or SourceCommandKind.Exec)
+            isInTransaction = kind == SourceCommandKind.Multi;
 
         read += length;
         return true;

@@ -42,7 +42,8 @@ internal sealed record AppendOnlyFiles(string Name, IReadOnlyList<string> Parts)
 
         string[] parts = [.. bases, .. increments];
         return Array.Find(parts, part => !File.Exists(part)) is { } missing
-            ? throw new StorageException($"'{manifest}' names '{missing}', which is not there. Copy the whole directory '{folder}'.")
+            ? throw new StorageException(
+                $"'{manifest}' names '{missing}', which is not there. Copy the whole directory '{folder}'.")
             : parts.Length == 0
             ? throw new StorageException($"'{manifest}' names no files. Copy it again.")
             : new AppendOnlyFiles(manifest, parts);

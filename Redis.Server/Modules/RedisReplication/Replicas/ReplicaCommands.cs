@@ -85,10 +85,10 @@ internal static class ReplicaCommands
             reply.Error(Errors.NotInteger);
     }
 
-    private static void Begin(ClientConnection client, string? replicationId, long offset, RespWriter reply)
+    private static void Begin(ClientConnection client, string? id, long offset, RespWriter reply)
     {
         if (client.Services.Host.Admission.State == NodeState.Up)
-            client.BecomeReplica(new ReplicaConnection(client, client.Services.Replicas, replicationId, offset).RunAsync);
+            client.BecomeReplica(new ReplicaConnection(client, client.Services.Replicas, id, offset).RunAsync);
         else
             reply.Error("NOMASTERLINK Can't SYNC while not connected with my master"u8);
     }

@@ -77,7 +77,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         }
 
         Backlog backlog = replicas.Backlog;
-        string? resolvedId = replicationId is null ? null : DerivedReplicationId.Resolve(replicationId, offset, backlog.ReplicationId);
+        string? resolvedId = replicationId is null ? null
+            : DerivedReplicationId.Resolve(replicationId, offset, backlog.ReplicationId);
         if (resolvedId is not null)
             await replicas.WaitForOffsetAsync(resolvedId, offset, cancellation).ConfigureAwait(false);
 
@@ -92,8 +93,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             else
             {
                 replicas.OnPartialSync(this, offset);
-                await SendAsync(transport, _description.SupportsPsync2 ? $"+CONTINUE {resolvedId}\r\n" : "+CONTINUE\r\n")
-                    .ConfigureAwait(false);
+                string reply = _description.SupportsPsync2 ? $"+CONTINUE {resolvedId}\r\n" : "+CONTINUE\r\n";
+                await SendAsync(transport, reply).ConfigureAwait(false);
             }
 
             _description.State = ReplicaState.Online;
@@ -171,25 +172,25 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         bool hasKeys = _description.Content == CopyContent.Everything;
         bool hasSupplement = hasKeys && !_description.IsRdbOnly
             && replicas.GroupVersion >= GroupVersion.FieldTimesOfReplicas
-            && await WaitAsync(Task.Run(() => FullSyncSupplement.IsNeeded(snapshot), cancellation), transport, cancellation)
-                .ConfigureAwait(false);
+            && await ParseAsync(() => FullSyncSupplement.IsNeeded(snapshot)).ConfigureAwait(false);
         if (replicationId is not null)
         {
             // The supplement counts as part of the stream, so the announced offset is lower by its length.
-            long supplementLength = hasSupplement
-                ? await WaitAsync(Task.Run(() => FullSyncSupplement.Send(snapshot, static _ => { }, cancellation), cancellation), transport,
-                    cancellation).ConfigureAwait(false)
-                : 0;
-            string known = supplementLength > 0 ? DerivedReplicationId.Of(position.ReplicationId, position.Offset) : position.ReplicationId;
-            await SendAsync(transport,
-                string.Create(CultureInfo.InvariantCulture, $"+FULLRESYNC {known} {position.Offset - supplementLength}\r\n"))
-                .ConfigureAwait(false);
+            long length = hasSupplement ? await ParseAsync(() => SendSupplement(_ => { })).ConfigureAwait(false) : 0;
+            string id = length > 0
+                ? DerivedReplicationId.Of(position.ReplicationId, position.Offset) : position.ReplicationId;
+            string reply = FormattableString.Invariant($"+FULLRESYNC {id} {position.Offset - length}\r\n");
+            await SendAsync(transport, reply).ConfigureAwait(false);
         }
 
         using Stream file = hasKeys ? snapshot : WithoutKeys(start.Extras);
         await SendFileAsync(transport, file, cancellation).ConfigureAwait(false);
         if (hasSupplement)
-            await Task.Run(() => FullSyncSupplement.Send(snapshot, BlockingSend(transport), cancellation), cancellation).ConfigureAwait(false);
+            await Task.Run(() => SendSupplement(BlockingSend(transport)), cancellation).ConfigureAwait(false);
+
+        long SendSupplement(Action<ReadOnlyMemory<byte>> send) => FullSyncSupplement.Send(snapshot, send, cancellation);
+
+        Task<T> ParseAsync<T>(Func<T> parse) => WaitAsync(Task.Run(parse, cancellation), transport, cancellation);
     }
 
     private static async Task SendFileAsync(Transport transport, Stream file, CancellationToken cancellation)
@@ -203,11 +204,13 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     }
 
     /// <summary>The converted file's length is not known in advance, so it ends with a random marker.</summary>
-    private static async Task SendWithFieldTimesAsync(Transport transport, Stream snapshot, CancellationToken cancellation)
+    private static async Task SendWithFieldTimesAsync(
+        Transport transport, Stream snapshot, CancellationToken cancellation)
     {
         string marker = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(20));
         await SendAsync(transport, $"$EOF:{marker}\r\n").ConfigureAwait(false);
-        await Task.Run(() => FieldExpiryRdbConverter.Send(snapshot, BlockingSend(transport), cancellation), cancellation).ConfigureAwait(false);
+        await Task.Run(() => FieldExpiryRdbConverter.Send(snapshot, BlockingSend(transport), cancellation), cancellation)
+            .ConfigureAwait(false);
         await SendAsync(transport, marker).ConfigureAwait(false);
     }
 

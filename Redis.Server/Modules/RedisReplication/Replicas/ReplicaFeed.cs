@@ -16,7 +16,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-replica-feed";
 
-    // The <see cref="FullSyncSupplement"/> takes the offsets just before a snapshot's, which must therefore not start at 0.
+    // The supplement of a full sync takes the offsets just before the snapshot's, so offsets cannot start at 0.
     private const long FirstOffset = 1_000_000_000_000;
 
     private readonly OffsetIndex _offsets = new();
@@ -69,7 +69,8 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     {
         if (_isRunning)
         {
-            string position = string.Create(CultureInfo.InvariantCulture, $"{Backlog.ReplicationId} {Backlog.End} {_leaseEnd}");
+            string position =
+                string.Create(CultureInfo.InvariantCulture, $"{Backlog.ReplicationId} {Backlog.End} {_leaseEnd}");
             extras.Add(Field, Encoding.ASCII.GetBytes(position));
         }
     }
@@ -126,7 +127,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
             End();
     }
 
-    /// <summary>Several effects of one entry become a transaction, so that replicas apply them atomically too.</summary>
+    /// <summary>Wraps an entry's effects in a transaction, so that replicas apply them atomically too.</summary>
     private void Append(ReadOnlySpan<byte> commands)
     {
         bool isTransaction = _effects.Recorder!.Count > 1;

@@ -90,8 +90,8 @@ internal sealed class Replicas : IDisposable
     public void OnPartialSync(ReplicaConnection replica, long offset)
     {
         Interlocked.Increment(ref _partialSyncs);
-        _logger.LogInformation("Replica {Address} resumes with a partial resync at offset {Offset}", replica.Client.Session.Address,
-            offset);
+        _logger.LogInformation("Replica {Address} resumes with a partial resync at offset {Offset}",
+            replica.Client.Session.Address, offset);
     }
 
     /// <summary>Proposes a renewal of the feed's lease. Has no effect unless this node is the leader.</summary>

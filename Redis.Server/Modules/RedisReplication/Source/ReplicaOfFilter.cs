@@ -47,7 +47,8 @@ internal sealed class ReplicaOfFilter(
         {
             Interlocked.Exchange(ref _warnedAt, now);
             logger.LogWarning(
-                "The Sentinel at {Address} takes this cluster for a replica of {Wanted}, and was refused: remove that master from the Sentinels (SENTINEL REMOVE)",
+                "The Sentinel at {Address} takes this cluster for a replica of {Master}, and was refused: "
+                + "remove that master from the Sentinels (SENTINEL REMOVE)",
                 client.Session.Address, master);
         }
 

@@ -180,7 +180,8 @@ internal sealed class SourceLink : IDisposable
             throw new IOException($"it announced its RDB file with '{announced}'");
         }
 
-        await _proposer.AddAsync(SourceStep.CopyEnds, offset, Encoding.ASCII.GetBytes(replicationId)).ConfigureAwait(false);
+        await _proposer.AddAsync(SourceStep.CopyEnds, offset, Encoding.ASCII.GetBytes(replicationId))
+            .ConfigureAwait(false);
         await _proposer.SettledAsync().ConfigureAwait(false);
         if (_context.SourceState.Source is not { Refusal: "" })
             throw new IOException("it has data that this server does not support");
@@ -248,7 +249,8 @@ internal sealed class SourceLink : IDisposable
                 && status != ParseStatus.Incomplete)
             {
                 refusal = status == ParseStatus.Error ? $"the source violated the protocol: {_parser.Error}"
-                    : Inspect(_input.Unread.Span[read..], length, ref database, ref isInTransaction, ref isAckRequested);
+                    : Inspect(_input.Unread.Span[read..], length, ref database, ref isInTransaction,
+                        ref isAckRequested);
                 read += length;
                 complete = (isInTransaction && read < MaxTransactionLength) || refusal is not null ? complete : read;
             }
@@ -291,7 +293,7 @@ internal sealed class SourceLink : IDisposable
                 database = Numbers.TryParseInteger(args[1], out long number) ? (int)number : database;
                 break;
             case SourceCommandKind.Multi or SourceCommandKind.Exec:
-                isInTransaction = kind == SourceCommandKind.Multi; // an EXEC may come without its MULTI after a reconnect
+                isInTransaction = kind == SourceCommandKind.Multi; // after a reconnect, EXEC may lack its MULTI
                 break;
             case SourceCommandKind.GetAck:
                 isAckRequested = true;
@@ -328,7 +330,8 @@ internal sealed class SourceLink : IDisposable
 
         if (SilenceSeconds > (long)_options.Replication.Timeout.TotalSeconds)
         {
-            _logger.LogWarning("{Host}:{Port} timed out: no data for {Seconds} s", _source.Host, _source.Port, SilenceSeconds);
+            _logger.LogWarning("{Host}:{Port} timed out: no data for {Seconds} s",
+                _source.Host, _source.Port, SilenceSeconds);
             _transport.Shutdown();
         }
     }
