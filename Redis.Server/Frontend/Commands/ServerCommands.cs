@@ -37,11 +37,11 @@ internal static class ServerCommands
     /// <summary>LOLWUT, with only the version line.</summary>
     private static void Lolwut(ClientServices services, CommandArgs args, RespWriter reply)
     {
+        string line = $"Redis ver. {RedisVersion.Of(services.Host.GroupVersion)}\n";
         if (args.Count > 2 && args.Is(1, "version"u8) && !Numbers.TryParseInteger(args[2], out _))
             reply.Error(Errors.NotInteger);
         else
-            reply.VerbatimString("txt"u8,
-                Encoding.ASCII.GetBytes($"Redis ver. {RedisVersion.Of(services.Host.GroupVersion)}\n"));
+            WriteText(line, reply);
     }
 
     private static void Info(ClientConnection client, CommandArgs args, RespWriter reply)

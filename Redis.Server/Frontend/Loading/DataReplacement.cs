@@ -10,8 +10,6 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, IWriteGuard
 {
-    private volatile IncomingCopy? _copy;
-
     /// <summary>Raised while the entry that swaps the data is applied.</summary>
     public event Action? Replaced;
 
@@ -19,10 +17,10 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
     /// The file that is arriving, or null. Its chunks exist only in the log, so no snapshot is taken meanwhile. Any
     /// thread.
     /// </summary>
-    public IncomingCopy? Copy => _copy;
+    public IncomingCopy? Copy { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>Any thread.</summary>
-    public bool IsReadOnly => context.IsCopy || _copy is not null;
+    public bool IsReadOnly => context.IsCopy || Copy is not null;
 
     /// <summary>Set while commands of the mirrored server run, which may write.</summary>
     public bool IsApplyingUpstream { get; set; }
@@ -33,13 +31,13 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
     public IncomingCopy BeginCopy()
     {
         DropCopy();
-        return _copy = new IncomingCopy(context.Options, context.Now, context.Version);
+        return Copy = new IncomingCopy(context.Options, context.Now, context.Version);
     }
 
     public void DropCopy()
     {
-        _copy?.Dispose();
-        _copy = null;
+        Copy?.Dispose();
+        Copy = null;
     }
 
     /// <summary>Swaps in a complete file. Returns null, or the reason why the current data was kept.</summary>
