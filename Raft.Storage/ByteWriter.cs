@@ -36,6 +36,13 @@ internal readonly ref struct ByteWriter(Span<byte> rest)
         return new ByteWriter(_rest[bytes.Length..]);
     }
 
+    /// <summary>Leaves bytes for the caller to fill.</summary>
+    public ByteWriter Skip(int length, out Span<byte> skipped)
+    {
+        skipped = _rest[..length];
+        return new ByteWriter(_rest[length..]);
+    }
+
     /// <summary>Asserts that the span is full, which shows that its length was computed correctly.</summary>
     public void End()
     {

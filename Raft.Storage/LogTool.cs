@@ -1,9 +1,7 @@
+using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage;
-
-/// <summary>Describes an application entry in one line, or returns null to omit the entry.</summary>
-internal delegate string? EntryDescriber(ReadOnlySpan<byte> payload);
 
 /// <summary>Prints and checks log files offline. It changes nothing, and takes no lock.</summary>
 public static class LogTool
@@ -20,9 +18,10 @@ public static class LogTool
     /// <summary>Prints a segment file with a description of each entry.</summary>
     /// <param name="file">A segment of the log.</param>
     /// <param name="output">Receives the human-readable listing.</param>
-    /// <param name="describe">Decodes application entries.</param>
+    /// <param name="describe">Describes an application entry in one line, or returns null to omit it.</param>
     /// <param name="isSearch">Whether to omit Raft's own records, except truncations and resets.</param>
-    internal static bool Show(string file, TextWriter output, EntryDescriber describe, bool isSearch)
+    [Experimental(LowLevelApi.Id)]
+    public static bool Show(string file, TextWriter output, Func<ReadOnlySpan<byte>, string?> describe, bool isSearch)
     {
         try
         {
@@ -58,7 +57,7 @@ public static class LogTool
             }
 
             foreach (string log in logs)
-                Verify(directory, log, output);
+                Verify(directory, log, output, owner: null);
 
             return true;
         }
@@ -70,19 +69,38 @@ public static class LogTool
     }
 
     /// <summary>The segments of all logs in a directory, each log's in order.</summary>
-    internal static IEnumerable<string> SegmentsIn(string directory) => Disk.List(directory)
+    [Experimental(LowLevelApi.Id)]
+    public static IEnumerable<string> SegmentsIn(string directory) => Disk.List(directory)
         .Where(name => name.Length > SequenceLength && SegmentFile.TryParseName(name[..^SequenceLength], name, out _))
         .Order(StringComparer.Ordinal);
 
     /// <summary>The names of the logs in a directory.</summary>
-    internal static string[] LogsIn(string directory) =>
+    [Experimental(LowLevelApi.Id)]
+    public static string[] LogsIn(string directory) =>
         [.. SegmentsIn(directory).Select(name => name[..^SequenceLength]).Distinct()];
 
-    /// <summary>Checks one log.</summary>
+    /// <summary>Checks one log as recovery at startup would.</summary>
+    /// <param name="directory">The data directory.</param>
+    /// <param name="log">The name of the log.</param>
+    /// <param name="output">Receives the human-readable result.</param>
+    /// <param name="owner">The node that the log must belong to; null for any.</param>
     /// <returns>The log's base: the entry before its first one.</returns>
-    /// <exception cref="StorageException">It is damaged.</exception>
-    internal static EntryId Verify(string directory, string log, TextWriter output)
+    /// <exception cref="StorageException">It is damaged, or belongs to another node.</exception>
+    [Experimental(LowLevelApi.Id)]
+    public static EntryId Verify(string directory, string log, TextWriter output, Metadata? owner)
     {
+        IEnumerable<string> segments = owner is null ? [] : SegmentsIn(directory);
+        foreach (string name in segments.Where(name => SegmentFile.TryParseName(log, name, out _)))
+        {
+            using IDiskFile file = Disk.Open(Path.Combine(directory, name), DiskOpen.Read);
+            SegmentHeader header = SegmentFile.ReadHeader(file);
+            if ((header.ClusterId, header.NodeId) != (owner!.ClusterId, owner.NodeId))
+            {
+                throw new ForeignFileException(file.Path, $"node {header.NodeId} of cluster '{header.ClusterId}'",
+                    $"node {owner.NodeId} of cluster '{owner.ClusterId}'");
+            }
+        }
+
         LogRecovery recovery = LogRecovery.Inspect(Disk, directory, log);
         EntryTable entries = recovery.Entries;
         output.WriteLine(
@@ -95,8 +113,25 @@ public static class LogTool
         return entries.Base;
     }
 
-    private static void ShowRecords(IDiskFile file, RecordReader reader, TextWriter output, EntryDescriber describe,
-        bool isSearch)
+    /// <summary>Reads a metadata file, and repairs nothing.</summary>
+    /// <returns>The metadata, and whether both of its copies have it.</returns>
+    /// <exception cref="StorageException">Both copies are damaged, or of a newer format.</exception>
+    [Experimental(LowLevelApi.Id)]
+    public static (Metadata Current, bool IsWhole) ReadMetadata(string path) => MetadataFile.Inspect(Disk, path);
+
+    /// <summary>Checks the snapshot of a <see cref="RaftNode{TResult}"/>, and returns its last entry.</summary>
+    /// <param name="path">The file.</param>
+    /// <param name="clusterId">The cluster that it must belong to; null for any.</param>
+    /// <exception cref="StorageException">It is damaged, or belongs to another cluster.</exception>
+    [Experimental(LowLevelApi.Id)]
+    public static EntryId VerifyNodeSnapshot(string path, string? clusterId)
+    {
+        using DiskFileStream file = new(Disk.Open(path, DiskOpen.Read));
+        return NodeSnapshot.Read(file, path, clusterId, out _, out _).Id.Last;
+    }
+
+    private static void ShowRecords(IDiskFile file, RecordReader reader, TextWriter output,
+        Func<ReadOnlySpan<byte>, string?> describe, bool isSearch)
     {
         long offset = SegmentFile.HeaderSize;
         byte[] payload = [];

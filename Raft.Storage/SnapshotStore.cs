@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage;
@@ -18,7 +19,8 @@ namespace Raft.Storage;
 public sealed class SnapshotStore : IDisposable
 {
     /// <summary>Suffix of the old snapshot while it is being replaced on Windows.</summary>
-    internal const string DisplacedSuffix = ".displaced";
+    [Experimental(LowLevelApi.Id)]
+    public const string DisplacedSuffix = ".displaced";
 
     private const string TakenSuffix = ".taken.tmp";
     private const string ReceivedSuffix = ".received.tmp";

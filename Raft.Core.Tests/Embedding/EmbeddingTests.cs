@@ -53,6 +53,23 @@ public sealed class EmbeddingTests
     }
 
     [Test]
+    public async Task ReplicaCounterCountsOnAfterASnapshotAndARestart()
+    {
+        using TemporaryDirectory directory = new();
+        ReplicaCounter counter = ReplicaCounter.Start(directory.Path);
+        using (counter.Node)
+        {
+            Assert.That(await counter.AddAsync(5), Is.EqualTo(5));
+            Assert.That(await counter.Node.Snapshots.TakeAsync(keepsTail: false), Is.Null);
+            Assert.That(await counter.AddAsync(2), Is.EqualTo(7));
+        }
+
+        ReplicaCounter restarted = ReplicaCounter.Start(directory.Path);
+        using (restarted.Node)
+            Assert.That(await restarted.ReadAsync(), Is.EqualTo(7));
+    }
+
+    [Test]
     public void PageShowsTheFirstProgram()
     {
         string page = File.ReadAllText(Path.Combine(SourceTree.Root, "docs", "embedding.md"));

@@ -20,7 +20,7 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
 {
     private const string StagingName = "raft.staging";
 
-    private MemberFiles? _files;
+    private ReplicaFiles? _files;
     private ResultJournal? _journal;
     private string? _staging;
     private EntryId _checkpoint;
@@ -31,7 +31,7 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
 
     /// <summary>Reads the checkpoint and the journal.</summary>
     /// <exception cref="StorageException">The database belongs to another directory, and cannot be restored.</exception>
-    public void Open(MemberFiles files)
+    public void Open(ReplicaFiles files)
     {
         _files = files;
         if (machine.ReadCheckpoint() is { } stored)

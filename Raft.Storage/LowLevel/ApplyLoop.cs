@@ -1,9 +1,11 @@
+using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The threads on which an <see cref="ApplyLoop"/> runs.</summary>
-internal enum ApplyThreading
+[Experimental(LowLevelApi.Id)]
+public enum ApplyThreading
 {
     /// <summary>Always on a thread of its own. The state machine may block.</summary>
     Dedicated,
@@ -26,7 +28,8 @@ internal enum ApplyThreading
 /// An exception from the state machine stops the loop and fails its replica. The state may be half changed, so nothing
 /// more is applied, read or saved in a snapshot.
 /// </remarks>
-internal abstract class ApplyLoop : IDisposable
+[Experimental(LowLevelApi.Id)]
+public abstract class ApplyLoop : IDisposable
 {
     private readonly SerialExecutor? _executor;
     private readonly TaskCompletionSource _stopped = new();

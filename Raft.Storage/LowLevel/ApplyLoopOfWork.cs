@@ -1,7 +1,10 @@
+using System.Diagnostics.CodeAnalysis;
+
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The result of <see cref="ApplyLoop{TWork}.Execute"/>.</summary>
-internal enum WorkResult
+[Experimental(LowLevelApi.Id)]
+public enum WorkResult
 {
     /// <summary>The item is done.</summary>
     Done,
@@ -14,7 +17,8 @@ internal enum WorkResult
 }
 
 /// <summary>Inspects a queued item.</summary>
-internal delegate void WorkVisitor<TWork>(in TWork work);
+[Experimental(LowLevelApi.Id)]
+public delegate void WorkVisitor<TWork>(in TWork work);
 
 /// <summary>An <see cref="ApplyLoop"/> with its queue. Queueing and running an item allocate nothing.</summary>
 /// <remarks>
@@ -22,7 +26,8 @@ internal delegate void WorkVisitor<TWork>(in TWork work);
 /// work, so it takes the lock once for each batch.
 /// </remarks>
 /// <typeparam name="TWork">An item of work: an entry with its waiter, a read, an action.</typeparam>
-internal abstract class ApplyLoop<TWork> : ApplyLoop
+[Experimental(LowLevelApi.Id)]
+public abstract class ApplyLoop<TWork> : ApplyLoop
     where TWork : struct
 {
     // The most items that a network or disk thread runs inline.

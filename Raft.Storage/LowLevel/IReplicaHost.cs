@@ -1,10 +1,36 @@
+using System.Diagnostics.CodeAnalysis;
+using Raft.Core;
+
 namespace Raft.Storage.LowLevel;
 
-/// <summary>The part of <see cref="IDriverHost{TWaiter}"/> that does not depend on how requests are represented.</summary>
-internal interface IReplicaHost
+/// <summary>The part of <see cref="IReplicaHost{TWaiter}"/> that does not depend on how requests are represented.</summary>
+[Experimental(LowLevelApi.Id)]
+public interface IReplicaHost
 {
+    /// <summary>
+    /// The timestamp for new entries, in Unix milliseconds. <see cref="PeerClocks.Agreed"/> of
+    /// <see cref="RaftReplica.Clocks"/> protects it from one wrong clock. Read by any thread.
+    /// </summary>
+    long EntryTime { get; }
+
+    /// <summary>How long a proposal or a read may wait without progress, or for the next leader.</summary>
+    TimeSpan RequestTimeout => TimeSpan.FromSeconds(10);
+
     /// <summary>The longest time until the next tick. Read by the clock's thread after each tick.</summary>
     TimeSpan TickInterval => TimeSpan.FromMilliseconds(25);
+
+    /// <summary>
+    /// Called within a step when this member has become the leader. Entries that are appended here precede all queued
+    /// proposals.
+    /// </summary>
+    void OnBecameLeader(RaftServer server)
+    {
+    }
+
+    /// <summary>Called at the end of every step, before the lock is released.</summary>
+    void OnStepCompleted(RaftServer server)
+    {
+    }
 
     /// <summary>
     /// Called when the log cannot be written any more, after a leader has stepped down. By default the replica fails.
@@ -15,4 +41,49 @@ internal interface IReplicaHost
     /// Called on any thread, possibly within a step, when the replica cannot continue. The program must dispose of it.
     /// </summary>
     void Fail(Exception exception);
+}
+
+/// <summary>Receives what a <see cref="RaftReplica{TWaiter}"/> decides.</summary>
+/// <remarks>
+/// Each waiter comes back exactly once: in <see cref="OnCommitted"/>, <see cref="OnReadConfirmed"/>,
+/// <see cref="OnRefused"/> or <see cref="OnLost"/>. These methods are called within a step, so they must not block or
+/// begin another step. They usually queue an item for the <see cref="ApplyLoop{TWork}"/>, which keeps their order.
+/// </remarks>
+/// <typeparam name="TWaiter">Identifies a request. Its default value stands for no request.</typeparam>
+[Experimental(LowLevelApi.Id)]
+public interface IReplicaHost<TWaiter> : IReplicaHost
+{
+    /// <summary>
+    /// Whether a request keeps waiting when its leader is lost. For a proposal, all members must understand the
+    /// <see cref="ProposalHeader"/>.
+    /// </summary>
+    bool SurvivesLeaderChange(in TWaiter waiter) => true;
+
+    /// <summary>
+    /// Whether a proposal that could not be sent at once is no longer wanted. Asked only while no leader can commit it.
+    /// </summary>
+    bool IsWithdrawn(in TWaiter waiter) => false;
+
+    /// <summary>Delivers the next committed entry, of any type.</summary>
+    /// <param name="entry">The entry, without its <see cref="ProposalHeader"/>.</param>
+    /// <param name="id">The id in that header, for <see cref="AppliedProposals"/>.</param>
+    /// <param name="waiter">The request that proposed the entry at this member, if any.</param>
+    void OnCommitted(in LogEntry entry, ProposalId id, in TWaiter waiter);
+
+    /// <summary>Reports that a read is linearizable once the entries delivered so far have been applied.</summary>
+    void OnReadConfirmed(in TWaiter reader);
+
+    /// <summary>Reports that a proposal has not taken effect, and never will.</summary>
+    void OnRefused(in TWaiter waiter, ProposalRefusal reason);
+
+    /// <summary>Reports that a proposal was overwritten or has an unknown outcome, or that a read has failed.</summary>
+    void OnLost(in TWaiter waiter, ProposalFate fate);
+
+    /// <summary>
+    /// Reports that a proposal was queued again, because the entry that this member appended for it as the leader may
+    /// be overwritten. It may end up in another entry.
+    /// </summary>
+    void OnProposalRequeued(in TWaiter waiter)
+    {
+    }
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
@@ -9,14 +10,16 @@ namespace Raft.Storage.LowLevel;
 /// changes. False if it runs on the apply loop, which does nothing else meanwhile.
 /// </param>
 /// <param name="Release">Runs on the apply loop after the attempt, also if it failed.</param>
-internal sealed record SnapshotCapture(Func<Stream, ulong> Write, bool IsConcurrent = false, Action? Release = null);
+[Experimental(LowLevelApi.Id)]
+public sealed record SnapshotCapture(Func<Stream, ulong> Write, bool IsConcurrent = false, Action? Release = null);
 
 /// <summary>
 /// Writes and reads the snapshot file of a state machine. <see cref="SnapshotManager"/> decides when. The file must
 /// hold the last entry, its time, the members and the <see cref="Proposals"/> together with the state, so that no crash
 /// can separate them.
 /// </summary>
-internal interface ISnapshotFormat
+[Experimental(LowLevelApi.Id)]
+public interface ISnapshotFormat
 {
     /// <summary>The size of the log in bytes from which a snapshot is due. Read by any thread.</summary>
     long MaxLogBytes { get; }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
@@ -18,7 +19,8 @@ namespace Raft.Storage.LowLevel;
 /// thread, unless they say otherwise.
 /// </para>
 /// </remarks>
-internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
+[Experimental(LowLevelApi.Id)]
+public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 {
     private static readonly TimeSpan ShortestTick = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan FillingDiskTick = TimeSpan.FromMilliseconds(10);
@@ -37,10 +39,10 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         _host = host;
         Loop = loop;
         TimeProvider time = options.TimeProvider;
-        Disk = new DiskRoom(() => format.MaxLogBytes, () => format.MaxSnapshotBytes, time, options.Logger);
+        Disk = new DiskBudget(() => format.MaxLogBytes, () => format.MaxSnapshotBytes, time, options.Logger);
         Clocks = new PeerClocks(
             options.WallClock ?? (() => time.GetUtcNow().ToUnixTimeMilliseconds()), time.Milliseconds);
-        Turns = options.SnapshotInterval is null ? null : new SaveTurns(() => NodeId, options.SnapshotSpacing, time);
+        Rotation = options.SnapshotInterval is null ? null : new SnapshotRotation(() => NodeId, options.SnapshotSpacing, time);
         Snapshots = new SnapshotManager(this, loop, format, options);
         loop.Attach(this);
     }
@@ -58,7 +60,7 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     public event Action<RaftChange>? StateChanged;
 
     /// <summary>The identity, log and snapshot on disk; null before <see cref="Open"/>.</summary>
-    public MemberFiles? Files { get; private set; }
+    public ReplicaFiles? Files { get; private set; }
 
     /// <summary>The id of this member; 0 while it belongs to no cluster.</summary>
     public int NodeId => Files?.Identity.NodeId ?? 0;
@@ -76,7 +78,7 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     public SnapshotManager Snapshots { get; }
 
     /// <summary>Tells whether the disks have space for more entries.</summary>
-    public DiskRoom Disk { get; }
+    public DiskBudget Disk { get; }
 
     /// <summary>Compares the wall clocks of the members.</summary>
     public PeerClocks Clocks { get; }
@@ -99,19 +101,19 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     internal TimeProvider Time => _options.TimeProvider;
 
     /// <summary>Whether this member leads, or has a connection on which it can forward proposals.</summary>
-    internal abstract bool ReachesLeader { get; }
+    public abstract bool ReachesLeader { get; }
 
     /// <summary>How often proposals or reads have timed out.</summary>
     internal abstract long Timeouts { get; }
 
-    internal SaveTurns? Turns { get; }
+    internal SnapshotRotation? Rotation { get; }
 
     internal abstract RaftSteps Steps { get; }
 
     long IDriverOwner.AppliedIndex => Loop.AppliedIndex;
 
     /// <summary>Takes over a data directory. It is closed by <see cref="Dispose"/>.</summary>
-    public void Open(MemberFiles files) =>
+    public void Open(ReplicaFiles files) =>
         Files = Files is null ? files : throw new InvalidOperationException("The replica is open already.");
 
     /// <summary>Starts the clock, which ticks until the replica stops. It also ticks outside a cluster.</summary>
@@ -126,7 +128,7 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <exception cref="StorageException">The log is damaged, belongs to another node, or cannot be used.</exception>
     public RaftLog OpenLog()
     {
-        MemberFiles files = Files ?? throw new InvalidOperationException("The replica is not open.");
+        ReplicaFiles files = Files ?? throw new InvalidOperationException("The replica is not open.");
         if (files.Log is { } opened)
             return opened;
 
@@ -174,6 +176,9 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             return Steps.Server is { } server ? read(server) : otherwise;
     }
 
+    /// <summary>Like <see cref="Read{T}(Func{RaftServer, T}, T)"/>, with access to the log.</summary>
+    public T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise) => Steps.Read(read, otherwise);
+
     /// <summary>The members as of an applied entry; empty unless the replica runs.</summary>
     public ClusterConfiguration ConfigurationAt(long index)
     {
@@ -208,7 +213,7 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     {
         Step(server =>
         {
-            Steps.LetTimePass(server); // timeouts that begin here must count from now
+            Steps.AdvanceTime(server); // timeouts that begin here must count from now
             server.PeerDisconnected(from);
         });
         _clock?.Wake();
@@ -271,7 +276,7 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     }
 
     /// <summary>Replaces the files after a failed start.</summary>
-    internal void Reopen(Func<MemberFiles> open)
+    internal void Reopen(Func<ReplicaFiles> open)
     {
         Debug.Assert(!IsStarted, "Raft must not have seen the old files.");
         Files?.Dispose();
@@ -300,9 +305,9 @@ internal abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     private void KeepHouse(RaftServer server)
     {
-        Disk.Look(server, canSave: Snapshots.ConsecutiveFailures == 0);
+        Disk.Check(server, canSave: Snapshots.ConsecutiveFailures == 0);
         if (server.Role == RaftRole.Leader)
-            Turns?.Decide(server);
+            Rotation?.Decide(server);
 
         Housekeeping?.Invoke(server);
     }

@@ -1,50 +1,224 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Runtime.InteropServices;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
+/// <summary>An input to Raft that may append an entry.</summary>
+/// <param name="server">The server.</param>
+/// <param name="id">The id of the entry, if it is accepted.</param>
+[Experimental(LowLevelApi.Id)]
+public delegate ProposeResult EntryProposal(RaftServer server, out EntryId id);
+
+/// <summary>What a batch of requests needs from Raft.</summary>
+[Flags]
+[Experimental(LowLevelApi.Id)]
+public enum BatchContent
+{
+    /// <summary>Nothing but the lock, which orders the batch among the callbacks.</summary>
+    None = 0,
+
+    /// <summary>It may append or forward proposals.</summary>
+    Proposals = 1,
+
+    /// <summary>It may request a read index.</summary>
+    Reads = 2,
+}
+
 /// <summary>
 /// The low-level Raft node, on which <see cref="RaftNode{TResult}"/> is written. It allocates nothing per request: the
-/// program passes a value of its own, the waiter, with each proposal and read, and gets it back in exactly one callback
-/// of <see cref="IDriverHost{TWaiter}"/>.
+/// program passes a value of its own, the waiter, with each proposal and read, and gets it back in one callback of
+/// <see cref="IReplicaHost{TWaiter}"/>.
 /// </summary>
+/// <remarks>
+/// <see cref="TryPropose"/> and <see cref="TryRead"/> take one step for each request. <see cref="Submit{TState}"/>
+/// takes one for a whole batch, and copies nothing.
+/// </remarks>
 /// <typeparam name="TWaiter">Identifies a request. Its default value stands for no request.</typeparam>
-internal sealed class RaftReplica<TWaiter> : RaftReplica
+[Experimental(LowLevelApi.Id)]
+public sealed class RaftReplica<TWaiter> : RaftReplica
 {
+    private readonly RaftSteps _steps;
+    private readonly PayloadPacker _packer;
+
     /// <summary>Creates a replica that is not open yet.</summary>
     /// <param name="options">Its settings.</param>
     /// <param name="host">Receives what Raft decides.</param>
-    /// <param name="rules">Decides whether a proposal may enter the log.</param>
     /// <param name="loop">Runs the state machine. It is disposed with the replica.</param>
     /// <param name="format">Writes and reads snapshots.</param>
-    /// <param name="links">The connections to the other members.</param>
+    /// <param name="mesh">The connections to the other members; null if there will be none.</param>
+    /// <param name="admission">Decides whether a proposal may enter the log. By default, if the disk has space.</param>
     public RaftReplica(
-        ReplicaOptions options, IDriverHost<TWaiter> host, IProposalRules<TWaiter> rules, ApplyLoop loop,
+        ReplicaOptions options, IReplicaHost<TWaiter> host, ApplyLoop loop, ISnapshotFormat format,
+        PeerMesh? mesh = null, IProposalAdmission<TWaiter>? admission = null)
+        : this(options, host, admission, loop, format, (IPeerLinks?)mesh ?? new NoLinks())
+    {
+    }
+
+    internal RaftReplica(
+        ReplicaOptions options, IReplicaHost<TWaiter> host, IProposalAdmission<TWaiter>? admission, ApplyLoop loop,
         ISnapshotFormat format, IPeerLinks links)
         : base(options, host, loop, format)
     {
-        Packer = new PayloadPacker(options.PoolsPayloads);
-        Driver = new RaftDriver<TWaiter>(host, rules, new DriverParts(
-            this, links, new MemberSigns(Clocks, Disk, Turns), Packer, options.ProposalHeader, options.TimeProvider,
+        _packer = new PayloadPacker(options.PoolsPayloads);
+        Driver = new RaftDriver<TWaiter>(host, admission ?? new DiskAdmission(Disk), new DriverParts(
+            this, links, new StatusExchange(Clocks, Disk, Rotation), _packer, options.ProposalHeader, options.TimeProvider,
             options.Tracing, options.Logger));
+        _steps = Driver.Steps;
     }
 
     /// <inheritdoc/>
     public override RaftChange State => Driver.State;
 
+    /// <inheritdoc/>
+    public override bool ReachesLeader => Driver.Forwarding.ReachesLeader;
+
+    /// <summary>Identifies this run of the member in its <see cref="ProposalId"/>s; 0 before the start.</summary>
+    public long Session => Driver.Forwarding.Session;
+
+    /// <summary>Statistics since the start.</summary>
+    public ReplicaCounters Counters => Driver.Counters;
+
+    /// <summary>The number of waiters for entries that this member has appended as the leader.</summary>
+    public int PendingCount => Driver.PendingCount;
+
+    /// <summary>
+    /// A follower's estimate of the leader's wall clock, in Unix milliseconds; null if no leader has confirmed a read.
+    /// It is never ahead of the leader, and never behind the leader's time at the last confirmed read.
+    /// </summary>
+    public long? LeaderTime => Driver.LeaderTime.Now;
+
+    /// <summary>
+    /// Within a step: whether proposals are queued or forwarded. To keep their order, a new one must then go through
+    /// <see cref="Forward"/> even on the leader.
+    /// </summary>
+    public bool IsForwarding => Driver.Forwarding.IsAny;
+
+    /// <summary>Within a step: the size of the proposals that are queued or forwarded.</summary>
+    public long ForwardedBytes => Driver.Forwarding.Bytes;
+
+    /// <summary>Within a step: whether a leader is reachable, or was within the request timeout.</summary>
+    public bool ExpectsLeader => Driver.Forwarding.ExpectsLeader;
+
     internal RaftDriver<TWaiter> Driver { get; }
-
-    internal PayloadPacker Packer { get; }
-
-    internal override bool ReachesLeader => Driver.Forwarding.ReachesLeader;
 
     internal override long Timeouts => Driver.Timeouts;
 
-    internal override RaftSteps Steps => Driver.Steps;
+    internal override RaftSteps Steps => _steps;
 
-    internal override void OnApplied() => Driver.Progressed();
+    /// <summary>Proposes a payload through the current or next leader.</summary>
+    /// <param name="payload">Is copied.</param>
+    /// <param name="waiter">Identifies the proposal.</param>
+    /// <param name="needsLeader">Whether to give up at once if no leader is known.</param>
+    /// <returns>False if nothing was done, and no callback follows.</returns>
+    public bool TryPropose(byte[] payload, TWaiter waiter, bool needsLeader = false) =>
+        Driver.Forward(payload, waiter, needsLeader);
+
+    /// <summary>Requests a linearizable read from the current or next leader.</summary>
+    /// <param name="reader">Identifies the read.</param>
+    /// <param name="needsLeader">Whether to give up at once if no leader is known.</param>
+    /// <returns>False if nothing was done, and no callback follows.</returns>
+    public bool TryRead(TWaiter reader, bool needsLeader = false) => Driver.CatchUp(reader, needsLeader);
+
+    /// <summary>On the leader: runs a step that appends an entry, such as a change of the members.</summary>
+    /// <returns>The result of <paramref name="append"/>. A callback follows only if it is accepted.</returns>
+    public ProposeResult Propose(EntryProposal append, TWaiter waiter) => Driver.Propose(append, waiter);
+
+    /// <summary>Whether this member has synced an entry, and how many others are known to have.</summary>
+    /// <remarks>A follower asks the leader in the background, so only a later call has current figures.</remarks>
+    public (bool IsLocal, int Others) CountCopies(long index) => Driver.CountCopies(index);
+
+    /// <summary>
+    /// Runs a batch of <see cref="Append"/>, <see cref="Forward"/> and <see cref="RequestRead"/> as one step, and
+    /// replicates it. On a socket loop the messages leave at the end of its iteration, once for all connections.
+    /// </summary>
+    /// <param name="content">What the batch may do.</param>
+    /// <param name="state">Is passed to the batch, which then needs no closure.</param>
+    /// <param name="batch">Its server is null unless the replica runs. An exception fails the replica.</param>
+    public void Submit<TState>(BatchContent content, TState state, Action<RaftServer?, TState> batch)
+    {
+        bool isDeferred = SocketLoop.TryDefer(Driver);
+        lock (_steps.Lock)
+        {
+            try
+            {
+                if (content == BatchContent.None || _steps.Server is not { } server)
+                {
+                    batch(_steps.Server, state);
+                }
+                else
+                {
+                    if ((content & BatchContent.Reads) != 0 && server is { Role: RaftRole.Leader, Options.LeaseReads: true })
+                        _steps.AdvanceTime(server); // the lease depends on the current time
+
+                    _steps.Begin(server);
+                    batch(server, state);
+                    if (isDeferred)
+                        Driver.DeferReplication();
+                    else
+                        server.Replicate();
+
+                    _steps.End(server);
+                }
+            }
+            catch (Exception exception)
+            {
+                _steps.Fail(exception);
+            }
+        }
+
+        if (!isDeferred)
+            Driver.DeliverNow();
+    }
+
+    /// <summary>
+    /// Within a batch: space for a payload in a pooled block, for <see cref="Append"/> or <see cref="Forward"/>. Needs
+    /// <see cref="ReplicaOptions.PoolsPayloads"/>.
+    /// </summary>
+    public Memory<byte> AllocatePayload(int length) => MemoryMarshal.AsMemory(_packer.BlockFor(length).Advance(length));
+
+    /// <summary>Within a batch, on the leader: appends an entry. The program does its own admission check.</summary>
+    /// <param name="payload">Must not change any more. It needs a header only if it begins like one.</param>
+    /// <param name="waiter">Identifies the proposal.</param>
+    /// <param name="id">The id of the entry.</param>
+    /// <returns>A callback follows only if it is accepted.</returns>
+    public ProposeResult Append(ReadOnlyMemory<byte> payload, in TWaiter waiter, out EntryId id)
+    {
+        ProposeResult result = ServerOfStep().Propose(payload, out id);
+        if (result == ProposeResult.Accepted)
+        {
+            Driver.Counters.Proposals++;
+            Driver.Await(id, waiter);
+        }
+
+        return result;
+    }
+
+    /// <summary>Within a batch: queues a proposal for the current or next leader, which may be this member.</summary>
+    /// <param name="payload">Begins with a <see cref="ProposalHeader"/> of <see cref="Session"/>. It is kept.</param>
+    /// <param name="waiter">Identifies the proposal.</param>
+    public void Forward(Memory<byte> payload, in TWaiter waiter)
+    {
+        ServerOfStep();
+        Driver.Counters.Proposals++;
+        Driver.Forwarding.Add(payload, waiter);
+    }
+
+    /// <summary>
+    /// Within a batch: requests a linearizable read. It is confirmed before any entry that is proposed after it.
+    /// </summary>
+    /// <returns>True if it was confirmed during this call, as it is at a sole voter.</returns>
+    public bool RequestRead(in TWaiter reader)
+    {
+        Driver.Counters.Reads++;
+        Driver.Reads.Request(ServerOfStep(), reader);
+        return Driver.Reads.IsEmpty;
+    }
+
+    internal override void OnApplied() => Driver.OnApplied();
 
     internal override void FailProposalsInSnapshot(EntryId last, AppliedProposals applied) =>
-        Driver.Forwarding.PassedOver(last, applied.Latest(Driver.Forwarding.Run));
+        Driver.Forwarding.FailHeldBySnapshot(last, applied.Latest(Session));
 
     private protected override void StartDriver(Func<IRaftCallbacks, RaftServer> create) => Driver.Start(Files!, create);
 
@@ -53,4 +227,30 @@ internal sealed class RaftReplica<TWaiter> : RaftReplica
     private protected override void AdvanceTime() => Driver.Periodic();
 
     private protected override void Flush() => Driver.Deliver();
+
+    private RaftServer ServerOfStep()
+    {
+        System.Diagnostics.Debug.Assert(_steps.Lock.IsHeldByCurrentThread, "requests are submitted within a step");
+        return _steps.Server ?? throw new InvalidOperationException("The replica does not run.");
+    }
+
+    private sealed class DiskAdmission(DiskBudget disk) : IProposalAdmission<TWaiter>
+    {
+        public ProposalRefusal Admit(
+            RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
+            disk.HasSpaceFor(payload.Length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
+    }
+
+    private sealed class NoLinks : IPeerLinks
+    {
+        public IPeerLink? LinkTo(int nodeId) => null;
+
+        public void Adjust(ClusterConfiguration configuration, int self)
+        {
+        }
+
+        public void Flush()
+        {
+        }
+    }
 }

@@ -1,13 +1,15 @@
+using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The settings of a <see cref="RaftReplica{TWaiter}"/> that are fixed for its life.</summary>
-internal sealed record ReplicaOptions
+[Experimental(LowLevelApi.Id)]
+public sealed record ReplicaOptions
 {
     /// <summary>The format of the header that identifies a forwarded proposal in the log.</summary>
-    public required EntryNames ProposalHeader { get; init; }
+    public required ProposalHeader ProposalHeader { get; init; }
 
     /// <summary>
     /// Whether received payloads are copied into pooled blocks instead of new arrays. A program that keeps a payload

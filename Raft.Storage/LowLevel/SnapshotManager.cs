@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
@@ -14,7 +15,8 @@ namespace Raft.Storage.LowLevel;
 /// then loaded, and Raft is told in the same step in which the applied index moves to its last entry.
 /// </para>
 /// </remarks>
-internal sealed class SnapshotManager
+[Experimental(LowLevelApi.Id)]
+public sealed class SnapshotManager
 {
     private const string Busy = "a snapshot is in progress already";
     private const string Loading = "the node is loading its data";
@@ -161,7 +163,7 @@ internal sealed class SnapshotManager
             return false;
 
         long limit = _replica.Disk.LogLimit;
-        return (size > limit && growth > limit / 4) || (growth >= interval && _replica.Turns!.TryTake());
+        return (size > limit && growth > limit / 4) || (growth >= interval && _replica.Rotation!.TryAcquire());
     }
 
     /// <summary>
@@ -274,7 +276,8 @@ internal sealed class SnapshotManager
             ulong checksum = capture.Write(file);
             if (file.Commit(checksum) is { } id)
             {
-                _replica.Step(server => _replica.Disk.SnapshotTaken(server, id, keepsTail, RetainedCount(id.Last.Index)));
+                _replica.Step(
+                    server => _replica.Disk.SnapshotTaken(server, id, keepsTail, RetainedCount(id.Last.Index)));
                 _logger.LogInformation(
                     "Snapshot up to entry {Last}: {Bytes} bytes in {File}", id.Last, id.Size, Store.Path);
             }
@@ -310,7 +313,7 @@ internal sealed class SnapshotManager
     private void End(Completion<string?> done, string? failure)
     {
         InProgress = EntryId.None;
-        _replica.Turns?.End();
+        _replica.Rotation?.Release();
         Volatile.Write(ref _isBusy, 0);
         done.SetResult(failure);
     }

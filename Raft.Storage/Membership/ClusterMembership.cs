@@ -42,7 +42,7 @@ public sealed class ClusterMembership : IDisposable
     /// <param name="protocol">Sends requests to other nodes.</param>
     /// <param name="options">The initial settings.</param>
     /// <param name="logger">Gets progress reports and warnings for the operator.</param>
-    internal ClusterMembership(
+    public ClusterMembership(
         RaftReplica replica, PeerMesh mesh, IMembershipHost host, IMembershipProtocol protocol,
         MembershipOptions options, ILogger logger)
     {

@@ -58,7 +58,7 @@ internal sealed class MembershipContext(
         return source;
     }
 
-    /// <inheritdoc cref="RaftReplica.Read"/>
+    /// <inheritdoc cref="RaftReplica.Read{T}(Func{RaftServer, T}, T)"/>
     public T Read<T>(Func<RaftServer, T> read, T otherwise) => replica.Read(read, otherwise);
 
     /// <inheritdoc cref="RaftReplica.Step"/>

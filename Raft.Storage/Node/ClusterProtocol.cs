@@ -19,7 +19,7 @@ namespace Raft.Storage;
 internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger logger)
 {
     private readonly Dictionary<int, IFrameQueue> _notified = [];
-    private MemberFiles? _files;
+    private ReplicaFiles? _files;
     private volatile int _stored;
 
     /// <summary>The version that this node speaks, and the oldest that it accepts from a peer.</summary>
@@ -31,7 +31,7 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
 
     /// <summary>Loads the required version.</summary>
     /// <exception cref="StorageException">It is newer than this release.</exception>
-    public void Start(MemberFiles files)
+    public void Start(ReplicaFiles files)
     {
         int required = files.Identity.RequiredProtocol;
         if (required > NodeCodec.Version)

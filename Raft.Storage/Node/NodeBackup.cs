@@ -61,13 +61,13 @@ internal static class NodeBackup
 
     private static void Restore(RaftNodeOptions options, Stream backup)
     {
-        using MemberFiles files = options.OpenFiles();
+        using ReplicaFiles files = options.OpenFiles();
         if (files.IsMember || files.Snapshots.Exists)
             throw new InvalidOperationException($"'{options.Directory}' is in use: restore into an empty directory.");
 
         RaftSnapshot taken = NodeSnapshot.Read(
             backup, "the backup", clusterId: null, out Stream state, out NodeSnapshotContent content);
-        string clusterId = Metadata.NewClusterId();
+        string clusterId = ReplicaFiles.NewClusterId();
         EntryId last = new(1, taken.Id.Last.Index);
         ClusterConfiguration alone = ClusterConfiguration.Empty.With(
             new Member(1, true, options.Address, files.Identity.StoreId));

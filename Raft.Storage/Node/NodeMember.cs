@@ -8,7 +8,7 @@ namespace Raft.Storage;
 /// and answers to requests, and handles the frames that only these nodes exchange.
 /// </summary>
 internal sealed class NodeMember
-    : IDriverHost<Request>, IProposalRules<Request>, IFrameHandler, INodeHost, IDisposable
+    : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
 {
     // "Raft.Storage: who asked", in 16 bytes that no program writes by chance.
     private static readonly byte[] NameMark =
@@ -41,7 +41,7 @@ internal sealed class NodeMember
         _network = connect(this, tracing);
         ReplicaOptions settings = new()
         {
-            ProposalHeader = new EntryNames(NameMark),
+            ProposalHeader = new ProposalHeader(NameMark),
             ConfigureLog = options.ConfigureLog,
             TimeProvider = options.TimeProvider,
             Random = options.Random,
@@ -53,6 +53,7 @@ internal sealed class NodeMember
         };
         Replica = new RaftReplica<Request>(settings, this, this, loop, snapshots, _network);
         Replica.Housekeeping += server => _protocol!.Update(server, IsGathering);
+        Replica.StateChanged += _ => UpdateOffice();
         _driver = Replica.Driver;
         _protocol = new ClusterProtocol(options.Version, _network, logger);
     }
@@ -150,7 +151,7 @@ internal sealed class NodeMember
     /// <summary>Dequeues all reads, and requests one confirmation for them. Called within a step.</summary>
     public void Read(RaftServer server, Queue<Request> reads)
     {
-        _driver.Steps.LetTimePass(server); // a lease must be checked against the current time
+        _driver.Steps.AdvanceTime(server); // a lease must be checked against the current time
         while (reads.TryDequeue(out Request? read))
             _driver.Reads.Request(server, read);
 
@@ -187,35 +188,33 @@ internal sealed class NodeMember
 
     TimeSpan IReplicaHost.TickInterval => _options.Raft.HeartbeatInterval / 4;
 
-    long IDriverHost<Request>.Time => Replica.Clocks.Agreed;
+    long IReplicaHost.EntryTime => Replica.Clocks.Agreed;
 
-    TimeSpan IDriverHost<Request>.Patience => _options.Timeout;
+    TimeSpan IReplicaHost.RequestTimeout => _options.Timeout;
 
-    void IDriverHost<Request>.Apply(in LogEntry entry, EntryName name, in Request waiter)
+    void IReplicaHost<Request>.OnCommitted(in LogEntry entry, ProposalId name, in Request waiter)
     {
         _loop.Enqueue(new StateMachineWork(entry, name, waiter));
         if (entry.Type == EntryType.Configuration)
             _network.Drop(ClusterConfiguration.Decode(entry.Payload.Span));
     }
 
-    void IDriverHost<Request>.Confirm(in Request reader, long readId) => _loop.Enqueue(StateMachineWork.Read(reader));
+    void IReplicaHost<Request>.OnReadConfirmed(in Request reader) => _loop.Enqueue(StateMachineWork.Read(reader));
 
-    void IDriverHost<Request>.Refuse(in Request waiter, ProposalRefusal reason) => waiter.Refuse(reason switch
+    void IReplicaHost<Request>.OnRefused(in Request waiter, ProposalRefusal reason) => waiter.Refuse(reason switch
     {
         ProposalRefusal.TooLarge => ProposeResult.TooLarge,
         ProposalRefusal.DiskIsFull => ProposeResult.NoRoom,
         _ => ProposeResult.NotLeader,
     });
 
-    void IDriverHost<Request>.Lose(in Request waiter, ProposalFate fate)
+    void IReplicaHost<Request>.OnLost(in Request waiter, ProposalFate fate)
     {
         if (fate == ProposalFate.Overwritten || waiter.IsRead)
             waiter.Refuse(ProposeResult.NotLeader);
         else
             waiter.Lose();
     }
-
-    void IDriverHost<Request>.Changed(in RaftChange change) => UpdateOffice();
 
     bool IFrameHandler.TryTake(
         RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch)
@@ -238,20 +237,17 @@ internal sealed class NodeMember
         }
     }
 
-    bool IProposalRules<Request>.TryDescribe(in Request waiter, bool wasSent, out IFrameField? condition)
+    bool IProposalAdmission<Request>.TryGetCondition(in Request waiter, bool wasSent, out IProposalCondition? condition)
     {
         condition = null;
         return waiter.TryBegin();
     }
 
-    IFrameField IProposalRules<Request>.ReadCondition(ref ByteReader reader) =>
-        throw new FormatException("A proposal with a condition, of which nodes of this kind know none.");
+    ProposalRefusal IProposalAdmission<Request>.Admit(
+        RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) => Admit(payload.Length);
 
-    ProposalRefusal IProposalRules<Request>.Judge(
-        RaftServer server, RaftLog log, IFrameField? condition, ReadOnlySpan<byte> payload) => Admit(payload.Length);
-
-    ProposalRefusal IProposalRules<Request>.Judge(RaftServer server, RaftLog log, in Request waiter) =>
-        IsGathering ? ProposalRefusal.PutOff : waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
+    ProposalRefusal IProposalAdmission<Request>.Admit(RaftServer server, RaftLog log, in Request waiter) =>
+        IsGathering ? ProposalRefusal.Deferred : waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
 
     public NodeAnswer Judge(in Greeting greeting) => NodeGate.Judge(greeting, this);
 
@@ -332,7 +328,7 @@ internal sealed class NodeMember
         NodeCodec.WriteTaken(queue, number, result, id);
         if (result == ProposeResult.Accepted)
         {
-            _driver.Owe(from, id);
+            _driver.AwaitCommit(from, id);
             server.Replicate();
         }
     }
@@ -349,8 +345,8 @@ internal sealed class NodeMember
     }
 
     /// <summary>Whether this leader may take an entry.</summary>
-    private ProposalRefusal Admit(int length) => IsGathering ? ProposalRefusal.PutOff
-        : Replica.Disk.HasRoomFor(length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
+    private ProposalRefusal Admit(int length) => IsGathering ? ProposalRefusal.Deferred
+        : Replica.Disk.HasSpaceFor(length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
 
     private void UpdateOffice() =>
         Office.Update(State.Role == RaftRole.Leader && !IsGathering ? State.Term : 0);

@@ -45,7 +45,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     public string Address => _options.Address;
 
-    private MemberFiles Files => _member.Replica.Files!;
+    private ReplicaFiles Files => _member.Replica.Files!;
 
     /// <summary>
     /// Starts Raft if the open directory is a member's. A node with damaged files may start empty instead.

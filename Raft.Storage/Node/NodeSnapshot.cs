@@ -6,20 +6,22 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// The file of a <see cref="RaftNode{TResult}"/>'s snapshot: what Raft must know, the state machine's own bytes, and a
-/// checksum, so that no crash can separate them. Little-endian: mark (8), cluster (32), last entry's term, index and
-/// time (8 each), length of the configuration (4), configuration, what the mark says (<see cref="NodeSnapshotContent"/>),
-/// checksum (8).
+/// The file format of a <see cref="RaftNode{TResult}"/>'s snapshots. Raft's metadata, the state and a checksum share
+/// one file, so that no crash can separate them.
 /// </summary>
+/// <remarks>
+/// Little-endian: a marker (8 bytes), the cluster id (32), the last entry's term, index and time (8 each), the length
+/// of the configuration (4), the configuration, the content that the marker announces
+/// (<see cref="NodeSnapshotContent"/>), and the first 8 bytes of the SHA-256 of all that.
+/// </remarks>
 internal static class NodeSnapshot
 {
-    private const ulong FirstMark = 0x3130_504E_5354_4652; // "RFTSNP01", and the digit grows with the content
+    private const ulong FirstMark = 0x3130_504E_5354_4652; // "RFTSNP01", whose last digit is 1 + the content
     private const int DigitShift = 48;
     private const int HeadSize = 8 + Metadata.MaxClusterIdLength + (3 * 8) + 4;
     private const int ChecksumSize = 8;
 
-    /// <summary>Writes all but the name.</summary>
-    /// <returns>The checksum, for the snapshot's name.</returns>
+    /// <summary>Writes a snapshot, and returns its checksum.</summary>
     public static ulong Write(Stream file, string clusterId, StateCopy copy)
     {
         byte[] members = copy.Members.Encode();
@@ -41,14 +43,13 @@ internal static class NodeSnapshot
         return BinaryPrimitives.ReadUInt64LittleEndian(checksum);
     }
 
-    /// <summary>Reads what Raft must know, after it has looked whether all bytes are as they were written.</summary>
+    /// <summary>Verifies a snapshot's checksum, and reads its metadata.</summary>
     /// <param name="file">The file.</param>
     /// <param name="path">Its name, for messages.</param>
-    /// <param name="clusterId">The cluster that it has to be of; null: any.</param>
-    /// <param name="state">The state machine's bytes, and what stands before them.</param>
-    /// <param name="content">What that is.</param>
-    /// <exception cref="SnapshotDamagedException">They are not.</exception>
-    /// <exception cref="ForeignFileException">It is another cluster's.</exception>
+    /// <param name="clusterId">The cluster that it must belong to; null for any.</param>
+    /// <param name="state">The content after the metadata.</param>
+    /// <param name="content">What that content consists of.</param>
+    /// <exception cref="StorageException">The file is damaged, or belongs to another cluster.</exception>
     public static RaftSnapshot Read(
         Stream file, string path, string? clusterId, out Stream state, out NodeSnapshotContent content)
     {

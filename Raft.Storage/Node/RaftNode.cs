@@ -425,7 +425,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         lock (_opening)
         {
             ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
-            MemberFiles files = _options.OpenFiles();
+            ReplicaFiles files = _options.OpenFiles();
             _member.Replica.Open(files);
             _loop.Open(files);
             _membership.Resume(() => !_loop.Snapshots.HasLoaded && _stateMachine is not IDurableStateMachine<TResult>);
@@ -599,7 +599,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>Opens the log and starts Raft, once the node has a cluster id and a node id.</summary>
     private void EnterCluster()
     {
-        MemberFiles files = _member.Replica.Files!;
+        ReplicaFiles files = _member.Replica.Files!;
         _member.Replica.OpenLog().Statistics.Measured = _meter.Synced;
         _member.IsGathering = files.Identity.IsFounding;
         _member.Start();

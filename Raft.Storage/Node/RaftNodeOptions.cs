@@ -184,7 +184,7 @@ public sealed record RaftNodeOptions
     internal long MostLogAfter(long snapshot) => 10 * Math.Min(IntervalAfter(snapshot), long.MaxValue / 10);
 
     /// <exception cref="StorageException">The directory is in use, damaged, or cannot be used.</exception>
-    internal MemberFiles OpenFiles() => new(Directory, "raft.log", "raft.snapshot", Disk);
+    internal ReplicaFiles OpenFiles() => new(Directory, "raft.log", "raft.snapshot", Disk);
 
     internal void Validate()
     {

@@ -2,24 +2,24 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>The whole state as a snapshot or a backup has it.</summary>
-/// <param name="Last">The last entry in it.</param>
-/// <param name="Time">That entry's.</param>
-/// <param name="Members">As of that entry.</param>
-/// <param name="Content">What stands before the state machine's bytes.</param>
-/// <param name="Write">Writes all.</param>
+/// <summary>The state at one entry, as a snapshot or a backup holds it.</summary>
+/// <param name="Last">The last entry in the state.</param>
+/// <param name="Time">The time of that entry.</param>
+/// <param name="Members">The members as of that entry.</param>
+/// <param name="Content">Which tables precede the state machine's bytes.</param>
+/// <param name="Write">Writes those tables and the state machine's bytes.</param>
 internal sealed record StateCopy(
     EntryId Last, long Time, ClusterConfiguration Members, NodeSnapshotContent Content, Action<Stream> Write);
 
-/// <summary>What stands before the state machine's own bytes.</summary>
+/// <summary>Which of the node's own tables precede the state machine's bytes.</summary>
 internal enum NodeSnapshotContent
 {
-    /// <summary>Nothing.</summary>
+    /// <summary>None.</summary>
     State,
 
-    /// <summary>Answers to entries with a token.</summary>
+    /// <summary>The results of entries with a token.</summary>
     ResultsAndState,
 
-    /// <summary>The latest proposals of all nodes, and answers.</summary>
+    /// <summary>The applied proposals, and those results.</summary>
     ProposalsResultsAndState,
 }

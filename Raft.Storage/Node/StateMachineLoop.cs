@@ -4,7 +4,7 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>An item for a <see cref="StateMachineLoop{TResult}"/>: an entry with its request, a read or an action.</summary>
-internal readonly record struct StateMachineWork(LogEntry Entry, EntryName Name, Request? Request, Action? Action = null)
+internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Name, Request? Request, Action? Action = null)
 {
     public static StateMachineWork Read(Request read) => new(default, default, read);
 }
@@ -16,7 +16,7 @@ internal readonly record struct StateMachineWork(LogEntry Entry, EntryName Name,
 internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 {
     private readonly IStateMachine<TResult> _machine;
-    private readonly KeptResults<TResult> _results;
+    private readonly TokenResults<TResult> _results;
     private readonly DurableState<TResult>? _durable;
     private readonly Watchers<TResult> _watchers;
     private readonly HashSet<long> _passedOver;
@@ -31,7 +31,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     {
         _machine = machine;
         _watchers = watchers;
-        _results = new KeptResults<TResult>(machine as IResultFormat<TResult>);
+        _results = new TokenResults<TResult>(machine as IResultFormat<TResult>);
         _passedOver = [.. options.SkippedEntries];
         _stopTimeout = TimeSpan.FromMilliseconds(Math.Clamp(options.Timeout.TotalMilliseconds, 1000, int.MaxValue));
         _logger = logger;
@@ -46,7 +46,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     public StateMachineSnapshots<TResult> Snapshots { get; }
 
     /// <inheritdoc cref="DurableState{TResult}.Open"/>
-    public void Open(MemberFiles files) => _durable?.Open(files);
+    public void Open(ReplicaFiles files) => _durable?.Open(files);
 
     public override void Enqueue(Action action) => Enqueue(new StateMachineWork(default, default, null, action));
 
@@ -81,7 +81,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         {
             Watchdog.Enter(StateMachineActivity.Applying, work.Entry.Index);
             Apply(work.Entry, work.Request as Request<TResult>);
-            Snapshots.Proposals.Add(work.Name.Run, work.Name.Number);
+            Snapshots.Proposals.Add(work.Name.Session, work.Name.Sequence);
         }
 
         return WorkResult.Done;

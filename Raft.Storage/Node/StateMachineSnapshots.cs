@@ -8,7 +8,7 @@ namespace Raft.Storage;
 /// entries with a token, and the program's state, within the frame of <see cref="NodeSnapshot"/>.
 /// </summary>
 internal sealed class StateMachineSnapshots<TResult>(
-    IStateMachine<TResult> machine, DurableState<TResult>? durable, KeptResults<TResult> results,
+    IStateMachine<TResult> machine, DurableState<TResult>? durable, TokenResults<TResult> results,
     Watchers<TResult> watchers, StateMachineWatchdog watchdog, Func<RaftReplica> replica, RaftNodeOptions options)
     : ISnapshotFormat
 {
@@ -22,7 +22,7 @@ internal sealed class StateMachineSnapshots<TResult>(
     public string? Obstacle =>
         replica().Loop.AppliedIndex < durable?.CheckpointIndex ? "the log is being replayed up to the database" : null;
 
-    private MemberFiles Files => replica().Files!;
+    private ReplicaFiles Files => replica().Files!;
 
     public SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members)
     {

@@ -1,6 +1,6 @@
 namespace Raft.Storage;
 
-/// <summary>Some bytes of a stream that can seek, as a stream that is only read. Does not own the whole.</summary>
+/// <summary>A read-only view of a range of a seekable stream, which it does not own.</summary>
 internal sealed class StreamPart(Stream whole, long start, long length) : Stream
 {
     private long _position;
@@ -38,7 +38,7 @@ internal sealed class StreamPart(Stream whole, long start, long length) : Stream
 
     public override void Flush()
     {
-        // It only reads.
+        // The stream is read-only.
     }
 
     public override void SetLength(long value) => throw new NotSupportedException();

@@ -34,6 +34,9 @@ public static class Platform
     /// <summary><see cref="DateTimeOffset.UtcNow"/>.</summary>
     public static DateTimeOffset UtcNow => Simulation?.Time.GetUtcNow() ?? DateTimeOffset.UtcNow;
 
+    /// <summary><see cref="UtcNow"/> in milliseconds since the Unix epoch.</summary>
+    public static long UnixMilliseconds => UtcNow.ToUnixTimeMilliseconds();
+
     /// <summary>The simulator of the node whose code this thread runs; null in production.</summary>
     [field: ThreadStatic]
     internal static ISimulatedPlatform? Simulation { get; set; }
@@ -67,6 +70,10 @@ public static class Platform
     public static ConfiguredTaskAwaitable Yield() => Simulation is { } simulation
         ? simulation.Delay(TimeSpan.Zero, CancellationToken.None).ConfigureAwait(false)
         : Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+
+    /// <summary>Repeats an action on a thread of its own, with a pause between calls, until disposed.</summary>
+    public static IDisposable Repeat(string threadName, TimeSpan pause, Action action) => Simulation is { } simulation
+        ? new TimerClock(simulation.Time, () => pause, action) : new RaftClock(() => pause, action, threadName);
 
     /// <summary>Runs work on the thread pool.</summary>
     public static void Queue<TState>(Action<TState> work, TState state)

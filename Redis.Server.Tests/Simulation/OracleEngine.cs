@@ -39,7 +39,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     public IEnumerable<Operation> Blocked => _blocked.Values.Select(waiter => waiter.Operation);
 
     /// <summary>The payload of an application entry, without the id of its proposal.</summary>
-    public static ReadOnlySpan<byte> PayloadOf(in LogEntry entry) => NamedPayload.Names.Proper(entry.Payload.Span);
+    public static ReadOnlySpan<byte> PayloadOf(in LogEntry entry) => NamedPayload.Names.Unwrap(entry.Payload.Span);
 
     /// <summary>Whether the user may send the request, as of <see cref="Last"/>.</summary>
     public bool Allows(string user, Operation operation) => user == "default" || operation.Command is null
@@ -55,10 +55,10 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     public void Apply(LogEntry entry, Operation? operation)
     {
         ReadOnlyMemory<byte> payload = entry.Payload;
-        EntryName name = entry.Type == EntryType.Application ? NamedPayload.Names.Take(ref payload) : default;
+        ProposalId name = entry.Type == EntryType.Application ? NamedPayload.Names.Remove(ref payload) : default;
         (Last, Time) = (entry.Id.Position, entry.Time);
-        Context.Waiting.Run = name.Run;
-        Context.Proposals.Add(name.Run, name.Number);
+        Context.Waiting.Run = name.Session;
+        Context.Proposals.Add(name.Session, name.Sequence);
         if (entry.Type != EntryType.Application)
         {
             _runner.Observe(entry);
@@ -71,7 +71,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         Outcome? outcome = operation?.Outcomes.Find(one => one.Index == entry.Index);
         if (new Envelope(payload.Span) is { ResumedDeadline: not 0 } resumed)
         {
-            operation = _interrupted.GetValueOrDefault(ResumeKey(name.Run, resumed))
+            operation = _interrupted.GetValueOrDefault(ResumeKey(name.Session, resumed))
                 ?? throw new SimulationException("entry without request", $"{entry.Id} resumes nobody's command");
             operation.Outcomes.Add(outcome = new Outcome(entry.Index));
         }

@@ -34,7 +34,7 @@ internal sealed class ClusterFounding(
         return true;
     }
 
-    public async Task RunAsync(MemberFiles files, bool hasImported)
+    public async Task RunAsync(ReplicaFiles files, bool hasImported)
     {
         if (files.Log!.Last.Index == 0)
             consensus.Step(server => server.Bootstrap(options.AdvertisedAddress));

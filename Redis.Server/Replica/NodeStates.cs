@@ -17,7 +17,7 @@ internal sealed class NodeStates(
     private BackgroundThread? _restoring;
 
     /// <summary>Null before <see cref="Open"/>.</summary>
-    public MemberFiles? Files => consensus.Replica.Files;
+    public ReplicaFiles? Files => consensus.Replica.Files;
 
     /// <summary>Completes when what the disk held at the start is loaded.</summary>
     public Task Loaded => _loaded.Task;
@@ -32,7 +32,7 @@ internal sealed class NodeStates(
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open()
     {
-        consensus.Replica.Open(new MemberFiles(options.Directory, options.Raft.LogFileName, options.DbFileName));
+        consensus.Replica.Open(new ReplicaFiles(options.Directory, options.Raft.LogFileName, options.DbFileName));
         if (Files!.IsMember)
         {
             admission.State = NodeState.Loading;
@@ -56,7 +56,7 @@ internal sealed class NodeStates(
         admission.State = NodeState.Joining; // who wants to begin or join another one comes too late
         try
         {
-            string id = clusterId ?? Metadata.NewClusterId();
+            string id = clusterId ?? ReplicaFiles.NewClusterId();
             bool movesIn = loading.HasData(Files!.Snapshots);
             if (movesIn)
                 await LoadToMoveInAsync().ConfigureAwait(false);
@@ -95,7 +95,7 @@ internal sealed class NodeStates(
     {
         try
         {
-            MemberFiles files = Files!;
+            ReplicaFiles files = Files!;
             RaftLog log = OpenLog();
             bool mayMoveIn = ClusterFounding.MayMoveIn(log);
             bool hasData = files.Snapshots.Exists

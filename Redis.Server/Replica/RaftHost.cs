@@ -54,7 +54,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             PoolsPayloads = true,
             ConfigureLog = log =>
                 log with { MaxCacheBytes = options.Raft.LogMaxCacheSize, Fsync = options.Raft.LogFsync },
-            WallClock = () => RaftClock.Now + options.Raft.Failures.ClockOffset,
+            WallClock = () => Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset,
             Logger = loggers.CreateRaftLogger<Consensus>(),
             Tracing = tracing,
         };
@@ -311,7 +311,7 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     bool IConsensusHost.KnowsNames => GroupVersion >= Engine.GroupVersion.Names;
 
-    DiskRoom IConsensusHost.Disk => Replica.Disk;
+    DiskBudget IConsensusHost.Disk => Replica.Disk;
 
     /// <summary>The periodic interval, or less if a key expires or a blocked command times out earlier.</summary>
     TimeSpan IConsensusHost.TickInterval => TimeSpan.FromMilliseconds(

@@ -212,8 +212,8 @@ internal sealed class Application : ApplyLoop<Work>, IApplyLoop
         RequestStream? stream = work.Stream;
         ClientRequest? request = stream is null ? null : _responder.AdvanceTo(stream, work.Number, entry.Time);
         _responder.BeginReply(stream);
-        _context.Waiting.Run = work.Proposal.Run;
-        _context.Proposals.Add(work.Proposal.Run, work.Proposal.Number);
+        _context.Waiting.Run = work.Proposal.Session;
+        _context.Proposals.Add(work.Proposal.Session, work.Proposal.Sequence);
         if (entry.Type != EntryType.Application)
         {
             ApplyRaftEntry(entry);
@@ -237,7 +237,7 @@ internal sealed class Application : ApplyLoop<Work>, IApplyLoop
         if (request is not null)
             Answer(stream!, request, entry);
         else if (_context.Waiting.IsWaiting)
-            Blocked.Reconciler?.OnWaiterWithoutClient(work.Proposal.Run);
+            Blocked.Reconciler?.OnWaiterWithoutClient(work.Proposal.Session);
 
         PayloadBlock.Release(entry.Payload);
         return true;

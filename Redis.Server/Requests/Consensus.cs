@@ -4,13 +4,11 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Between clients, Raft (<see cref="RaftDriver{TWaiter}"/>) and the application: what clients ask becomes proposals and
+/// Between clients, Raft (<see cref="RaftReplica{TWaiter}"/>) and the application: what clients ask becomes proposals and
 /// reads, what Raft commits becomes work.
 /// </summary>
-internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Proposer>, IDisposable
+internal sealed class Consensus : IConsensus, IPeerReceiver, IReplicaHost<Proposer>, IDisposable
 {
-    private readonly RaftDriver<Proposer> _driver;
-    private readonly RaftSteps _steps;
     private readonly IConsensusHost _host;
     private readonly Application _application;
     private readonly Admission _admission;
@@ -40,9 +38,8 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         _clock = clock;
         _options = options;
         Replica = new RaftReplica<Proposer>(
-            settings, this, new ForwardingRules(watchCheck, writeAdmission), application, snapshots, mesh);
-        _driver = Replica.Driver;
-        _steps = _driver.Steps;
+            settings, this, application, snapshots, mesh, new ForwardingRules(watchCheck, writeAdmission));
+        Replica.StateChanged += OnStateChanged;
         Intake = new IntakeBound(() => options.ProxyResponseTimeout, Platform.Time);
         _submitter = new RequestSubmitter(Replica, application, pause, counters, admission, redirection, watchCheck,
             writeAdmission, Intake, host, options, _tracing);
@@ -51,10 +48,10 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     public RaftReplica<Proposer> Replica { get; }
 
     /// <summary>Whether this node is a member of a cluster (or about to become one).</summary>
-    public bool IsStarted => _steps.Server is not null;
+    public bool IsStarted => Replica.IsStarted;
 
     /// <summary>Role, term and leader, as of the last change. Any thread.</summary>
-    public RaftChange State => _driver.State;
+    public RaftChange State => Replica.State;
 
     /// <summary>Called under the lock when role, term or leader changed.</summary>
     public event Action<RaftChange>? StateChanged;
@@ -66,22 +63,16 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     /// <summary>Whether more requests may be taken from clients.</summary>
     public IntakeBound Intake { get; }
 
-    public DriverCounters Counters => _driver.Counters;
+    public ReplicaCounters Counters => Replica.Counters;
 
     /// <summary>Proposed entries with somebody who waits for them.</summary>
-    public int PendingEntryCount => _driver.PendingCount;
+    public int PendingEntryCount => Replica.PendingCount;
 
     /// <summary>This run of this node (<see cref="NamedPayload"/>).</summary>
-    public long Run => _driver.Forwarding.Run;
+    public long Run => Replica.Session;
 
-    /// <inheritdoc cref="ProposalForwarding{TWaiter}.ReachesLeader"/>
-    public bool ReachesLeader => _driver.Forwarding.ReachesLeader;
-
-    /// <inheritdoc cref="RaftDriver{TWaiter}.Timeouts"/>
-    public long Timeouts => _driver.Timeouts;
-
-    /// <inheritdoc cref="Raft.Storage.LeaderTime.Now"/>
-    public long? LeaderTime => _driver.LeaderTime.Now;
+    /// <inheritdoc cref="RaftReplica{TWaiter}.LeaderTime"/>
+    public long? LeaderTime => Replica.LeaderTime;
 
     /// <summary>Where the leader is; null: none is known.</summary>
     public string? LeaderAddress => Read(static (server, _) => server.Configuration.Find(server.Leader)?.Address, null);
@@ -98,12 +89,8 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     /// <summary>Takes the server out of service; what waits is answered as unknown.</summary>
     public void Stop()
     {
-        lock (_steps.Lock)
-        {
-            Replica.Stop();
-            Intake.Update(0);
-        }
-
+        Replica.Stop();
+        Replica.Synchronize(() => Intake.Update(0));
         _application.Signal();
     }
 
@@ -133,36 +120,35 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         });
     }
 
-    /// <inheritdoc cref="RaftSteps.Step"/>
-    public void Step(Action<RaftServer> input) => _steps.Step(input);
+    /// <inheritdoc cref="RaftReplica.Step"/>
+    public void Step(Action<RaftServer> input) => Replica.Step(input);
 
-    /// <inheritdoc cref="RaftSteps.Read"/>
-    public T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise) => _steps.Read(read, otherwise);
+    public T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise) => Replica.Read(read, otherwise);
 
     /// <summary>Runs a step that makes an entry, and reports what becomes of it on the application's turn.</summary>
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
-        _driver.Propose(propose, new Proposer(null, 0, done));
+        Replica.Propose(propose, new Proposer(null, 0, done));
 
-    /// <inheritdoc cref="RaftDriver{TWaiter}.HowManyHold"/>
-    public (bool IsLocal, int Others) HowManyHold(long index) => _driver.HowManyHold(index);
+    /// <inheritdoc cref="RaftReplica{TWaiter}.CountCopies"/>
+    public (bool IsLocal, int Others) HowManyHold(long index) => Replica.CountCopies(index);
 
     /// <summary>
     /// Proposes an entry for this node through whoever leads; false where that is not possible, or nobody does.
     /// </summary>
     public bool ProposeAnywhere(byte[] payload, Action<ProposalFate> done) => ProposePayload(payload, done)
-        || (_host.KnowsNames && _driver.Forward(payload, new Proposer(null, 0, done), needsLeader: true));
+        || (_host.KnowsNames && Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: true));
 
     /// <summary>
     /// As <see cref="ProposeAnywhere"/>, but without a leader the entry waits for one, ahead of later writes.
     /// </summary>
     public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => _host.KnowsNames
-        ? _driver.Forward(payload, new Proposer(null, 0, done), needsLeader: false) : ProposePayload(payload, done);
+        ? Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: false) : ProposePayload(payload, done);
 
     public void ProposeAgain(RequestStream stream, byte[] payload)
     {
         ClientRequest request = stream.Head!;
         request.Assert(request.State == RequestState.Proposed, "only a proposed request waits for an entry");
-        _driver.Forward(payload, new Proposer(stream, request.Number), needsLeader: false);
+        Replica.TryPropose(payload, new Proposer(stream, request.Number), needsLeader: false);
     }
 
     /// <summary>
@@ -170,9 +156,9 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     /// nobody could say what that is. False at once: there is no leader to ask.
     /// </summary>
     public bool CatchUp(Action<bool> done) =>
-        _driver.CatchUp(new Proposer(null, 0, fate => done(fate == ProposalFate.Committed)), needsLeader: true);
+        Replica.TryRead(new Proposer(null, 0, fate => done(fate == ProposalFate.Committed)), needsLeader: true);
 
-    public void CatchUpWithNextLeader(Action<bool> done) => _driver.CatchUp(
+    public void CatchUpWithNextLeader(Action<bool> done) => Replica.TryRead(
         new Proposer(null, 0, fate => done(fate == ProposalFate.Committed), IsPatient: true), needsLeader: false);
 
     public void Dispose() => Stop();
@@ -204,7 +190,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         Propose((RaftServer server, out EntryId id) =>
         {
             id = default;
-            return Replica.Disk.HasRoomFor(payload.Length)
+            return Replica.Disk.HasSpaceFor(payload.Length)
                 ? server.Propose(payload, out id) : ProposeResult.Overloaded;
         }, done) == ProposeResult.Accepted;
 
@@ -217,26 +203,26 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
 
     TimeSpan IReplicaHost.TickInterval => _host.TickInterval;
 
-    long IDriverHost<Proposer>.Time => _clock();
+    long IReplicaHost.EntryTime => _clock();
 
-    TimeSpan IDriverHost<Proposer>.Patience => _options.ProxyResponseTimeout;
+    TimeSpan IReplicaHost.RequestTimeout => _options.ProxyResponseTimeout;
 
-    bool IDriverHost<Proposer>.OutlivesLeader(in Proposer waiter) =>
+    bool IReplicaHost<Proposer>.SurvivesLeaderChange(in Proposer waiter) =>
         waiter.IsPatient || (waiter.Stream is not null && _host.AnswersClients);
 
     /// <summary>A blocking command whose client has left would take an element that was pushed after that.</summary>
-    bool IDriverHost<Proposer>.IsWithdrawn(in Proposer waiter) =>
+    bool IReplicaHost<Proposer>.IsWithdrawn(in Proposer waiter) =>
         waiter is { Stream.IsGone: true, Request.MayBlock: true };
 
-    void IDriverHost<Proposer>.Apply(in LogEntry entry, EntryName name, in Proposer waiter) =>
+    void IReplicaHost<Proposer>.OnCommitted(in LogEntry entry, ProposalId name, in Proposer waiter) =>
         _application.Add(Work.Apply(
             entry, waiter, name, waiter.Done is { } done ? Call(done, ProposalFate.Committed) : null));
 
-    void IDriverHost<Proposer>.Confirm(in Proposer reader, long readId) => _application.Add(
+    void IReplicaHost<Proposer>.OnReadConfirmed(in Proposer reader) => _application.Add(
         reader.Stream is { } stream
             ? Work.ConfirmReads(stream, reader.Number) : Work.Run(Call(reader.Done!, ProposalFate.Committed)));
 
-    void IDriverHost<Proposer>.Refuse(in Proposer waiter, ProposalRefusal reason)
+    void IReplicaHost<Proposer>.OnRefused(in Proposer waiter, ProposalRefusal reason)
     {
         if (waiter.Stream is { } stream)
         {
@@ -258,12 +244,12 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         }
     }
 
-    void IDriverHost<Proposer>.Lose(in Proposer waiter, ProposalFate fate) => _application.Add(
+    void IReplicaHost<Proposer>.OnLost(in Proposer waiter, ProposalFate fate) => _application.Add(
         waiter.Stream is not null ? Work.Lose(waiter) : Work.Run(Call(waiter.Done!, fate)));
 
-    void IDriverHost<Proposer>.GoesOn(in Proposer waiter) => waiter.Stream?.ForgetEntry(waiter.Number);
+    void IReplicaHost<Proposer>.OnProposalRequeued(in Proposer waiter) => waiter.Stream?.ForgetEntry(waiter.Number);
 
-    void IDriverHost<Proposer>.Changed(in RaftChange change)
+    private void OnStateChanged(RaftChange change)
     {
         if (change.Leader != 0 && _hasNeverCaughtUp)
         {
@@ -277,7 +263,7 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
     }
 
     /// <summary>Clients of nodes that are gone wait for nothing any more.</summary>
-    void IDriverHost<Proposer>.Won(RaftServer server)
+    void IReplicaHost.OnBecameLeader(RaftServer server)
     {
         // Behind what is applied there is this leader's first entry, at least; more may hold a command that waits.
         if (_application.Waiters == 0 && _application.AppliedIndex >= server.Cursors.Last - 1)
@@ -290,8 +276,8 @@ internal sealed class Consensus : IConsensus, IPeerReceiver, IDriverHost<Propose
         }
     }
 
-    void IDriverHost<Proposer>.Taken(RaftServer server) =>
-        Intake.Update(server.WaitingBytes + _driver.Forwarding.Bytes);
+    void IReplicaHost.OnStepCompleted(RaftServer server) =>
+        Intake.Update(server.WaitingBytes + Replica.ForwardedBytes);
 
     void IReplicaHost.OnLogFailed(Exception exception) => _host.OnLogFailed(exception);
 

@@ -8,22 +8,23 @@ namespace Redis.Server;
 /// it was, and there has to be room.
 /// </summary>
 internal sealed class ForwardingRules(WatchCheck watchCheck, WriteAdmission writeAdmission)
-    : IProposalRules<Proposer>
+    : IProposalAdmission<Proposer>
 {
-    public bool TryDescribe(in Proposer waiter, bool wasSent, out IFrameField? condition)
+    public bool TryGetCondition(in Proposer waiter, bool wasSent, out IProposalCondition? condition)
     {
         condition = waiter.UncarriedWatches is not { } watches ? null
             : watchCheck.ConditionOf(watches) ?? (wasSent ? WatchCondition.Unmet : null);
         return condition is not null || waiter.UncarriedWatches is null;
     }
 
-    public IFrameField ReadCondition(ref ByteReader reader) => WatchCondition.Read(ref reader);
+    public IProposalCondition ReadCondition(ReadOnlyMemory<byte> bytes, out int length) =>
+        WatchCondition.Read(bytes.Span, out length);
 
-    public ProposalRefusal Judge(RaftServer server, RaftLog log, IFrameField? condition, ReadOnlySpan<byte> payload) =>
+    public ProposalRefusal Admit(RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
         condition is WatchCondition watched && !watchCheck.IsClean(watched, server, log) ? ProposalRefusal.Aborted
             : writeAdmission.Check(payload);
 
-    public ProposalRefusal Judge(RaftServer server, RaftLog log, in Proposer waiter) =>
+    public ProposalRefusal Admit(RaftServer server, RaftLog log, in Proposer waiter) =>
         waiter.UncarriedWatches is { } watches && !watchCheck.IsClean(watches, server, log)
             ? ProposalRefusal.Aborted : ProposalRefusal.None;
 }

@@ -9,7 +9,7 @@ internal interface IConsensusHost
     int AppliedGroupVersion { get; }
 
     /// <inheritdoc cref="RaftReplica.Disk"/>
-    DiskRoom Disk { get; }
+    DiskBudget Disk { get; }
 
     /// <summary>Whether all members know entries that name who asked (<see cref="NamedPayload"/>). Any thread.</summary>
     bool KnowsNames { get; }

@@ -34,7 +34,7 @@ internal sealed class OrphanedWaits(Application application, Consensus consensus
     /// <summary>Called by the clock.</summary>
     public void Look()
     {
-        bool isCutOff = _cutOff.HasExpired(consensus.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
+        bool isCutOff = _cutOff.HasExpired(consensus.Replica.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
         long now = time.Milliseconds();
         if ((now < _nextLook && !isCutOff) || Blocked.Count == 0)
             return;
@@ -59,7 +59,7 @@ internal sealed class OrphanedWaits(Application application, Consensus consensus
     /// <param name="run">The run of the node that proposed it.</param>
     public void OnWaiterWithoutClient(long run)
     {
-        if (EntryNames.NodeOf(run) == self.NodeId)
+        if (ProposalHeader.NodeOf(run) == self.NodeId)
             ReconcileSoon();
     }
 

@@ -15,12 +15,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
     // Copying this much takes too long for the consensus lock.
     private const int LargePayload = 1024 * 1024;
 
-    private static readonly int ProposalIdSize = NamedPayload.Names.HeaderSize;
-
-    private readonly RaftDriver<Proposer> _driver = replica.Driver;
-    private readonly RaftSteps _steps = replica.Driver.Steps;
-    private readonly ProposalForwarding<Proposer> _forwarding = replica.Driver.Forwarding;
-    private readonly PayloadPacker _packer = replica.Packer;
+    private static readonly int ProposalIdSize = NamedPayload.Names.Size;
 
     /// <summary>The index of the log's last entry when this node started.</summary>
     public long RecoveredIndex { get; set; }
@@ -41,22 +36,10 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
             }
         }
 
-        // A socket loop replicates once for all its connections, at the end of its iteration.
-        bool isDeferred = SocketLoop.TryDefer(_driver);
-        lock (_steps.Lock)
-        {
-            try
-            {
-                SubmitLocked(stream, _steps.Server, hasRead, hasWrite, isDeferred);
-            }
-            catch (Exception exception)
-            {
-                _steps.Fail(exception);
-            }
-        }
-
-        if (!isDeferred)
-            _driver.DeliverNow();
+        BatchContent content =
+            (hasRead ? BatchContent.Reads : BatchContent.None) | (hasWrite ? BatchContent.Proposals : BatchContent.None);
+        replica.Submit(content, (Submitter: this, Stream: stream, HasRead: hasRead, HasWrite: hasWrite),
+            static (server, batch) => batch.Submitter.SubmitLocked(batch.Stream, server, batch.HasRead, batch.HasWrite));
     }
 
     /// <summary>
@@ -66,7 +49,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
     public bool HasAppliedRecoveredLog(RaftServer server)
     {
         long applied = application.AppliedIndex;
-        RaftLog log = _steps.Log!;
+        RaftLog log = replica.Files!.Log!;
         return server.Role == RaftRole.Leader
             ? applied >= log.Base.Index && log.TermAt(applied) == server.Term
             : applied >= Math.Min(RecoveredIndex, log.Last.Index);
@@ -90,28 +73,18 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
         }
     }
 
-    private void SubmitLocked(RequestStream stream, RaftServer? server, bool hasRead, bool hasWrite, bool isDeferred)
+    private void SubmitLocked(RequestStream stream, RaftServer? server, bool hasRead, bool hasWrite)
     {
-        if (hasRead && server is { Role: RaftRole.Leader, Options.LeaseReads: true })
-            _steps.LetTimePass(server); // the lease depends on the current time
-
         Plan plan = hasRead || hasWrite ? PlanFor(stream, server) : default;
-        bool usesRaft = (hasRead && plan.ReadRefusal is null) || (hasWrite && plan.WriteRefusal is null);
         tracing.Write(
             RaftTrace.Generic, $"{stream.StagedCount} requests of {stream.Address}, reads {hasRead}, writes {hasWrite}, refused {plan.WriteRefusal is not null}");
-        if (usesRaft)
-            _steps.Begin(server!);
 
         // Before the writes of the batch, because Raft confirms a read before it applies any entry proposed later.
         bool needsReadIndex = hasRead && plan.ReadRefusal is null && !MayReadStale(stream, server!);
-        if (needsReadIndex)
-        {
-            _driver.Counters.Reads++;
-            _driver.Reads.Request(server!, new Proposer(stream, stream.LastStaged, IsRead: true));
-        }
 
         // A leader without peers confirms at once, and the apply thread may learn that before the reads are published.
-        bool needsAdvance = needsReadIndex && _driver.Reads.IsEmpty;
+        bool needsAdvance =
+            needsReadIndex && replica.RequestRead(new Proposer(stream, stream.LastStaged, IsRead: true));
         for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
         {
             ClientRequest request = stream[number];
@@ -133,16 +106,6 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
 
         if (needsAdvance)
             application.Add(Work.Advance(stream));
-
-        if (!usesRaft)
-            return;
-
-        if (isDeferred)
-            _driver.OweReplication();
-        else
-            server!.Replicate();
-
-        _steps.End(server!);
     }
 
     /// <summary>Decides by this node's state what becomes of a batch's reads and writes.</summary>
@@ -170,7 +133,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
     {
         // A request that passed the gate just before a snapshot began to load is treated like those before it.
         bool isUp = admission.State == NodeState.Up || (admission.HasStarted && pause.IsOn);
-        return isUp && (server.Leader != 0 || _forwarding.IsPatient)
+        return isUp && (server.Leader != 0 || replica.ExpectsLeader)
             && (host.AnswersClients || (host.KnowsNames && OnlyPublishes(stream)));
     }
 
@@ -212,12 +175,12 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
     private void Propose(RequestStream stream, ClientRequest write, RaftServer server, bool forwards)
     {
         // A new leader's writes must not overtake those that it had forwarded to the old one.
-        forwards |= _forwarding.IsAny;
+        forwards |= replica.IsForwarding;
         byte[]? refusal = write.Watches is { AbortsExec: true } ? stream.NullReply
             : intake.IsOverdue ? Admission.Refusal(ProposeResult.Overloaded)
             : forwards ? null // ForwardingRules makes the following checks when the leader appends it
             : write is { Watches: { } watches, CarriesWatches: false }
-                && !watchCheck.IsClean(watches, server, _steps.Log!) ? stream.NullReply
+                && !watchCheck.IsClean(watches, server, replica.Files!.Log!) ? stream.NullReply
             : writeAdmission.RefusalOf(write);
         if (refusal is not null)
         {
@@ -225,7 +188,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
             return;
         }
 
-        ProposeResult result = forwards ? ProposeResult.NotLeader : Append(stream, write, server);
+        ProposeResult result = forwards ? ProposeResult.NotLeader : Append(stream, write);
         if (result != ProposeResult.Accepted)
         {
             if (!forwards && (result == ProposeResult.TooLarge || !host.AnswersClients))
@@ -235,22 +198,20 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
             }
 
             // A leader that transfers leadership or is overloaded queues the write like a follower.
-            _forwarding.Add(Pack(write, hasProposalId: true), new Proposer(stream, write.Number));
+            replica.Forward(Pack(write, hasProposalId: true), new Proposer(stream, write.Number));
         }
 
-        _driver.Counters.Proposals++;
         write.MarkProposed();
     }
 
-    private ProposeResult Append(RequestStream stream, ClientRequest write, RaftServer server)
+    private ProposeResult Append(RequestStream stream, ClientRequest write)
     {
         // The proposal id tells all nodes whose client a waiter belongs to.
         ReadOnlyMemory<byte> payload = Pack(write, hasProposalId: write.MayBlock && host.KnowsNames);
-        ProposeResult result = server.Propose(payload, out EntryId entry);
+        ProposeResult result = replica.Append(payload, new Proposer(stream, write.Number), out EntryId entry);
         if (result == ProposeResult.Accepted)
         {
             intake.OnProposed(payload.Length);
-            _driver.Await(entry, new Proposer(stream, write.Number));
             if (write.MayBlock || (write.Command is null && stream.Client.IsProxied))
                 stream.SetEntry(write.Number, entry.Position);
         }
@@ -266,7 +227,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
     }
 
     /// <summary>Copies a write out of the connection's input buffer. The log, the peers and the engine share the copy.</summary>
-    private ReadOnlyMemory<byte> Pack(ClientRequest write, bool hasProposalId)
+    private Memory<byte> Pack(ClientRequest write, bool hasProposalId)
     {
         int idSize = hasProposalId ? ProposalIdSize : 0;
         Memory<byte> payload;
@@ -278,12 +239,12 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
         else
         {
             int length = idSize + write.Length;
-            payload = MemoryMarshal.AsMemory(_packer.BlockFor(length).Advance(length));
+            payload = replica.AllocatePayload(length);
             write.CopyTo(payload.Span[idSize..]);
         }
 
         if (hasProposalId)
-            NamedPayload.Names.WriteHeader(payload.Span, _forwarding.Run);
+            NamedPayload.Names.Write(payload.Span, replica.Session);
 
         return payload;
     }

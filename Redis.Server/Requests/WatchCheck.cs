@@ -59,7 +59,7 @@ internal sealed class WatchCheck(Application application, CommandTable table)
 
     private bool MayChange(WatchSet watches, ReadOnlySpan<byte> payload)
     {
-        payload = NamedPayload.Names.Proper(payload);
+        payload = NamedPayload.Names.Unwrap(payload);
         Envelope envelope = new(payload);
         int database = envelope.Database;
         payload = envelope.Request;

@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// <param name="Applied">The last entry applied there when the keys were as they had been.</param>
 /// <param name="Moves">Whether commands waited then that change other keys than those that entries name.</param>
 /// <param name="Watches">The keys.</param>
-internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches) : IFrameField
+internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches) : IProposalCondition
 {
     /// <summary>One that no leader finds met: no log goes back so far.</summary>
     public static WatchCondition Unmet { get; } = new(Applied: -1, Moves: false, new WatchSet());
@@ -31,22 +31,22 @@ internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches
         }
     }
 
-    public ByteWriter Write(ByteWriter writer)
+    public void Write(Span<byte> destination)
     {
-        writer = writer.Put(Applied).Put((byte)(Moves ? 1 : 0)).Put(Watches.EarliestExpiry).Put(Watches.Databases.Count);
+        PayloadWriter writer = new PayloadWriter(destination)
+            .Put(Applied).Put((byte)(Moves ? 1 : 0)).Put(Watches.EarliestExpiry).Put(Watches.Databases.Count);
         foreach (WatchedKeys keys in Watches.Databases)
         {
             writer = writer.Put(keys.Database).Put((byte)(keys.SawAny ? 1 : 0)).Put(keys.Keys.Count);
             for (int i = 0; i < keys.Keys.Count; i++)
                 writer = writer.Put(keys.Keys.KeyAt(i).Length).Put(keys.Keys.KeyAt(i));
         }
-
-        return writer;
     }
 
     /// <exception cref="FormatException">The frame is damaged.</exception>
-    public static WatchCondition Read(ref ByteReader reader)
+    public static WatchCondition Read(ReadOnlySpan<byte> bytes, out int length)
     {
+        PayloadReader reader = new(bytes, 0);
         (long applied, bool moves, long expiry) = (reader.Long(), reader.Byte() != 0, reader.Long());
         WatchSet watches = new();
         int databases = reader.Count(4 + 1 + 4);
@@ -54,9 +54,10 @@ internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches
         {
             (int database, bool sawAny, int keys) = (reader.Int(), reader.Byte() != 0, reader.Count(4));
             for (int key = 0; key < keys; key++)
-                watches.Add(database, reader.Bytes(reader.Int()).Span, sawAny, expiry);
+                watches.Add(database, reader.Take(reader.Int()), sawAny, expiry);
         }
 
+        length = bytes.Length - reader.Remaining;
         return new WatchCondition(applied, moves, watches);
     }
 }

@@ -34,8 +34,8 @@ internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
         : ProposalRefusal.None;
 
     private bool FitsOnDisk(ReadOnlySpan<byte> payload) =>
-        host.Disk.HasRoomForData(payload.Length)
-        || (host.Disk.HasRoomForChanges(payload.Length) && !MayAddData(payload));
+        host.Disk.HasSpaceForData(payload.Length)
+        || (host.Disk.HasSpaceForChanges(payload.Length) && !MayAddData(payload));
 
     /// <summary>Scripts and requests with a token carry the state of memory in their entry.</summary>
     private bool NeedsMemory(ReadOnlySpan<byte> payload) =>

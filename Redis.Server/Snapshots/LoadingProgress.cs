@@ -9,7 +9,7 @@ internal sealed class LoadingProgress(RdbReader reader, long totalBytes)
     public static LoadingProgress None { get; } = new(new RdbReader(Stream.Null, new Engine.DataOptions()), 0);
 
     /// <summary>Unix time in milliseconds.</summary>
-    public long StartedAt { get; } = RaftClock.Now;
+    public long StartedAt { get; } = Platform.UnixMilliseconds;
 
     public long TotalBytes => totalBytes;
 
@@ -24,5 +24,5 @@ internal sealed class LoadingProgress(RdbReader reader, long totalBytes)
 
     /// <summary>Seconds that the rest will take at the speed so far; 1 or more.</summary>
     public long SecondsLeft => LoadedBytes == 0
-        ? 1 : Math.Max(1, (RaftClock.Now - StartedAt) * (totalBytes - LoadedBytes) / LoadedBytes / 1000);
+        ? 1 : Math.Max(1, (Platform.UnixMilliseconds - StartedAt) * (totalBytes - LoadedBytes) / LoadedBytes / 1000);
 }

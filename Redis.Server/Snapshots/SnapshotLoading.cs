@@ -83,7 +83,7 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
             Loader = static () => Platform.IsSimulated ? new DirectKeyLoader() : new KeyLoader(),
             DatabaseLimit = fields is null ? options.Data.Databases : int.MaxValue,
         };
-        Databases loaded = new() { Now = fields?.Time ?? RaftClock.Now };
+        Databases loaded = new() { Now = fields?.Time ?? Platform.UnixMilliseconds };
         Progress = new LoadingProgress(reader, file.Length);
         application.Invoke(context.Databases.Flush);
         using (Platform.Time.CreateTimer(_ => Report(path), null, ReportInterval, ReportInterval))
@@ -91,7 +91,7 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
 
         application.Invoke(() => Adopt(loaded, reader.Extras));
         logger.LogInformation("Loaded {Keys} keys from {File} in {Milliseconds} ms", reader.KeysRead, path,
-            RaftClock.Now - Progress.StartedAt);
+            Platform.UnixMilliseconds - Progress.StartedAt);
         return reader.Offset;
     }
 
@@ -108,7 +108,7 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
         }
         catch
         {
-            application.Invoke(() => Adopt(new Databases { Now = RaftClock.Now }, []));
+            application.Invoke(() => Adopt(new Databases { Now = Platform.UnixMilliseconds }, []));
             throw;
         }
     }

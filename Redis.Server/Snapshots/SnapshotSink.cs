@@ -53,7 +53,7 @@ internal sealed class SnapshotSink : ISnapshotSink
             }
         }
 
-        Buffers.Return(chunk);
+        BufferPool.Return(chunk);
     }
 
     /// <summary>All has been added but the checksum.</summary>
@@ -75,7 +75,7 @@ internal sealed class SnapshotSink : ISnapshotSink
         {
             _isAborted = true;
             while (_queue.TryDequeue(out (byte[] Bytes, int Length) chunk))
-                Buffers.Return(chunk.Bytes);
+                BufferPool.Return(chunk.Bytes);
             _queued = 0;
             Monitor.Pulse(_gate);
         }
@@ -96,7 +96,7 @@ internal sealed class SnapshotSink : ISnapshotSink
                 ReadOnlySpan<byte> bytes = chunk.AsSpan(0, length);
                 checksum = Crc64.Update(checksum, bytes);
                 destination.Write(bytes);
-                Buffers.Return(chunk);
+                BufferPool.Return(chunk);
             }
 
             if (IsAborted)

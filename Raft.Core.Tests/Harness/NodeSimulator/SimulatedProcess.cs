@@ -17,7 +17,7 @@ internal sealed class SimulatedProcess : IDisposable
     private readonly List<(string Checkpoint, long[] Values)> _database = [];
     private readonly ILogger _logger;
     private NodeMember _member = null!;
-    private MemberFiles? _files;
+    private ReplicaFiles? _files;
     private StateMachineLoop<long> _loop = null!;
     private bool _isSyncing;
     private bool _isWorking;
@@ -31,7 +31,7 @@ internal sealed class SimulatedProcess : IDisposable
         _logger = new WorldLogger(world, id);
         Clients = new SimulatedCallers(world, this);
         Machine = new ListMachine(id, world.Ledger);
-        using MemberFiles files = new(Folder, "log", "snapshot", _disk);
+        using ReplicaFiles files = new(Folder, "log", "snapshot", _disk);
         files.Enter("simulated", id, isFounding: false);
         StoreId = files.Identity.StoreId;
     }
@@ -102,7 +102,7 @@ internal sealed class SimulatedProcess : IDisposable
         _member = new NodeMember(options, (_, _) => Links, _loop, _loop.Snapshots, _logger);
         Guard(() =>
         {
-            _files = new MemberFiles(Folder, "log", "snapshot", _disk);
+            _files = new ReplicaFiles(Folder, "log", "snapshot", _disk);
             _member.Replica.Open(_files);
             _loop.Open(_files);
             _member.Start();

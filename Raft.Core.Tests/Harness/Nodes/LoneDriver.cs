@@ -9,14 +9,14 @@ namespace Raft.Core.Tests.Harness;
 /// also its payload; one of <see cref="Long"/> letters or more is a long proposal.
 /// </summary>
 internal sealed class LoneDriver
-    : IDriverHost<string>, IDriverOwner, IProposalRules<string>, IPeerLinks, IPeerLink, IDisposable
+    : IReplicaHost<string>, IDriverOwner, IProposalAdmission<string>, IPeerLinks, IPeerLink, IDisposable
 {
     public const int Long = 100;
 
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
 
-    private readonly MemberFiles _files = new("/data", "log", "snapshot", new FaultyDisk());
-    private readonly EntryNames _names = new([0xFF]);
+    private readonly ReplicaFiles _files = new("/data", "log", "snapshot", new FaultyDisk());
+    private readonly ProposalHeader _names = new([0xFF]);
     private readonly ManualTime _time = new();
     private readonly RaftLog _log;
 
@@ -24,14 +24,14 @@ internal sealed class LoneDriver
     {
         _files.Enter("cluster", 1, isFounding: false);
         _files.Vote(1, 0);
-        DiskRoom room = new(static () => long.MaxValue, static () => long.MaxValue, _time, NullLogger.Instance);
+        DiskBudget room = new(static () => long.MaxValue, static () => long.MaxValue, _time, NullLogger.Instance);
         _log = _files.OpenLog(log => room.Begin(_files, log) with { HasThread = false }, NullLogger.Instance);
         ClusterConfiguration members = ClusterConfiguration.Empty.With(new Member(1, true, "", _files.Identity.StoreId))
             .With(new Member(2, true, "", 2)).With(new Member(3, true, "", 3));
         _log.Append(new LogEntry(new EntryId(1, 1), EntryType.Configuration, 0, members.Encode()));
         _log.Syncer.SyncOnce();
         Driver = new RaftDriver<string>(this, this, new DriverParts(
-            this, this, new MemberSigns(new PeerClocks(static () => 0, static () => 0), room, null),
+            this, this, new StatusExchange(new PeerClocks(static () => 0, static () => 0), room, null),
             new PayloadPacker(isPooled: false), _names, _time,
             new RaftTracing(static () => RaftTrace.Off, NullLogger.Instance), NullLogger.Instance));
         Driver.Start(_files, callbacks => new RaftServer(1, options, _log, callbacks, new Random(1), _files.Restart(null)));
@@ -78,9 +78,9 @@ internal sealed class LoneDriver
 
     long IDriverOwner.AppliedIndex => Applied;
 
-    long IDriverHost<string>.Time => 0;
+    long IReplicaHost.EntryTime => 0;
 
-    TimeSpan IDriverHost<string>.Patience => Patience;
+    TimeSpan IReplicaHost.RequestTimeout => Patience;
 
     IFrameQueue? IPeerLink.Queue => Connection;
 
@@ -115,7 +115,7 @@ internal sealed class LoneDriver
     public byte[] Named(long number, string word)
     {
         byte[] payload = Driver.Named(Encoding.ASCII.GetBytes(word));
-        _names.SetNumber(payload, number);
+        _names.SetSequence(payload, number);
         return payload;
     }
 
@@ -145,7 +145,7 @@ internal sealed class LoneDriver
     }
 
     public void Refuse(long number, ProposalRefusal reason) =>
-        Receive(queue => ForwardingCodec.WriteRefusal(queue, Driver.Forwarding.Run, number, reason));
+        Receive(queue => ForwardingCodec.WriteRefusal(queue, Driver.Forwarding.Session, number, reason));
 
     /// <summary>Time passes for timers, but Raft hears nothing of it: there is no heartbeat.</summary>
     public void Wait(TimeSpan time) => _time.Advance(time);
@@ -197,22 +197,22 @@ internal sealed class LoneDriver
 
     public void Dispose() => _files.Dispose();
 
-    bool IDriverHost<string>.OutlivesLeader(in string waiter) => Outlives;
+    bool IReplicaHost<string>.SurvivesLeaderChange(in string waiter) => Outlives;
 
-    bool IDriverHost<string>.IsWithdrawn(in string waiter) => Withdrawn.Contains(waiter);
+    bool IReplicaHost<string>.IsWithdrawn(in string waiter) => Withdrawn.Contains(waiter);
 
-    void IDriverHost<string>.Apply(in LogEntry entry, EntryName name, in string waiter)
+    void IReplicaHost<string>.OnCommitted(in LogEntry entry, ProposalId name, in string waiter)
     {
         Applied = AppliesAtOnce ? entry.Index : Applied;
         if (waiter is not null)
             Told.Add($"{waiter} applied");
     }
 
-    void IDriverHost<string>.Confirm(in string reader, long readId) => Told.Add($"{reader} confirmed");
+    void IReplicaHost<string>.OnReadConfirmed(in string reader) => Told.Add($"{reader} confirmed");
 
-    void IDriverHost<string>.Refuse(in string waiter, ProposalRefusal reason) => Told.Add($"{waiter} refused: {reason}");
+    void IReplicaHost<string>.OnRefused(in string waiter, ProposalRefusal reason) => Told.Add($"{waiter} refused: {reason}");
 
-    void IDriverHost<string>.Lose(in string waiter, ProposalFate fate) => Told.Add($"{waiter} lost: {fate}");
+    void IReplicaHost<string>.OnLost(in string waiter, ProposalFate fate) => Told.Add($"{waiter} lost: {fate}");
 
     void IReplicaHost.Fail(Exception exception) => throw new InvalidOperationException("A step failed.", exception);
 
@@ -222,19 +222,11 @@ internal sealed class LoneDriver
     {
     }
 
-    bool IProposalRules<string>.TryDescribe(in string waiter, bool wasSent, out IFrameField? condition)
-    {
-        condition = null;
-        return true;
-    }
-
-    IFrameField IProposalRules<string>.ReadCondition(ref ByteReader reader) => throw new NotSupportedException();
-
-    ProposalRefusal IProposalRules<string>.Judge(
-        RaftServer server, RaftLog log, IFrameField? condition, ReadOnlySpan<byte> payload) =>
+    ProposalRefusal IProposalAdmission<string>.Admit(
+        RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
         Inadmissible.Contains(Encoding.Latin1.GetString(payload)) ? ProposalRefusal.DiskIsFull : ProposalRefusal.None;
 
-    ProposalRefusal IProposalRules<string>.Judge(RaftServer server, RaftLog log, in string waiter) =>
+    ProposalRefusal IProposalAdmission<string>.Admit(RaftServer server, RaftLog log, in string waiter) =>
         Verdicts.GetValueOrDefault(waiter);
 
     IPeerLink? IPeerLinks.LinkTo(int nodeId) => nodeId == 2 ? this : null;
@@ -250,7 +242,7 @@ internal sealed class LoneDriver
     IFrameLane IPeerLink.OpenLane() => Lane;
 
     private string Show(ReadOnlyMemory<byte> payload) =>
-        $"{_names.Take(ref payload).Number}{Encoding.Latin1.GetString(payload.Span)}";
+        $"{_names.Remove(ref payload).Sequence}{Encoding.Latin1.GetString(payload.Span)}";
 
     /// <summary>Keeps what is sent on it.</summary>
     internal sealed class Wire : IFrameQueue, IFrameLane

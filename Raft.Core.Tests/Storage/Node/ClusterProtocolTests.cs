@@ -64,7 +64,7 @@ public sealed class ClusterProtocolTests
     public void A_directory_that_requires_a_newer_protocol_is_refused()
     {
         RaftNodeOptions options = new() { Directory = "/raft", Address = "node:1", Disk = new MemoryDisk() };
-        using (MemberFiles files = options.OpenFiles())
+        using (ReplicaFiles files = options.OpenFiles())
         {
             files.Enter("cluster", 1, isFounding: true);
             files.RequireProtocol(NodeCodec.Version + 1);

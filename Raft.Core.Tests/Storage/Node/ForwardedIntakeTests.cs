@@ -30,10 +30,10 @@ internal sealed class ForwardedIntakeTests
     [Test]
     public void Nothing_overtakes_a_proposal_that_is_put_off()
     {
-        _leader.Verdicts[2] = ProposalRefusal.PutOff;
+        _leader.Verdicts[2] = ProposalRefusal.Deferred;
         _leader.Receive(isFirst: true, oldest: 1, 1, 2, 3);
         Assert.That(_leader.Appended, Is.EqualTo(new long[] { 1 }), "in the same frame");
-        Assert.That(_leader.Refusals, Is.EqualTo(new[] { (2L, ProposalRefusal.PutOff) }));
+        Assert.That(_leader.Refusals, Is.EqualTo(new[] { (2L, ProposalRefusal.Deferred) }));
 
         _leader.Verdicts.Clear();
         _leader.Receive(isFirst: false, oldest: 1, 4);
@@ -53,28 +53,28 @@ internal sealed class ForwardedIntakeTests
     [Test]
     public void What_was_taken_in_an_earlier_term_says_nothing_about_this_one()
     {
-        TakenProposals taken = new();
-        taken.Begin(term: 2, run: 7, oldest: 1, isFirst: true)!.Take(1);
-        Assert.That(taken.Begin(term: 4, run: 7, oldest: 2, isFirst: false), Is.Null, "its first frame has not come");
-        Assert.That(taken.Begin(term: 4, run: 7, oldest: 1, isFirst: true)!.IsNew(1, out _));
+        ProposalDeduplicator taken = new();
+        taken.Begin(term: 2, session: 7, oldest: 1, isFirst: true)!.Take(1);
+        Assert.That(taken.Begin(term: 4, session: 7, oldest: 2, isFirst: false), Is.Null, "its first frame has not come");
+        Assert.That(taken.Begin(term: 4, session: 7, oldest: 1, isFirst: true)!.IsNew(1, out _));
     }
 
     /// <summary>Node 1, whose rules the test makes, and its way back to node 2. A proposal is its number.</summary>
-    private sealed class Leader : IProposalRules<int>, IPeerLinks, IPeerLink, IFrameQueue
+    private sealed class Leader : IProposalAdmission<int>, IPeerLinks, IPeerLink, IFrameQueue
     {
         private const long Run = 7;
 
         private readonly LoneServer _node = new(term: 1, votedFor: 0);
-        private readonly EntryNames _names = new([0xFF]);
+        private readonly ProposalHeader _names = new([0xFF]);
         private readonly List<byte[]> _frames = [];
-        private readonly ForwardedIntake<int> _intake;
+        private readonly ForwardedProposalHandler<int> _intake;
         private readonly long _before;
 
         public Leader()
         {
             _node.BecomeLeader();
             _before = _node.Last.Index;
-            _intake = new ForwardedIntake<int>(new PayloadPacker(isPooled: false), this, _names, this);
+            _intake = new ForwardedProposalHandler<int>(new PayloadPacker(isPooled: false), this, _names, this);
         }
 
         public Dictionary<long, ProposalRefusal> Verdicts { get; } = [];
@@ -82,7 +82,7 @@ internal sealed class ForwardedIntakeTests
         public List<(long Number, ProposalRefusal Reason)> Refusals { get; } = [];
 
         public IEnumerable<long> Appended => Enumerable.Range(1, (int)(_node.Last.Index - _before))
-            .Select(later => _names.NumberOf(_node.Slice(_before + later, 1, 0).Span[0].Payload.Span));
+            .Select(later => _names.SequenceOf(_node.Slice(_before + later, 1, 0).Span[0].Payload.Span));
 
         IFrameQueue IPeerLink.Queue => this;
 
@@ -96,12 +96,12 @@ internal sealed class ForwardedIntakeTests
             foreach (byte number in numbers)
             {
                 entries.Add(new ForwardedEntry(_names.Wrap(Run, [number]), null));
-                _names.SetNumber(entries[^1].Payload, number);
+                _names.SetSequence(entries[^1].Payload, number);
             }
 
             ForwardingCodec.Write(this, new ForwardingHead(_node.Server.Term, Run, oldest, isFirst), entries);
             ByteReader request = PeerCodec.Open(_frames[0]);
-            _intake.Take(_node.Server, log: null!, from: 2, ref request, mayKeep: true); // only rules look at the log
+            _intake.Receive(_node.Server, log: null!, from: 2, ref request, mayKeep: true); // only rules look at the log
             foreach (byte[] frame in _frames.Skip(1))
             {
                 ByteReader answer = PeerCodec.Open(frame);
@@ -112,8 +112,8 @@ internal sealed class ForwardedIntakeTests
             _frames.Clear();
         }
 
-        ProposalRefusal IProposalRules<int>.Judge(
-            RaftServer server, RaftLog log, IFrameField? condition, ReadOnlySpan<byte> payload) =>
+        ProposalRefusal IProposalAdmission<int>.Admit(
+            RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
             Verdicts.GetValueOrDefault(payload[0]);
 
         void IFrameQueue.Append<TState>(int length, in TState state, SpanWriter<TState> write)
@@ -124,13 +124,11 @@ internal sealed class ForwardedIntakeTests
 
         IPeerLink IPeerLinks.LinkTo(int nodeId) => this;
 
-        ProposalRefusal IProposalRules<int>.Judge(RaftServer server, RaftLog log, in int waiter) =>
+        ProposalRefusal IProposalAdmission<int>.Admit(RaftServer server, RaftLog log, in int waiter) =>
             throw new NotSupportedException();
 
-        bool IProposalRules<int>.TryDescribe(in int waiter, bool wasSent, out IFrameField? condition) =>
+        bool IProposalAdmission<int>.TryGetCondition(in int waiter, bool wasSent, out IProposalCondition? condition) =>
             throw new NotSupportedException();
-
-        IFrameField IProposalRules<int>.ReadCondition(ref ByteReader reader) => throw new NotSupportedException();
 
         void IPeerLinks.Adjust(ClusterConfiguration configuration, int self) => throw new NotSupportedException();
 

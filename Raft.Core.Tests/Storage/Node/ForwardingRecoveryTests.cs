@@ -40,7 +40,7 @@ internal sealed class ForwardingRecoveryTests
         {
             _node.Follow(2);
             if (isDeferred)
-                _node.Refuse(1, ProposalRefusal.PutOff);
+                _node.Refuse(1, ProposalRefusal.Deferred);
         }
 
         _node.Follow(2);
@@ -113,7 +113,7 @@ internal sealed class ForwardingRecoveryTests
         _node.Propose(backlog);
         long once = TakeSentBytes();
         if (isDeferred)
-            _node.Refuse(1, ProposalRefusal.PutOff);
+            _node.Refuse(1, ProposalRefusal.Deferred);
 
         _node.Pass(LoneDriver.Patience - Margin, () => _node.Follow(2));
         Assert.That(TakeSentBytes(), Is.InRange(1, once / 2));
@@ -200,19 +200,19 @@ internal sealed class ForwardingRecoveryTests
 
     [Test]
     public void A_write_in_a_snapshot_is_not_repeated_after_late_proposals_of_earlier_runs(
-        [Values(1, AppliedProposals.RunsPerNode)] int earlierRuns)
+        [Values(1, AppliedProposals.SessionsPerNode)] int earlierRuns)
     {
         _node.Follow(2);
         _node.Propose("a");
         _node.TakeSent();
-        long run = _node.Driver.Forwarding.Run;
+        long run = _node.Driver.Forwarding.Session;
         AppliedProposals atLeader = new(), restored = new();
         atLeader.Add(run, 1);
         for (int i = 1; i <= earlierRuns; i++)
             atLeader.Add(run ^ i, 9);
 
         restored.Restore(atLeader.Encode());
-        _node.Driver.Steps.Step(_ => _node.Driver.Forwarding.PassedOver(new EntryId(2, 1), restored.Latest(run)));
+        _node.Driver.Steps.Step(_ => _node.Driver.Forwarding.FailHeldBySnapshot(new EntryId(2, 1), restored.Latest(run)));
         _node.BeOverwritten(3);
         Assert.That(_node.TakeSent(), Is.Empty);
         Assert.That(_node.Told, Is.EqualTo(new[] { "a lost: Unknown" }));
@@ -222,14 +222,14 @@ internal sealed class ForwardingRecoveryTests
     public void The_table_of_applied_proposals_is_bounded_and_keeps_the_recent_runs()
     {
         AppliedProposals proposals = new();
-        for (int i = 1; i <= 3 * AppliedProposals.RunsPerNode; i++)
+        for (int i = 1; i <= 3 * AppliedProposals.SessionsPerNode; i++)
         {
             proposals.Add(Node + i, 7);
             proposals.Add(Node, i);
         }
 
-        Assert.That(proposals.Encode(), Has.Length.EqualTo(16 * AppliedProposals.RunsPerNode));
-        Assert.That(proposals.Latest(Node), Is.EqualTo(3 * AppliedProposals.RunsPerNode));
+        Assert.That(proposals.Encode(), Has.Length.EqualTo(16 * AppliedProposals.SessionsPerNode));
+        Assert.That(proposals.Latest(Node), Is.EqualTo(3 * AppliedProposals.SessionsPerNode));
     }
 
     private static string[] Backlog(int count) => [.. Enumerable.Repeat(new string('x', LoneDriver.Long / 2), count)];

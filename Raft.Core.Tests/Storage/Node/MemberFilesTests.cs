@@ -11,14 +11,14 @@ internal sealed class MemberFilesTests
     public void A_server_is_restarted_with_its_term_and_its_vote()
     {
         using TemporaryDirectory directory = new();
-        using (MemberFiles before = new(directory["node"], "log", "snapshot"))
+        using (ReplicaFiles before = new(directory["node"], "log", "snapshot"))
         {
             before.Enter("cluster", 1, isFounding: false);
             before.OpenLog(static log => log, NullLogger.Instance);
             before.Vote(term: 7, votedFor: 3);
         }
 
-        using MemberFiles files = new(directory["node"], "log", "snapshot");
+        using ReplicaFiles files = new(directory["node"], "log", "snapshot");
         files.OpenLog(static log => log, NullLogger.Instance);
         RaftRestart restart = files.Restart(snapshot: null);
         Assert.That((restart.Term, restart.VotedFor), Is.EqualTo((7, 3)));

@@ -32,7 +32,7 @@ internal sealed class NamedProposalTests
     [Test]
     public void NumbersGrow_AlsoAfterATermAsLeaderWithRoomForOneOnly()
     {
-        NamedProposals<int> named = new();
+        OutstandingProposals<int> named = new();
         for (int value = 1; value <= 2; value++)
         {
             named.Add(new byte[] { 0 }, value);
@@ -40,13 +40,13 @@ internal sealed class NamedProposalTests
         }
 
         named.TryResolve(new EntryId(6, 10), number: 0, out _);
-        Assert.That(named.TryPeek(term: 6, out NamedProposal<int> appended));
+        Assert.That(named.TryPeek(term: 6, out OutstandingProposal<int> appended));
         named.Drop();
         named.AddAppended(new EntryId(6, 11), appended.Payload, appended.Waiter);
 
         named.TryResolve(new EntryId(7, 11), number: 0, out _);
         List<(int Value, long Number)> sent = [];
-        while (named.TryPeek(term: 7, out NamedProposal<int> next))
+        while (named.TryPeek(term: 7, out OutstandingProposal<int> next))
             sent.Add((next.Waiter, named.Send(term: 7)));
 
         Assert.That(sent, Is.EqualTo(new[] { (1, 3L), (2, 4L) }));
@@ -55,7 +55,7 @@ internal sealed class NamedProposalTests
     [Test]
     public void TheEntryOfAProposalThatWasGivenUp_AnswersNobodyElse()
     {
-        NamedProposals<string> named = new();
+        OutstandingProposals<string> named = new();
         named.Add(new byte[] { 0 }, "first");
         long late = named.Send(term: 5);
         named.TryAbandon(out _, out _);
@@ -73,7 +73,7 @@ internal sealed class NamedProposalTests
 
     private sealed class Member
     {
-        public NamedProposals<int> Named { get; } = new();
+        public OutstandingProposals<int> Named { get; } = new();
 
         public PendingProposals<int> Pending { get; } = new();
 
@@ -105,7 +105,7 @@ internal sealed class NamedProposalTests
         private readonly Random _random = new(seed);
         private readonly Member[] _members = [new(), new(), new()];
         private readonly List<Entry> _log = [new(new EntryId(1, 1), -1, 0, 0)];
-        private readonly TakenProposals[] _taken = [new(), new(), new()];
+        private readonly ProposalDeduplicator[] _taken = [new(), new(), new()];
         private long _term = 1;
         private int _leader;
         private int _committed = 1;
@@ -199,7 +199,7 @@ internal sealed class NamedProposalTests
             Member member = _members[number];
             if (number == _leader)
             {
-                while (member.Named.TryPeek(_term, out NamedProposal<int> own))
+                while (member.Named.TryPeek(_term, out OutstandingProposal<int> own))
                 {
                     member.Pending.Add(Append(number, 0, own.Waiter), own.Waiter);
                     member.Named.Drop();
@@ -212,7 +212,7 @@ internal sealed class NamedProposalTests
                 member.Named.Rewind();
 
             List<(long, int)> sent = [];
-            while (sent.Count < 5 && member.Named.TryPeek(_term, out NamedProposal<int> next))
+            while (sent.Count < 5 && member.Named.TryPeek(_term, out OutstandingProposal<int> next))
                 sent.Add((member.Named.Send(_term), next.Waiter));
 
             if (sent.Count > 0)

@@ -64,7 +64,7 @@ public sealed class NodeFailureTests
         int id = cluster[0].NodeId;
         await cluster.StopAsync(0);
 
-        using MemberFiles files = cluster.OptionsOf(0).OpenFiles();
+        using ReplicaFiles files = cluster.OptionsOf(0).OpenFiles();
         Assert.That((files.Identity.Term, files.Identity.VotedFor), Is.EqualTo((term, id)));
     }
 

@@ -135,7 +135,7 @@ public sealed class NodeSavingTests
         Assert.That(await again.ReadAsync(() => restored.Length), Is.EqualTo(length));
         disk.Resize(64 * Megabyte);
         await TestCluster.UntilAsync(
-            () => again.Member.Look(_ => again.Member.Replica.Disk.HasRoomForData(_kept.Length), otherwise: false));
+            () => again.Member.Look(_ => again.Member.Replica.Disk.HasSpaceForData(_kept.Length), otherwise: false));
         Assert.That(await again.ProposeAsync(_kept), Is.EqualTo(length + _kept.Length));
     }
 

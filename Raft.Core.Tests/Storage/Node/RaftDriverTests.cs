@@ -41,7 +41,7 @@ internal sealed class RaftDriverTests
         _node.Follow(2);
         _node.Propose("a");
         _node.Receive(queue =>
-            ForwardingCodec.WriteRefusal(queue, _node.Driver.Forwarding.Run + 1, 1, ProposalRefusal.TooLarge));
+            ForwardingCodec.WriteRefusal(queue, _node.Driver.Forwarding.Session + 1, 1, ProposalRefusal.TooLarge));
         _node.Follow(2, _node.Named(1, "a"));
         Assert.That(_node.Told, Is.EqualTo(new[] { "a applied" }));
     }
@@ -53,7 +53,7 @@ internal sealed class RaftDriverTests
         _node.Propose("a", "b");
         Assert.That(_node.TakeSent(), Is.EqualTo(new[] { "> 1a", "2b" }));
 
-        _node.Refuse(1, ProposalRefusal.PutOff);
+        _node.Refuse(1, ProposalRefusal.Deferred);
         Assert.That(_node.TakeSent(), Is.Empty, "not at once");
         _node.Pass(TimeSpan.FromMilliseconds(50));
         Assert.That(_node.TakeSent(), Is.EqualTo(new[] { "> 1a 2b" }));
@@ -114,7 +114,7 @@ internal sealed class RaftDriverTests
     {
         _node.Lead();
         _node.Verdicts["a"] = ProposalRefusal.DiskIsFull;
-        _node.Verdicts["b"] = ProposalRefusal.PutOff;
+        _node.Verdicts["b"] = ProposalRefusal.Deferred;
         _node.Propose("a", "b", "c");
         Assert.That(_node.Told, Is.EqualTo(new[] { "a refused: DiskIsFull" }));
         Assert.That(_node.Appended, Is.Empty);
@@ -187,14 +187,14 @@ internal sealed class RaftDriverTests
         }
 
         Assert.That(_node.TakeCommits(), Has.Count.EqualTo(Writes).And.All.LessThan(_node.Last));
-        _node.Wait(LastCommit.Latest);
+        _node.Wait(CommitNotifier.Latest);
         Assert.That(_node.TakeCommits(), Is.EqualTo(new[] { _node.Last }));
         _node.Wait(TimeSpan.FromSeconds(1));
         Assert.That(_node.TakeCommits(), Is.Empty);
 
         _node.Propose("alone");
         _node.Commit();
-        _node.Wait(LastCommit.Soonest);
+        _node.Wait(CommitNotifier.Soonest);
         Assert.That(_node.TakeCommits(), Is.EqualTo(new[] { _node.Last - 1, _node.Last }));
     }
 
@@ -237,7 +237,7 @@ internal sealed class RaftDriverTests
         Assert.That(node.Told, Is.Empty);
 
         node.Applied = 1;
-        node.Driver.Progressed();
+        node.Driver.OnApplied();
         Assert.That(node.Told, Is.EqualTo(new[] { "a applied" }));
     }
 }

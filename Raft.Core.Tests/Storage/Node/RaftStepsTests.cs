@@ -10,7 +10,7 @@ internal sealed class RaftStepsTests
     [Test]
     public void After_an_input_that_failed_no_other_is_taken()
     {
-        using MemberFiles files = new("/data", "log", "snapshot", new FaultyDisk());
+        using ReplicaFiles files = new("/data", "log", "snapshot", new FaultyDisk());
         files.Enter("cluster", 1, isFounding: false);
         Host host = new();
         RaftSteps steps = new(host, TimeProvider.System);
@@ -35,10 +35,10 @@ internal sealed class RaftStepsTests
 
         public long Applied => 0;
 
-        public void Hand(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
+        public void Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
             throw new NotSupportedException();
 
-        public void Taken(RaftServer server)
+        public void OnStepCompleted(RaftServer server)
         {
         }
 

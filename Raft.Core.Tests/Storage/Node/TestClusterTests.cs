@@ -59,7 +59,7 @@ public sealed class TestClusterTests
         Assert.That(content, Is.EqualTo(NodeSnapshotContent.ProposalsResultsAndState));
         byte[] latest = new byte[sizeof(int) + (2 * sizeof(long))]; // length, run and number
         state.ReadExactly(latest);
-        Assert.That(EntryNames.NodeOf(BitConverter.ToInt64(latest, sizeof(int))), Is.EqualTo(follower.NodeId));
+        Assert.That(ProposalHeader.NodeOf(BitConverter.ToInt64(latest, sizeof(int))), Is.EqualTo(follower.NodeId));
         Assert.That(BitConverter.ToInt64(latest, sizeof(int) + sizeof(long)), Is.EqualTo(3));
 
         RaftNodeOptions restored = new() { Directory = "/raft", Address = "node0:1", Disk = new MemoryDisk() };

@@ -22,7 +22,7 @@ internal sealed class HealthLog(MembershipContext context)
     /// <summary>Call about once a second.</summary>
     public void Check(RaftStatus status)
     {
-        MemberFiles files = context.Replica.Files!;
+        ReplicaFiles files = context.Replica.Files!;
         CheckSyncs(files.Log!.Statistics);
         CheckFreeSpace(files, status.Snapshot?.Size ?? 0);
         CheckForgotten(status.Forgotten);
@@ -49,7 +49,7 @@ internal sealed class HealthLog(MembershipContext context)
     }
 
     /// <summary>Warns early: on a full disk the next snapshot fails, and then the log cannot be compacted.</summary>
-    private void CheckFreeSpace(MemberFiles files, long snapshotSize)
+    private void CheckFreeSpace(ReplicaFiles files, long snapshotSize)
     {
         long free = files.FreeBytes;
         long needed = context.Options.MaxLogBytes + (2 * snapshotSize);

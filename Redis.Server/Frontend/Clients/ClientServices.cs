@@ -122,7 +122,7 @@ internal sealed class ClientServices
 
     public ReplyTimes ReplyTimes { get; } = new();
 
-    public long StartedAt { get; } = RaftClock.Now;
+    public long StartedAt { get; } = Platform.UnixMilliseconds;
 
     /// <summary>Parses node-local commands. Apply thread only.</summary>
     public RequestParser LocalParser { get; } = new() { MaxBulkLength = int.MaxValue };

@@ -19,10 +19,10 @@ internal sealed class ClientUpkeep(
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
 
     private readonly ClientEviction _eviction = new(clients, options, logger);
-    private INodeClock? _clock;
+    private IDisposable? _clock;
     private int _ticks;
 
-    public void Start() => _clock = RaftClock.Start(static () => Interval, OnTick, "upkeep");
+    public void Start() => _clock = Platform.Repeat("upkeep", Interval, OnTick);
 
     public void Dispose() => _clock?.Dispose();
 

@@ -205,7 +205,7 @@ internal static class ClientCommands
         {
             reply.Error("ERR timeout is negative"u8);
         }
-        else if (milliseconds > long.MaxValue - RaftClock.Now)
+        else if (milliseconds > long.MaxValue - Platform.UnixMilliseconds)
         {
             reply.Error("ERR timeout is out of range"u8);
         }

@@ -21,7 +21,7 @@ internal interface IConsensus
     /// <summary>The leader's address; null if no leader is known.</summary>
     string? LeaderAddress { get; }
 
-    DriverCounters Counters { get; }
+    ReplicaCounters Counters { get; }
 
     /// <summary>Uncommitted entries for which somebody waits at this node.</summary>
     int PendingEntryCount { get; }

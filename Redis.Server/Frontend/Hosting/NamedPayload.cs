@@ -8,5 +8,5 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal static class NamedPayload
 {
-    public static EntryNames Names { get; } = new([EntryPayload.Named]);
+    public static ProposalHeader Names { get; } = new([EntryPayload.Named]);
 }

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 /// <param name="options">Its options.</param>
 /// <param name="files">Its data directory; null until that is open.</param>
 /// <param name="version">What all members understand.</param>
-internal sealed class NodeIdentity(ServerOptions options, Func<MemberFiles?> files, Func<int> version)
+internal sealed class NodeIdentity(ServerOptions options, Func<ReplicaFiles?> files, Func<int> version)
 {
     /// <summary>The cluster's 32 characters; empty outside of a cluster.</summary>
     public string ClusterId => files()?.Identity.ClusterId ?? "";

@@ -89,7 +89,7 @@ internal sealed class ServerInfo
 
     private void WriteServer(StringBuilder text, string mode, int port)
     {
-        long uptime = (RaftClock.Now - _services.StartedAt) / 1000;
+        long uptime = (Platform.UnixMilliseconds - _services.StartedAt) / 1000;
         InfoText.Section(text, "Server",
             ("redis_version", RedisVersion.Of(_services.Host.GroupVersion)),
             ("redis_git_sha1", ServerVersion.GitSha1),
@@ -112,7 +112,7 @@ internal sealed class ServerInfo
             ("uptime_in_days", uptime / 86400),
             ("hz", _services.Options.Table.Find("hz")!.Text),
             ("configured_hz", _services.Options.Table.Find("hz")!.Text),
-            ("lru_clock", RaftClock.Now / 1000 & 0xFFFFFF),
+            ("lru_clock", Platform.UnixMilliseconds / 1000 & 0xFFFFFF),
             ("executable", Environment.ProcessPath ?? ""),
             ("config_file", _services.Options.ConfigFile ?? ""),
             ("io_threads_active", 0));

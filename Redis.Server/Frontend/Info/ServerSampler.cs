@@ -30,7 +30,7 @@ internal sealed class ServerSampler(ClientRegistry clients, CommandMeter meter, 
     public long PeakMemory { get; private set; }
 
     /// <summary>The Unix time of that peak, in milliseconds.</summary>
-    public long PeakMemoryAt { get; private set; } = RaftClock.Now;
+    public long PeakMemoryAt { get; private set; } = Platform.UnixMilliseconds;
 
     /// <summary>Takes a sample. Called about ten times a second, never concurrently.</summary>
     public void Sample()
@@ -46,7 +46,7 @@ internal sealed class ServerSampler(ClientRegistry clients, CommandMeter meter, 
         LoopIterations.Sample(iterations, elapsed);
         BusyTime.Sample((long)busy.TotalMicroseconds, elapsed);
         if (usedMemory() is var used && used > PeakMemory)
-            (PeakMemory, PeakMemoryAt) = (used, RaftClock.Now);
+            (PeakMemory, PeakMemoryAt) = (used, Platform.UnixMilliseconds);
 
         Sampled?.Invoke();
     }

@@ -52,9 +52,9 @@ internal enum WorkKind : byte
 /// <param name="Proposal">The entry's proposal id, if it has one.</param>
 internal readonly record struct Work(
     WorkKind Kind, RequestStream? Stream, long Number, LogEntry Entry = default, Action? Action = null,
-    EntryName Proposal = default)
+    ProposalId Proposal = default)
 {
-    public static Work Apply(in LogEntry entry, in Proposer proposer, EntryName name, Action? then) =>
+    public static Work Apply(in LogEntry entry, in Proposer proposer, ProposalId name, Action? then) =>
         new(WorkKind.Apply, proposer.Stream, proposer.Number, entry, then, name);
 
     public static Work ConfirmReads(RequestStream stream, long through) => new(WorkKind.ConfirmReads, stream, through);

@@ -25,6 +25,6 @@ internal static class BackupMetrics
 
         double? Interval() => services.Options.Backups.Every is { Ticks: > 0 } every ? every.TotalSeconds : null;
 
-        static double SecondsSince(long time) => Math.Max(0, RaftClock.Now - time) / 1000.0;
+        static double SecondsSince(long time) => Math.Max(0, Platform.UnixMilliseconds - time) / 1000.0;
     }
 }

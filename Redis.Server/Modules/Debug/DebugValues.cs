@@ -27,7 +27,7 @@ internal static class DebugValues
 
         using DumpPayload dump = new();
         int idle = client.Keyspace.IdleSeconds(args[2], client.Services.Host.Time);
-        long clock = ((RaftClock.Now / 1000) - idle) & 0xFFFFFF;
+        long clock = ((Platform.UnixMilliseconds / 1000) - idle) & 0xFFFFFF;
         string list = value.Object is QuickList quickList && value.Encoding == "quicklist"
             ? ListDetails(quickList) : "";
         reply.SimpleString(Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture,

@@ -30,14 +30,14 @@ internal static class NodeMetrics
         FileInfo file = new(services.Options.PathOf(services.Options.DbFileName));
         return file.Exists && services.Host.LatestSnapshot.Size > 0
             ? (DateTime.UtcNow - file.LastWriteTimeUtc).TotalSeconds
-            : (RaftClock.Now - services.StartedAt) / 1000.0;
+            : (Platform.UnixMilliseconds - services.StartedAt) / 1000.0;
     }
 
     private static void AddConsensus(ClientServices services, MetricRegistry metrics)
     {
         IConsensus consensus = services.Host.Consensus;
         IApplyLoop applyLoop = services.Host.Application;
-        DriverCounters counters = consensus.Counters;
+        ReplicaCounters counters = consensus.Counters;
         metrics.Gauge("raft.role", "3 leader, 2 candidate, 1 pre-candidate, 0 follower, -1 not a member",
             () => RoleNumber(Status()?.Role));
         metrics.Gauge("raft.term", "Current term", () => Status()?.Term ?? 0);
@@ -144,7 +144,7 @@ internal static class NodeMetrics
     private static void AddProcess(ClientServices services, MetricRegistry metrics)
     {
         metrics.Gauge("process.clock.seconds", "Unix time by this machine's clock",
-            () => (RaftClock.Now + services.Options.Raft.Failures.ClockOffset) / 1000.0, "s");
+            () => (Platform.UnixMilliseconds + services.Options.Raft.Failures.ClockOffset) / 1000.0, "s");
         metrics.Gauge("process.resident.memory.bytes", "Resident memory of the process", () => Environment.WorkingSet);
         metrics.Counter("process.cpu.seconds", "CPU time of the process",
             () => Environment.CpuUsage.TotalTime.TotalSeconds, "s");

@@ -48,7 +48,8 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
             : throw new StorageException($"There is not exactly one log in '{directory}'.");
         foreach (string name in LogTool.SegmentsIn(directory).Append(MetadataFile.FileName))
         {
-            using DiskFileStream from = new(Disk.Open(Path.Combine(directory, name), DiskOpen.Read));
+            using FileStream from = new(
+                Path.Combine(directory, name), FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
             using FileStream to = File.Create(Path.Combine(destination, name));
             from.CopyTo(to);
         }
@@ -96,7 +97,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
     private void CheckMetadata()
     {
         string path = Path.Combine(directory, MetadataFile.FileName);
-        (Metadata? found, bool isWhole) = Disk.Exists(path) ? MetadataFile.Inspect(Disk, path) : default;
+        (Metadata? found, bool isWhole) = Disk.Exists(path) ? LogTool.ReadMetadata(path) : default;
         _identity = found is { ClusterId.Length: > 0 } ? found
             : throw new StorageException($"'{path}', which says whose log this is and how the node voted, is missing or empty.");
         output.WriteLine($"{MetadataFile.FileName}: node {found.NodeId} of cluster {found.ClusterId}, term {found.Term}.");
@@ -104,30 +105,15 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
             output.WriteLine("warning: one of its two copies is damaged or older. The node repairs that when it starts.");
     }
 
-    private void CheckLog(string log)
-    {
-        foreach (string name in LogTool.SegmentsIn(directory).Where(name => SegmentFile.TryParseName(log, name, out _)))
-        {
-            using IDiskFile file = Disk.Open(Path.Combine(directory, name), DiskOpen.Read);
-            SegmentHeader header = SegmentFile.ReadHeader(file);
-            if (_identity is { } own && (header.ClusterId, header.NodeId) != (own.ClusterId, own.NodeId))
-            {
-                throw new ForeignFileException(file.Path, $"node {header.NodeId} of cluster '{header.ClusterId}'",
-                    $"node {own.NodeId} of cluster '{own.ClusterId}'");
-            }
-        }
-
-        _logBase = LogTool.Verify(directory, log, output);
-    }
+    private void CheckLog(string log) => _logBase = LogTool.Verify(directory, log, output, _identity);
 
     private void CheckSnapshot(string path)
     {
         EntryId? last = null;
         if (Disk.Exists(path))
         {
-            using DiskFileStream file = new(Disk.Open(path, DiskOpen.Read));
             last = Path.GetFileName(path) == EmbeddedSnapshot && !IsRdbFile(path)
-                ? NodeSnapshot.Read(file, path, _identity?.ClusterId, out _, out _).Id.Last : ReadRdbFile(file, path);
+                ? LogTool.VerifyNodeSnapshot(path, _identity?.ClusterId) : ReadRdbFile(path);
         }
 
         if (_logBase.Index > (last?.Index ?? 0))
@@ -141,8 +127,10 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
     }
 
     /// <summary>Parses every value, without keeping any.</summary>
-    private EntryId ReadRdbFile(Stream file, string path)
+    private EntryId ReadRdbFile(string path)
     {
+        // A running node may replace the file meanwhile.
+        using FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
         SnapshotFields? fields;
         try
         {

@@ -27,7 +27,7 @@ internal sealed class EntryText(string command, byte[] text)
         string? line;
         try
         {
-            line = DescribeRequest(new Envelope(NamedPayload.Names.Proper(payload)));
+            line = DescribeRequest(new Envelope(NamedPayload.Names.Unwrap(payload)));
         }
         catch (Exception exception) when (exception is InvalidDataException or FormatException or ArgumentException
             or IndexOutOfRangeException)

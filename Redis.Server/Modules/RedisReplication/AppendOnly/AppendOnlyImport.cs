@@ -22,7 +22,7 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
             return false;
 
         load.RunOnApplyThread(context.Databases.Flush);
-        AppendOnlyCommands commands = new(context, load.RunOnApplyThread, () => RaftClock.Now);
+        AppendOnlyCommands commands = new(context, load.RunOnApplyThread, () => Platform.UnixMilliseconds);
         foreach (string part in files.Parts)
         {
             using FileStream file = File.OpenRead(part);

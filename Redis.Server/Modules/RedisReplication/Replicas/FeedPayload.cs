@@ -14,11 +14,11 @@ internal static class FeedPayload
     public static byte[] Build(long until)
     {
         byte[] payload = new byte[HistoryAt + HistorySize];
-        new ByteWriter(payload).Put(EntryPayload.Feed).Put(until);
+        new PayloadWriter(payload).Put(EntryPayload.Feed).Put(until);
         System.Security.Cryptography.RandomNumberGenerator.Fill(payload.AsSpan(HistoryAt));
         return payload;
     }
 
     public static (long Until, string ReplicationId) Read(ReadOnlySpan<byte> payload) =>
-        (new ByteReader(payload, 1).Long(), Convert.ToHexStringLower(payload[HistoryAt..]));
+        (new PayloadReader(payload, 1).Long(), Convert.ToHexStringLower(payload[HistoryAt..]));
 }

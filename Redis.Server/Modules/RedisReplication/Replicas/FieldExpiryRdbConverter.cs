@@ -40,7 +40,7 @@ internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunks
     {
         _checksum = Crc64.Update(_checksum, chunk.AsSpan(0, length));
         _send(chunk.AsMemory(0, length));
-        Buffers.Return(chunk);
+        BufferPool.Return(chunk);
     }
 
     public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)

@@ -97,7 +97,7 @@ internal sealed class Replicas : IDisposable
     /// <summary>Proposes a renewal of the feed's lease. Has no effect unless this node is the leader.</summary>
     public void ProposeRenewal()
     {
-        byte[] payload = FeedPayload.Build(RaftClock.Now + (long)Lease.TotalMilliseconds);
+        byte[] payload = FeedPayload.Build(Platform.UnixMilliseconds + (long)Lease.TotalMilliseconds);
         _consensus.ProposePayload(payload, static _ => { });
     }
 

@@ -12,7 +12,7 @@ internal delegate void ShardReading(ref ShardReader reader);
 /// </summary>
 internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
 {
-    private ByteReader _reader = new(bytes, 0);
+    private PayloadReader _reader = new(bytes, 0);
 
     /// <summary>Reads a part of a snapshot, if it is there.</summary>
     /// <exception cref="FormatException">It is damaged.</exception>
@@ -40,7 +40,7 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
 
     public long Number() => _reader.Long();
 
-    public EntryId Entry() => _reader.Id();
+    public EntryId Entry() => _reader.Position().Id;
 
     public ImportNumber Import() => new(Entry(), Count());
 

@@ -79,14 +79,14 @@ internal sealed class ShardWriter
 
     public ShardWriter Count(int value)
     {
-        new ByteWriter(_bytes.GetSpan(sizeof(int))).Put(value);
+        new PayloadWriter(_bytes.GetSpan(sizeof(int))).Put(value);
         _bytes.Advance(sizeof(int));
         return this;
     }
 
     public ShardWriter Number(long value)
     {
-        new ByteWriter(_bytes.GetSpan(sizeof(long))).Put(value);
+        new PayloadWriter(_bytes.GetSpan(sizeof(long))).Put(value);
         _bytes.Advance(sizeof(long));
         return this;
     }

@@ -1,0 +1,79 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>Round 1 went to nodes 2 and 3, and the answer of node 2 has confirmed reads.</summary>
+public sealed class ThriftyReadQuorumTests
+{
+    private static readonly TimeSpan Soon = TimeSpan.FromMicroseconds(100);
+
+    private ManualTime _time = null!;
+    private ThriftyReadQuorum _spare = null!;
+    private List<(int To, long Round)> _released = null!;
+
+    [SetUp]
+    public void Confirm()
+    {
+        (_time, _released) = (new ManualTime(), []);
+        _spare = new ThriftyReadQuorum(_time, () =>
+        {
+            while (_spare.TryRelease(out int to, out AppendRequest message))
+                _released.Add((to, message.Round));
+        });
+        Assert.That(Ask(1), Is.EqualTo("2 3"));
+        _spare.OnReply(2, 1);
+        _spare.OnRoundConfirmed();
+    }
+
+    [Test]
+    public void Who_was_not_needed_gets_only_the_latest_round_a_moment_later()
+    {
+        Assert.That((Ask(2), Ask(3)), Is.EqualTo(("2", "2")));
+        _time.Advance(10 * Soon);
+        Assert.That(_released, Is.EqualTo([(3, 3L)]));
+    }
+
+    [Test]
+    public void It_takes_the_place_of_one_that_stands_still()
+    {
+        Ask(2);
+        _time.Advance(10 * Soon);
+        _spare.OnReply(3, 2);
+        _spare.OnRoundConfirmed();
+        Assert.That((Ask(3), Ask(4)), Is.EqualTo(("2 3", "3")));
+        _time.Advance(10 * Soon);
+        Assert.That(_released, Is.EqualTo([(3, 2L), (2, 4L)]));
+    }
+
+    [Test]
+    public void News_never_waits_and_replaces_what_does([Values] bool hasEntries)
+    {
+        Ask(2);
+        Assert.That(_spare.TryHold(3, hasEntries
+            ? Heartbeat(2) with { Entries = new LogEntry[1] } : Heartbeat(2) with { Committed = 5 }), Is.False);
+        _time.Advance(20 * Soon);
+        Assert.That(_released, Is.Empty);
+    }
+
+    [Test]
+    public void Nothing_waits_while_time_stands_still() => Assert.That(_spare.TryHold(3, Heartbeat(2)), Is.False);
+
+    [Test]
+    public void Nothing_is_sent_once_the_term_is_over()
+    {
+        Ask(2);
+        _spare.Reset();
+        _time.Advance(20 * Soon);
+        Assert.That(_released, Is.Empty);
+    }
+
+    private static AppendRequest Heartbeat(long round) => new(1, 1, new EntryId(1, 5), 4, round, default);
+
+    /// <summary>Who gets the next round at once.</summary>
+    private string Ask(long round)
+    {
+        _time.Advance(Soon);
+        return string.Join(' ', Enumerable.Range(2, 2).Where(node => !_spare.TryHold(node, Heartbeat(round))));
+    }
+}

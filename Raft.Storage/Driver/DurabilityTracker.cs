@@ -1,0 +1,69 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Tells how many members have synced an entry. The leader knows that, and a follower asks it. Used under the consensus
+/// lock.
+/// </summary>
+internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
+{
+    // Milliseconds after which a request counts as lost.
+    private const int RequestTimeout = 100;
+
+    private (int Node, long Match)[] _known = [];
+    private long _requestedAt;
+
+    /// <summary>
+    /// How many other members are known to have synced an entry. A follower returns the leader's last reply, and
+    /// requests a new one for a later call.
+    /// </summary>
+    public int CountOthers(RaftServer server, long index)
+    {
+        if (server.Role == RaftRole.Leader)
+            return server.Status().Peers.Count(peer => peer.Match >= index);
+
+        Request(server.Leader);
+        return _known.Count(member => member.Node != server.NodeId && member.Match >= index);
+    }
+
+    /// <summary>On the leader: replies to a follower's request.</summary>
+    public void Answer(RaftServer server, RaftLog log, int from)
+    {
+        if (server.Role != RaftRole.Leader || links.LinkTo(from)?.Queue is not { } queue)
+            return;
+
+        (int Node, long Match)[] members =
+            [(server.NodeId, log.Durable.Index), .. server.Status().Peers.Select(peer => (peer.Id, peer.Match))];
+        queue.Append(PeerCodec.HeaderSize + 4 + (members.Length * (4 + 8)), members, static (span, in m) =>
+        {
+            ByteWriter writer = PeerCodec.Begin(span, PeerFrame.HeldReply).Put(m.Length);
+            foreach ((int node, long match) in m)
+                writer = writer.Put(node).Put(match);
+
+            writer.End();
+        });
+    }
+
+    /// <summary>Handles the leader's reply.</summary>
+    public void Receive(ref ByteReader reader)
+    {
+        _requestedAt = 0;
+        (int Node, long Match)[] members = new (int, long)[reader.Count(4 + 8)];
+        for (int i = 0; i < members.Length; i++)
+            members[i] = (reader.Int(), reader.Long());
+
+        _known = members;
+    }
+
+    private void Request(int leader)
+    {
+        long now = time.Milliseconds();
+        if (leader != 0 && now - _requestedAt >= RequestTimeout && links.LinkTo(leader)?.Queue is { } queue)
+        {
+            _requestedAt = now;
+            queue.Append(PeerCodec.HeaderSize, 0, static (span, in _) =>
+                PeerCodec.Begin(span, PeerFrame.HeldRequest).End());
+        }
+    }
+}

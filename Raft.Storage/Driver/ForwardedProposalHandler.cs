@@ -1,0 +1,114 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// On the leader: appends the proposals that followers forward, and sends those followers the commit index at once,
+/// because their clients are waiting. Used under the consensus lock.
+/// </summary>
+internal sealed class ForwardedProposalHandler<TWaiter>(
+    PayloadPacker packer, IPeerLinks links, ProposalHeader header, IProposalAdmission<TWaiter> admission)
+{
+    private readonly ProposalDeduplicator _deduplicator = new();
+    private readonly Dictionary<int, long> _awaited = [];
+    private long _sentCommitted;
+
+    /// <summary>Handles a frame of proposals. True if entries were appended, which have to be replicated.</summary>
+    /// <param name="server">This node's server.</param>
+    /// <param name="log">Its log.</param>
+    /// <param name="from">The sender.</param>
+    /// <param name="reader">Positioned after the frame's header.</param>
+    /// <param name="mayKeep">Whether the frame's bytes stay valid after the call.</param>
+    public bool Receive(RaftServer server, RaftLog log, int from, ref ByteReader reader, bool mayKeep)
+    {
+        (ForwardingHead head, int count) = ForwardingCodec.ReadHead(ref reader);
+        // A deposed leader drops the frame; the sender retries with the next leader.
+        if (server.Role != RaftRole.Leader || head.Term != server.Term
+            || _deduplicator.Begin(head.Term, head.Session, head.Oldest, head.IsFirst) is not { } session)
+        {
+            return false;
+        }
+
+        bool isAny = false;
+        for (int i = 0; i < count; i++)
+        {
+            ForwardedEntry entry = ForwardingCodec.ReadEntry(ref reader, admission);
+            long number = header.SequenceOf(entry.Payload.Span);
+            if (!session.IsNew(number, out byte refused))
+            {
+                if (refused != 0)
+                    Refuse(from, head.Session, number, (ProposalRefusal)refused);
+
+                continue;
+            }
+
+            ProposalRefusal reason = Append(server, log, entry, mayKeep, out EntryId id);
+            if (reason == ProposalRefusal.None)
+            {
+                session.Take(number);
+                AwaitCommit(from, id);
+                isAny = true;
+                continue;
+            }
+
+            Refuse(from, head.Session, number, reason);
+            if (reason == ProposalRefusal.Deferred)
+            {
+                session.IsOpen = false;
+                break;
+            }
+
+            session.Refuse(number, (byte)reason);
+        }
+
+        return isAny;
+    }
+
+    /// <summary>Records that a follower waits for the commit of an entry, and not until the next heartbeat.</summary>
+    public void AwaitCommit(int node, EntryId entry) => _awaited[node] = entry.Index;
+
+    /// <summary>Called after each input: sends a new commit index to the followers that wait for it.</summary>
+    public void SendCommitIndex(RaftServer server)
+    {
+        if (_awaited.Count == 0)
+            return;
+
+        long committed = server.Cursors.Committed;
+        if (server.Role != RaftRole.Leader)
+        {
+            _awaited.Clear();
+        }
+        else if (committed != _sentCommitted)
+        {
+            _sentCommitted = committed;
+            foreach ((int node, long last) in _awaited)
+            {
+                server.TellCommitted(node);
+                if (last <= committed)
+                    _awaited.Remove(node);
+            }
+        }
+    }
+
+    /// <returns><see cref="ProposalRefusal.None"/> if it was appended.</returns>
+    private ProposalRefusal Append(RaftServer server, RaftLog log, in ForwardedEntry entry, bool mayKeep, out EntryId id)
+    {
+        id = default;
+        ProposalRefusal reason = admission.Admit(server, log, entry.Condition, header.Unwrap(entry.Payload.Span));
+        if (reason != ProposalRefusal.None)
+            return reason;
+
+        return server.Propose(mayKeep ? entry.Payload : packer.Pack(entry.Payload.Span), out id) switch
+        {
+            ProposeResult.Accepted => ProposalRefusal.None,
+            ProposeResult.TooLarge => ProposalRefusal.TooLarge,
+            _ => ProposalRefusal.Deferred,
+        };
+    }
+
+    private void Refuse(int to, long session, long number, ProposalRefusal reason)
+    {
+        if (links.LinkTo(to)?.Queue is { } queue)
+            ForwardingCodec.WriteRefusal(queue, session, number, reason);
+    }
+}

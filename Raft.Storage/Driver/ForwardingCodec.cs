@@ -1,0 +1,93 @@
+using System.Runtime.InteropServices;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>A proposal in a frame to the leader.</summary>
+/// <param name="Payload">The payload, with its header.</param>
+/// <param name="Condition">What the leader has to check first, if anything.</param>
+internal readonly record struct ForwardedEntry(ReadOnlyMemory<byte> Payload, IProposalCondition? Condition);
+
+/// <summary>The beginning of a frame of proposals.</summary>
+/// <param name="Term">The term of the leader that it is meant for.</param>
+/// <param name="Session">The sender's session.</param>
+/// <param name="Oldest">The lowest sequence number whose outcome the sender does not know.</param>
+/// <param name="IsFirst">Whether the frame begins with that proposal.</param>
+internal readonly record struct ForwardingHead(long Term, long Session, long Oldest, bool IsFirst);
+
+/// <summary>Encodes and decodes forwarded proposals and their refusals.</summary>
+internal static class ForwardingCodec
+{
+    private const int HeadSize = PeerCodec.HeaderSize + 8 + 8 + 8 + 1 + 4;
+    private const int EntryHeadSize = 1 + 4;
+
+    public static void Write(IFrameQueue queue, in ForwardingHead head, List<ForwardedEntry> entries)
+    {
+        int length = HeadSize;
+        foreach (ref readonly ForwardedEntry entry in CollectionsMarshal.AsSpan(entries))
+            length = checked(length + LengthOf(entry));
+
+        queue.Append(length, (head, entries), static (span, in f) =>
+        {
+            ByteWriter writer = Begin(span, f.head, f.entries.Count, span.Length);
+            foreach (ref readonly ForwardedEntry entry in CollectionsMarshal.AsSpan(f.entries))
+                writer = Begin(writer, entry).Put(entry.Payload.Span);
+
+            writer.End();
+        });
+    }
+
+    /// <summary>A frame with one proposal, up to its payload, which the caller sends without copying it.</summary>
+    public static byte[] HeadOf(in ForwardingHead head, in ForwardedEntry entry)
+    {
+        int length = HeadSize + LengthOf(entry);
+        byte[] bytes = new byte[length - entry.Payload.Length];
+        Begin(Begin(bytes, head, 1, length), entry).End();
+        return bytes;
+    }
+
+    public static int LengthOf(in ForwardedEntry entry) =>
+        EntryHeadSize + (entry.Condition?.Length ?? 0) + entry.Payload.Length;
+
+    /// <summary>
+    /// Reads the beginning of a frame, and the number of proposals for <see cref="ReadEntry{TWaiter}"/>.
+    /// </summary>
+    public static (ForwardingHead Head, int Count) ReadHead(ref ByteReader reader) =>
+        (new ForwardingHead(reader.Long(), reader.Long(), reader.Long(), reader.Byte() != 0), reader.Count(EntryHeadSize));
+
+    public static ForwardedEntry ReadEntry<TWaiter>(ref ByteReader reader, IProposalAdmission<TWaiter> admission)
+    {
+        IProposalCondition? condition = null;
+        if (reader.Byte() != 0)
+        {
+            ByteReader ahead = reader;
+            condition = admission.ReadCondition(ahead.Rest(), out int length);
+            reader.Take(length);
+        }
+
+        return new ForwardedEntry(reader.Bytes(reader.Int()), condition);
+    }
+
+    public static void WriteRefusal(IFrameQueue queue, long session, long number, ProposalRefusal reason) =>
+        queue.Append(PeerCodec.HeaderSize + 8 + 8 + 1, (session, number, reason), static (span, in r) =>
+            PeerCodec.Begin(span, PeerFrame.ProposalRefused).Put(r.session).Put(r.number).Put((byte)r.reason).End());
+
+    public static (long Session, long Number, ProposalRefusal Reason) ReadRefusal(ref ByteReader reader) =>
+        (reader.Long(), reader.Long(), (ProposalRefusal)reader.Byte());
+
+    private static ByteWriter Begin(Span<byte> span, in ForwardingHead head, int entries, int frameLength) =>
+        PeerCodec.Begin(span, PeerFrame.NamedProposals, frameLength).Put(head.Term).Put(head.Session).Put(head.Oldest)
+            .Put((byte)(head.IsFirst ? 1 : 0)).Put(entries);
+
+    /// <summary>Writes a proposal up to its payload.</summary>
+    private static ByteWriter Begin(ByteWriter writer, in ForwardedEntry entry)
+    {
+        writer = writer.Put((byte)(entry.Condition is null ? 0 : 1));
+        if (entry.Condition is { } condition)
+        {
+            writer = writer.Skip(condition.Length, out Span<byte> destination);
+            condition.Write(destination);
+        }
+
+        return writer.Put(entry.Payload.Length);
+    }
+}

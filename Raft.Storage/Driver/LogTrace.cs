@@ -1,0 +1,29 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>Traces how the log grows, is compacted and is synced. Used under the consensus lock.</summary>
+internal sealed class LogTrace(RaftTracing tracing)
+{
+    private EntryId _base;
+    private EntryId _last;
+    private EntryId _durable;
+
+    /// <summary>Called after each step.</summary>
+    public void OnStep(RaftLog log)
+    {
+        if (!tracing.Shows(RaftTrace.RaftLog))
+            return;
+
+        if (log.Base != _base)
+            tracing.Write(RaftTrace.RaftLog, $"begins after {log.Base}, which is in a snapshot");
+
+        if (log.Last != _last)
+            tracing.Write(RaftTrace.RaftLog, $"ends with {log.Last}, before with {_last}");
+
+        if (log.Durable != _durable)
+            tracing.Write(RaftTrace.RaftLog, $"is on disk up to {log.Durable}");
+
+        (_base, _last, _durable) = (log.Base, log.Last, log.Durable);
+    }
+}

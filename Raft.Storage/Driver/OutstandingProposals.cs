@@ -1,0 +1,225 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>A proposal whose outcome is not known yet.</summary>
+/// <param name="Number">Its sequence number; 0 before it is sent.</param>
+/// <param name="Entry">The entry that this member appended for it as the leader, if any.</param>
+/// <param name="Payload">The payload, with its header.</param>
+/// <param name="Waiter">Its waiter.</param>
+internal readonly record struct OutstandingProposal<T>(long Number, EntryId Entry, ReadOnlyMemory<byte> Payload, T Waiter);
+
+/// <summary>
+/// The queue of a member's forwarded proposals, which decides when one may be sent again. Used under the consensus
+/// lock.
+/// </summary>
+/// <remarks>
+/// Resending to the same leader is always safe, because it accepts each sequence number once. A new leader does not
+/// know what the old one accepted, and may still commit that. But terms never decrease along a log: once an entry of a
+/// later term is applied, a proposal that has not been applied never will be. Only then is it sent to the new leader.
+/// So each proposal takes effect at most once, and in order.
+/// </remarks>
+internal sealed class OutstandingProposals<T>
+{
+    // Ordered by sequence number, because a lost refusal is repeated after later ones have arrived.
+    private readonly PriorityQueue<byte, long> _refusals = new();
+    private Queue<OutstandingProposal<T>> _sent = new();
+    private Queue<OutstandingProposal<T>> _waiting = new();
+    private long _lastSequence;
+    private long _sentInTerm;
+    private long _appliedTerm;
+
+    /// <summary>The number of proposals.</summary>
+    public int Count => _sent.Count + _waiting.Count;
+
+    /// <summary>The size of their payloads.</summary>
+    public long Bytes { get; private set; }
+
+    /// <summary>Whether there are any. New proposals must then queue after them, even on a leader.</summary>
+    public bool IsAny => Count > 0;
+
+    /// <summary>Whether any proposal is in flight.</summary>
+    public bool AnySent => _sent.Count > 0;
+
+    /// <summary>The sequence number of the oldest proposal in flight.</summary>
+    public long OldestNumber => _sent.TryPeek(out OutstandingProposal<T> oldest) ? oldest.Number : 0;
+
+    /// <summary>Bytes of the oldest proposal; 0 if there is none.</summary>
+    public int OldestLength => Count > 0 ? Oldest.Payload.Length : 0;
+
+    /// <summary>How many proposals have left the queue.</summary>
+    public long Completed { get; private set; }
+
+    /// <summary>Whether some proposals are not sent yet, or have to be sent again.</summary>
+    public bool AnyUnsent => _waiting.Count > 0;
+
+    /// <summary>Whether some proposals went to the leader of another term than this one.</summary>
+    public bool AnySentBefore(long term) => _sentInTerm != 0 && _sentInTerm != term;
+
+    /// <summary>Queues a proposal, and retains its payload until it leaves the queue.</summary>
+    public void Add(ReadOnlyMemory<byte> payload, T waiter)
+    {
+        PayloadBlock.Retain(payload);
+        Bytes += payload.Length;
+        _waiting.Enqueue(new OutstandingProposal<T>(0, EntryId.None, payload, waiter));
+    }
+
+    /// <summary>
+    /// Adds an entry that this member appended before it was deposed. It counts as sent to the leader of that term.
+    /// </summary>
+    /// <param name="entry">The id of the entry.</param>
+    /// <param name="payload">A copy of its payload, for proposing it again.</param>
+    /// <param name="waiter">Its waiter.</param>
+    public void AddAppended(EntryId entry, ReadOnlyMemory<byte> payload, T waiter)
+    {
+        Bytes += payload.Length;
+        _sent.Enqueue(new OutstandingProposal<T>(0, entry, payload, waiter));
+        _sentInTerm = entry.Term;
+    }
+
+    /// <summary>
+    /// The next proposal for the leader of a term. False if there is none, or while the outcome of those sent to an
+    /// earlier leader is unknown.
+    /// </summary>
+    public bool TryPeek(long term, out OutstandingProposal<T> next)
+    {
+        if (_sentInTerm != 0 && _sentInTerm != term && _appliedTerm > _sentInTerm)
+        {
+            Rewind();
+            _sentInTerm = 0;
+
+            // Renumber them all. An entry that this member appended as a leader gets a new number in any case, and the
+            // leader would take a lower number after it for a duplicate.
+            for (int left = _waiting.Count; left > 0; left--)
+                _waiting.Enqueue(_waiting.Dequeue() with { Number = 0 });
+        }
+
+        next = default;
+        return (_sentInTerm == 0 || _sentInTerm == term) && _waiting.TryPeek(out next);
+    }
+
+    /// <summary>Marks the proposal from <see cref="TryPeek"/> as sent to the leader of a term.</summary>
+    /// <returns>The sequence number that its header must carry.</returns>
+    public long Send(long term)
+    {
+        OutstandingProposal<T> next = _waiting.Dequeue();
+        long number = next.Number > 0 ? next.Number : ++_lastSequence;
+        _sent.Enqueue(next with { Number = number });
+        _sentInTerm = term;
+        return number;
+    }
+
+    /// <summary>Removes the proposal from <see cref="TryPeek"/>.</summary>
+    public void Drop() => Forget(_waiting.Dequeue());
+
+    /// <summary>Marks all proposals as unsent, so that they are sent again from the oldest on.</summary>
+    public void Rewind()
+    {
+        if (_sent.Count == 0)
+            return;
+
+        foreach (OutstandingProposal<T> later in _waiting)
+            _sent.Enqueue(later);
+
+        (_sent, _waiting) = (_waiting, _sent);
+        _sent.Clear();
+    }
+
+    /// <summary>Records that the leader has refused a proposal for good.</summary>
+    public void Refused(long number, byte reason) => _refusals.Enqueue(reason, number);
+
+    /// <summary>
+    /// Removes the oldest proposal if it was refused. Refusals are reported in the order of the proposals.
+    /// </summary>
+    /// <param name="applied">
+    /// The sequence number of a proposal that is being applied, or 0. It proves that all earlier ones were refused.
+    /// </param>
+    /// <param name="waiter">Its waiter.</param>
+    /// <param name="reason">The leader's reason; 0 if that has not arrived.</param>
+    public bool TryTakeRefused(long applied, out T waiter, out byte reason)
+    {
+        waiter = default!;
+        reason = 0;
+        long oldest = Count == 0 ? 0 : Oldest.Number;
+        if (oldest == 0)
+            return false;
+
+        while (_refusals.TryPeek(out _, out long stale) && stale < oldest)
+            _refusals.Dequeue();
+
+        bool isRefused = _refusals.TryPeek(out byte given, out long number) && number == oldest;
+        if (!isRefused && oldest >= applied)
+            return false;
+
+        reason = isRefused ? given : (byte)0;
+        waiter = TakeOldest();
+        return true;
+    }
+
+    /// <summary>Removes the oldest proposal if a committed entry is its own. Called for every entry.</summary>
+    /// <param name="applied">The id of the entry.</param>
+    /// <param name="number">Its sequence number if it belongs to this session, otherwise 0.</param>
+    /// <param name="waiter">The proposal's waiter.</param>
+    public bool TryResolve(EntryId applied, long number, out T waiter)
+    {
+        _appliedTerm = applied.Term;
+        waiter = default!;
+        if (Count == 0)
+            return false;
+
+        OutstandingProposal<T> oldest = Oldest;
+        if (applied != oldest.Entry && (number == 0 || number != oldest.Number))
+            return false;
+
+        waiter = TakeOldest();
+        return true;
+    }
+
+    /// <summary>
+    /// Removes the oldest proposal if an installed snapshot may hold it. Call until it returns false.
+    /// </summary>
+    /// <param name="last">The snapshot's last entry.</param>
+    /// <param name="applied">The highest sequence number of this session that the snapshot holds.</param>
+    /// <param name="waiter">The proposal's waiter.</param>
+    public bool TryTakeHeld(EntryId last, long applied, out T waiter)
+    {
+        _appliedTerm = last.Term;
+        bool mayBeHeld = MayOldestHappen
+            && (Oldest.Number > 0 ? Oldest.Number <= applied : Oldest.Entry.Index <= last.Index);
+        waiter = mayBeHeld ? TakeOldest() : default!;
+        return mayBeHeld;
+    }
+
+    /// <summary>Removes the oldest proposal, whatever its outcome.</summary>
+    /// <param name="waiter">Its waiter.</param>
+    /// <param name="mayHappen">Whether it was sent, and may still take effect.</param>
+    public bool TryAbandon(out T waiter, out bool mayHappen)
+    {
+        mayHappen = MayOldestHappen;
+        bool any = Count > 0;
+        waiter = any ? TakeOldest() : default!;
+        return any;
+    }
+
+    private OutstandingProposal<T> Oldest => _sent.Count > 0 ? _sent.Peek() : _waiting.Peek();
+
+    /// <summary>Whether a leader may have received the oldest proposal, so that it can still be committed.</summary>
+    private bool MayOldestHappen =>
+        Count > 0 && _sentInTerm != 0 && (Oldest.Number > 0 || Oldest.Entry != EntryId.None);
+
+    private T TakeOldest()
+    {
+        OutstandingProposal<T> oldest = _sent.Count > 0 ? _sent.Dequeue() : _waiting.Dequeue();
+        Forget(oldest);
+        return oldest.Waiter;
+    }
+
+    private void Forget(in OutstandingProposal<T> proposal)
+    {
+        PayloadBlock.Release(proposal.Payload);
+        Bytes -= proposal.Payload.Length;
+        Completed++;
+        if (Count == 0)
+            _sentInTerm = 0;
+    }
+}

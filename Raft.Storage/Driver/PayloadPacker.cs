@@ -1,0 +1,59 @@
+using System.Runtime.InteropServices;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Copies payloads out of the network's buffers, once. The log, the disk, the links and the state machine then share
+/// that copy. Used under the consensus lock.
+/// </summary>
+/// <param name="isPooled">
+/// Whether to copy into pooled blocks. If not, a state machine may keep a payload for ever.
+/// </param>
+internal sealed class PayloadPacker(bool isPooled)
+{
+    private readonly List<PayloadBlock> _full = [];
+    private PayloadBlock? _block;
+
+    /// <summary>
+    /// Copies bytes. A pooled copy is valid until <see cref="ReleaseFullBlocks"/>, unless its block is retained.
+    /// </summary>
+    public ReadOnlyMemory<byte> Pack(ReadOnlySpan<byte> bytes) =>
+        isPooled ? BlockFor(bytes.Length).Append(bytes) : bytes.ToArray();
+
+    /// <summary>Copies the payloads of a request, which the log keeps, unless the frame itself may be kept.</summary>
+    public AppendRequest Pack(in AppendRequest request, bool mayKeepFrame)
+    {
+        if (mayKeepFrame)
+            return request;
+
+        Span<LogEntry> entries = MemoryMarshal.AsMemory(request.Entries).Span;
+        for (int i = 0; i < entries.Length; i++)
+            entries[i] = entries[i] with { Payload = Pack(entries[i].Payload.Span) };
+
+        return request;
+    }
+
+    /// <summary>A block with at least this much free space, which the caller fills and advances.</summary>
+    public PayloadBlock BlockFor(int length)
+    {
+        if (_block is null || _block.Free < length)
+        {
+            if (_block is not null)
+                _full.Add(_block);
+
+            _block = PayloadBlock.Rent(length);
+        }
+
+        return _block;
+    }
+
+    /// <summary>Called at the end of a step, by when every copy that is still needed has been retained.</summary>
+    public void ReleaseFullBlocks()
+    {
+        foreach (PayloadBlock block in _full)
+            block.Release();
+
+        _full.Clear();
+    }
+}

@@ -1,0 +1,92 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// The reads that wait for a read index (Raft thesis, 6.4), on a leader or a follower. If the leader is lost, the index
+/// is requested again from the next one. Used under the consensus lock.
+/// </summary>
+internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProvider time)
+{
+    private readonly Queue<(long ReadId, TWaiter Reader)> _waiting = new();
+    private readonly StallTimer _stall = new(time);
+    private long _readId;
+
+    // No leader has the request for the waiting reads, so it has to be repeated when one is known.
+    private bool _needsRetry;
+
+    public bool IsEmpty => _waiting.Count == 0;
+
+    /// <summary>Requests a read index from the current or next leader.</summary>
+    public void Request(RaftServer server, in TWaiter reader)
+    {
+        _waiting.Enqueue((++_readId, reader)); // first, because a sole voter confirms it at once
+        _needsRetry |= server.Leader == 0;
+        server.RequestRead(_readId);
+    }
+
+    /// <summary>Confirms all reads up to an id.</summary>
+    public void Confirm(long readId)
+    {
+        while (_waiting.TryPeek(out (long ReadId, TWaiter Reader) read) && read.ReadId <= readId)
+        {
+            _waiting.Dequeue();
+            host.OnReadConfirmed(read.Reader);
+        }
+    }
+
+    /// <summary>Called when the leader is lost. Fails the reads that do not wait for the next one.</summary>
+    public void Fail()
+    {
+        _needsRetry = false;
+        for (int left = _waiting.Count; left > 0; left--)
+        {
+            (long ReadId, TWaiter Reader) read = _waiting.Dequeue();
+            if (host.SurvivesLeaderChange(read.Reader))
+            {
+                _needsRetry = true;
+                _waiting.Enqueue(read);
+            }
+            else
+            {
+                host.OnLost(read.Reader, ProposalFate.Unknown);
+            }
+        }
+    }
+
+    /// <summary>Called after each input: repeats the request once a new leader is known.</summary>
+    public void RetryWithNewLeader(RaftServer server)
+    {
+        if (_needsRetry && server.Leader != 0)
+        {
+            _needsRetry = false;
+            server.RequestRead(++_readId); // confirms all earlier ids too
+            server.Replicate();
+        }
+    }
+
+    /// <summary>Fails the reads if no leader was reachable for too long.</summary>
+    public void OnTick(bool expectsLeader)
+    {
+        if (_needsRetry && !expectsLeader)
+            FailAll();
+    }
+
+    /// <summary>Fails the reads whose deadline has passed; true if there were any.</summary>
+    public bool Expire(TimeSpan timeout, bool isPaused)
+    {
+        long completed = IsEmpty ? _readId : _waiting.Peek().ReadId - 1;
+        long expired = _stall.Sample(completed, _readId, timeout, isPaused);
+        while (!IsEmpty && _waiting.Peek().ReadId <= expired)
+            host.OnLost(_waiting.Dequeue().Reader, ProposalFate.Unknown);
+
+        return expired > completed;
+    }
+
+    public void FailAll()
+    {
+        _needsRetry = false;
+        while (_waiting.TryDequeue(out (long ReadId, TWaiter Reader) read))
+            host.OnLost(read.Reader, ProposalFate.Unknown);
+    }
+}

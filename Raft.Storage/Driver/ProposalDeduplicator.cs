@@ -1,0 +1,76 @@
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// On the leader: remembers which forwarded proposals it has appended or refused in its term. Followers resend after a
+/// broken connection, and no proposal may be appended twice or out of order. Used under the consensus lock.
+/// </summary>
+internal sealed class ProposalDeduplicator
+{
+    private readonly Dictionary<long, ProposerSession> _sessions = [];
+    private long _term;
+
+    /// <summary>
+    /// Begins a frame of proposals. Returns null if the frame must be dropped, because it follows a deferred proposal.
+    /// </summary>
+    /// <param name="term">The leader's term.</param>
+    /// <param name="session">The sender's session.</param>
+    /// <param name="oldest">The lowest sequence number whose outcome the sender does not know.</param>
+    /// <param name="isFirst">Whether the frame begins with that proposal, as it does after a resend.</param>
+    public ProposerSession? Begin(long term, long session, long oldest, bool isFirst)
+    {
+        if (_term != term)
+        {
+            _sessions.Clear();
+            _term = term;
+        }
+
+        if (!_sessions.TryGetValue(session, out ProposerSession? known))
+            _sessions.Add(session, known = new ProposerSession());
+
+        known.IsOpen |= isFirst;
+        known.Forget(oldest);
+        return known.IsOpen ? known : null;
+    }
+}
+
+/// <summary>What a leader knows about the proposals of one session.</summary>
+internal sealed class ProposerSession
+{
+    private readonly Queue<(long Number, byte Reason)> _refused = new();
+    private long _last;
+
+    /// <summary>False after a proposal was deferred. Later ones are dropped until it is sent again.</summary>
+    public bool IsOpen { get; set; }
+
+    /// <summary>
+    /// Whether a sequence number is new. If not, the reason is why it was refused, or 0 if it was appended.
+    /// </summary>
+    public bool IsNew(long number, out byte reason)
+    {
+        reason = 0;
+        if (number > _last)
+            return true;
+
+        foreach ((long refused, byte why) in _refused)
+            reason = refused == number ? why : reason;
+
+        return false;
+    }
+
+    /// <summary>Records that a proposal was appended.</summary>
+    public void Take(long number) => _last = number;
+
+    /// <summary>Records a refusal, which is repeated if the proposal is resent.</summary>
+    public void Refuse(long number, byte reason)
+    {
+        _last = number;
+        _refused.Enqueue((number, reason));
+    }
+
+    /// <summary>Drops the refusals before a sequence number, whose outcome the sender knows.</summary>
+    public void Forget(long oldest)
+    {
+        while (_refused.TryPeek(out (long Number, byte) refused) && refused.Number < oldest)
+            _refused.Dequeue();
+    }
+}

@@ -1,0 +1,338 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Sends this member's proposals to the leader, and resolves them when this member applies their entries. Used under
+/// the consensus lock.
+/// </summary>
+/// <remarks>
+/// Each proposal carries a proposal id, which its entry keeps. Frames can be lost with a connection, so unresolved
+/// proposals are resent from the oldest on, and the leader drops duplicates (<see cref="ProposalDeduplicator"/>).
+/// <see cref="OutstandingProposals{T}"/> decides when they may go to a new leader. So a change of leader is only a
+/// pause, and each proposal is applied at most once and in order.
+/// <para>
+/// A deposed leader resolves the entries that it had appended in the same way. A leader that cannot append at once, or
+/// still has forwarded proposals, queues its own here too.
+/// </para>
+/// </remarks>
+internal sealed class ProposalForwarder<TWaiter>(
+    IPeerLinks links, ProposalHeader header, IProposalAdmission<TWaiter> admission, IReplicaHost<TWaiter> host, TimeProvider time)
+{
+    // The target size of a frame. A single proposal may be larger.
+    private const int FrameBytes = 256 * 1024;
+
+    // Milliseconds before resending to a leader that has deferred proposals, and to one that does not reply.
+    private const int DeferralDelay = 10;
+    private const int InitialSilenceLimit = 1000;
+
+    private const int MaxResendWindow = 1 << 30;
+
+    private readonly OutstandingProposals<TWaiter> _proposals = new();
+    private readonly List<ForwardedEntry> _frame = [];
+    private readonly StallTimer _stall = new(time);
+    private IFrameQueue? _queue;
+    private IFrameLane? _lane;
+    private IPeerLink? _laneOwner;
+    private bool _isLongInFlight;
+    private bool _isDelayed;
+    private volatile bool _reachesLeader = true;
+    private long _term;
+    private long _resendAt;
+    private long _leaderSeenAt = time.Milliseconds();
+    private long _progressAt;
+    private bool _hasProgressed;
+    private long _silenceLimit = InitialSilenceLimit;
+
+    // Proposals are sent again in slow start: one frame, then twice as much whenever all that was sent is resolved. A
+    // leader that is only slow has the originals, and must not be sent the whole backlog at every retry.
+    private long _resendWindow;
+    private long _resendBudget;
+
+    /// <summary>The id of this run of the node, which is the first part of its proposal ids.</summary>
+    public long Session { get; private set; }
+
+    /// <summary>Whether any proposal is unresolved. New proposals must then queue after it.</summary>
+    public bool IsAny => _proposals.IsAny;
+
+    /// <summary>The size of the unresolved proposals.</summary>
+    public long Bytes => _proposals.Bytes;
+
+    /// <summary>Whether this node led, or had a connection to a leader, at the last tick. Any thread.</summary>
+    public bool ReachesLeader => _reachesLeader;
+
+    /// <summary>Starts a new session.</summary>
+    public void Begin(int nodeId) => Session = ProposalHeader.NewSession(nodeId);
+
+    /// <summary>Queues a proposal whose payload begins with a <see cref="ProposalHeader"/>.</summary>
+    public void Add(ReadOnlyMemory<byte> payload, in TWaiter waiter) => _proposals.Add(payload, waiter);
+
+    /// <summary>
+    /// Takes over an entry that this member appended before it was deposed. The entry may still be committed; if it is
+    /// not, it is proposed again.
+    /// </summary>
+    public void AddAppended(EntryId entry, ReadOnlySpan<byte> payload, in TWaiter waiter)
+    {
+        host.OnProposalRequeued(waiter);
+        _proposals.AddAppended(entry, header.Wrap(Session, header.Unwrap(payload)), waiter);
+    }
+
+    /// <summary>
+    /// Called after each input. Reports refusals, then sends the queued proposals to the leader, or appends them if
+    /// this member leads.
+    /// </summary>
+    public void Forward(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
+    {
+        if (_proposals.Count == 0)
+        {
+            _isDelayed = false;
+            return;
+        }
+
+        _isDelayed |= _proposals.AnySentBefore(server.Term);
+        ReportRefusals(0); // a refusal may have arrived, or become the oldest proposal
+        if (server.Role == RaftRole.Leader)
+            Append(server, log, pending);
+        else if (server.Leader != 0 && links.LinkTo(server.Leader) is { Queue: { } queue } link)
+            Send(link, queue, server.Term);
+
+        _isDelayed = _proposals.AnyUnsent;
+    }
+
+    /// <summary>Finds the waiter of a committed entry, if it is one of these proposals.</summary>
+    /// <param name="entry">The id of the entry.</param>
+    /// <param name="number">Its sequence number if it belongs to this session, otherwise 0.</param>
+    /// <param name="waiter">Its waiter.</param>
+    public bool TryResolve(EntryId entry, long number, out TWaiter waiter)
+    {
+        waiter = default!;
+        if (!_proposals.IsAny)
+            return false;
+
+        ReportRefusals(number);
+        bool isOwn = _proposals.TryResolve(entry, number, out waiter);
+        _hasProgressed |= isOwn;
+        return isOwn;
+    }
+
+    /// <summary>Handles the leader's refusal of a proposal.</summary>
+    public void Receive(ref ByteReader reader)
+    {
+        (long session, long number, ProposalRefusal reason) = ForwardingCodec.ReadRefusal(ref reader);
+        if (session != Session)
+            return;
+
+        if (reason == ProposalRefusal.Deferred)
+        {
+            _queue = null; // makes the next frame begin with the oldest proposal
+            _resendAt = time.Milliseconds() + DeferralDelay;
+        }
+        else
+        {
+            _proposals.Refused(number, (byte)reason);
+        }
+    }
+
+    /// <summary>Whether a leader is reachable, or was within the request timeout.</summary>
+    public bool ExpectsLeader => time.Milliseconds() - _leaderSeenAt <= host.RequestTimeout.TotalMilliseconds;
+
+    /// <summary>Resends after a silence, and fails all proposals if no leader was reachable for too long.</summary>
+    public void OnTick(RaftServer server)
+    {
+        long now = time.Milliseconds();
+        _reachesLeader = server.Role == RaftRole.Leader
+            || (server.Leader != 0 && links.LinkTo(server.Leader)?.Queue is not null);
+        if (_reachesLeader)
+            _leaderSeenAt = now;
+        else if (!ExpectsLeader)
+            FailAll();
+
+        _progressAt = _hasProgressed ? now : _progressAt;
+        _silenceLimit = _hasProgressed || !IsAny ? InitialSilenceLimit : _silenceLimit;
+        _hasProgressed = false;
+
+        // A refusal travels on another connection and may be lost. Resending is safe, because the leader deduplicates.
+        double longest = _isLongInFlight ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2 : _silenceLimit;
+        if (_proposals.AnySent && now - _progressAt > longest)
+            (_queue, _progressAt, _silenceLimit) = (null, now, 2 * _silenceLimit);
+    }
+
+    /// <summary>Fails the proposals whose deadline has passed; true if there were any.</summary>
+    public bool Expire(TimeSpan timeout, bool isPaused, long uncommittedBytes)
+    {
+        long completed = _proposals.Completed;
+        long expired = _stall.Sample(
+            completed, completed + _proposals.Count, timeout, isPaused, uncommittedBytes + _proposals.OldestLength);
+        if (expired > completed)
+            FailAll(expired);
+
+        return expired > completed;
+    }
+
+    /// <summary>Fails all proposals. The outcome of those that a leader may have received is unknown.</summary>
+    public void FailAll() => FailAll(through: long.MaxValue);
+
+    /// <summary>
+    /// Fails the proposals that an installed snapshot may hold, because their results cannot be computed here. The
+    /// others stay.
+    /// </summary>
+    public void FailHeldBySnapshot(EntryId last, long applied)
+    {
+        while (_proposals.TryTakeHeld(last, applied, out TWaiter waiter))
+            host.OnLost(waiter, ProposalFate.Unknown);
+    }
+
+    private void FailAll(long through)
+    {
+        _lane?.Dispose();
+        while (_proposals.Completed < through && _proposals.TryAbandon(out TWaiter waiter, out bool mayHappen))
+        {
+            if (mayHappen)
+                host.OnLost(waiter, ProposalFate.Unknown);
+            else
+                host.OnRefused(waiter, ProposalRefusal.Unspecified);
+        }
+    }
+
+    private void Append(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
+    {
+        while (_proposals.TryPeek(server.Term, out OutstandingProposal<TWaiter> next))
+        {
+            TWaiter waiter = next.Waiter;
+            ProposalRefusal reason = _isDelayed && host.IsWithdrawn(waiter) ? ProposalRefusal.Withdrawn
+                : admission.Admit(server, log, condition: null, header.Unwrap(next.Payload.Span));
+            if (reason == ProposalRefusal.None)
+                reason = admission.Admit(server, log, waiter);
+
+            if (reason == ProposalRefusal.Deferred)
+            {
+                break;
+            }
+            else if (reason != ProposalRefusal.None)
+            {
+                host.OnRefused(waiter, reason);
+            }
+            else
+            {
+                header.SetSequence(next.Payload, 0); // the entry's id identifies it from here on
+                ProposeResult result = server.Propose(next.Payload, out EntryId id);
+                if (result == ProposeResult.Accepted)
+                    pending.Add(id, waiter);
+                else if (result == ProposeResult.TooLarge)
+                    host.OnRefused(waiter, ProposalRefusal.TooLarge);
+                else
+                    break;
+            }
+
+            _proposals.Drop();
+        }
+
+        server.Replicate();
+    }
+
+    private void Send(IPeerLink link, IFrameQueue queue, long term)
+    {
+        bool isLongLost = _isLongInFlight && (_lane!.HasEnded || term != _term);
+        if (queue != _queue || term != _term || isLongLost)
+        {
+            if (time.Milliseconds() < _resendAt)
+                return;
+
+            if (term == _term)
+                _proposals.Rewind(); // frames in flight may be lost with the old connection
+
+            _isLongInFlight = false;
+            _resendBudget = _resendWindow = FrameBytes;
+        }
+        else if (_resendBudget <= 0 && !_proposals.AnySent)
+        {
+            _resendBudget = _resendWindow = Math.Min(2 * _resendWindow, MaxResendWindow);
+        }
+
+        _isLongInFlight &= _proposals.AnySent;
+        int length = 0;
+        while (!_isLongInFlight && _proposals.TryPeek(term, out OutstandingProposal<TWaiter> next))
+        {
+            bool wasSent = next.Number > 0;
+            if (wasSent && _resendBudget <= 0)
+                break;
+
+            if (!wasSent && _isDelayed && host.IsWithdrawn(next.Waiter))
+            {
+                host.OnRefused(next.Waiter, ProposalRefusal.Withdrawn);
+                _proposals.Drop();
+                continue;
+            }
+
+            if (!admission.TryGetCondition(next.Waiter, wasSent, out IProposalCondition? condition))
+            {
+                host.OnRefused(next.Waiter, ProposalRefusal.Aborted);
+                _proposals.Drop();
+                continue;
+            }
+
+            ForwardedEntry entry = new(next.Payload, condition);
+            bool isLong = entry.Payload.Length > link.LongProposal;
+            if (isLong && _proposals.AnySent)
+                break; // it takes another connection, and must not overtake the proposals in flight
+
+            if (length > 0 && length + ForwardingCodec.LengthOf(entry) > FrameBytes)
+            {
+                SendFrame(queue, term);
+                length = 0;
+            }
+
+            _resendBudget -= wasSent ? entry.Payload.Length : 0;
+            header.SetSequence(next.Payload, _proposals.Send(term));
+            if (isLong)
+            {
+                SendLong(link, queue, term, entry);
+                break;
+            }
+
+            length += ForwardingCodec.LengthOf(entry);
+            _frame.Add(entry);
+        }
+
+        if (length > 0)
+            SendFrame(queue, term);
+    }
+
+    private void SendLong(IPeerLink link, IFrameQueue queue, long term, in ForwardedEntry entry)
+    {
+        if (_lane is not { HasEnded: false } || _laneOwner != link)
+        {
+            _lane?.Dispose(); // it may lead to a former leader
+            (_lane, _laneOwner) = (link.OpenLane(), link);
+        }
+
+        if (_lane is null)
+        {
+            _frame.Add(entry);
+            SendFrame(queue, term);
+            return;
+        }
+
+        ForwardingHead head = new(term, Session, _proposals.OldestNumber, IsFirst: true);
+        _lane.Send(ForwardingCodec.HeadOf(head, entry), entry.Payload, []);
+        _leaderSeenAt = _progressAt = time.Milliseconds();
+        (_isLongInFlight, _queue, _term) = (true, queue, term);
+    }
+
+    private void SendFrame(IFrameQueue queue, long term)
+    {
+        // If earlier proposals were abandoned, mark this frame as the first, so that the leader reopens the session.
+        bool isFirst = queue != _queue || term != _term
+            || header.SequenceOf(_frame[0].Payload.Span) == _proposals.OldestNumber;
+        ForwardingCodec.Write(queue, new ForwardingHead(term, Session, _proposals.OldestNumber, isFirst), _frame);
+        _frame.Clear();
+        _leaderSeenAt = _progressAt = time.Milliseconds();
+        (_queue, _term) = (queue, term);
+    }
+
+    private void ReportRefusals(long applied)
+    {
+        while (_proposals.TryTakeRefused(applied, out TWaiter waiter, out byte reason))
+            host.OnRefused(waiter, reason == 0 ? ProposalRefusal.Unspecified : (ProposalRefusal)reason);
+    }
+}

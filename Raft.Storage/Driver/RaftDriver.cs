@@ -1,0 +1,518 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>The dependencies of a <see cref="RaftDriver{TWaiter}"/>.</summary>
+internal sealed record DriverParts(
+    IDriverOwner Owner,
+    IPeerLinks Links,
+    StatusExchange Signs,
+    PayloadPacker Packer,
+    ProposalHeader Header,
+    TimeProvider Time,
+    RaftTracing Tracing,
+    ILogger Logger);
+
+/// <summary>
+/// Connects a <see cref="RaftServer"/> to its files and links, and tracks the proposals and reads that wait for it. It
+/// has no thread, clock or socket of its own, so a simulator can run it.
+/// </summary>
+/// <remarks>
+/// Every waiter is in exactly one of three queues, and leaves it with one callback to the host:
+/// <see cref="PendingProposals{T}"/> for what this member has appended as the leader, <see cref="Forwarding"/> for what
+/// goes through another leader, and <see cref="Reads"/>. Members are called within a step (<see cref="Steps"/>) unless
+/// they say otherwise.
+/// </remarks>
+internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepHost, IDeferredWork
+{
+    private readonly IReplicaHost<TWaiter> _host;
+    private readonly IDriverOwner _owner;
+    private readonly IFrameHandler? _frameHandler;
+    private readonly IPeerLinks _links;
+    private readonly StatusExchange _status;
+    private readonly PayloadPacker _packer;
+    private readonly ProposalHeader _header;
+    private readonly RaftTracing _tracing;
+    private readonly ILogger _logger;
+    private readonly LogTrace _logTrace;
+    private readonly PendingProposals<TWaiter> _pending = new();
+    private readonly ForwardedProposalHandler<TWaiter> _forwarded;
+    private readonly DurabilityTracker _durability;
+    private readonly ThriftyReadQuorum _readQuorum;
+    private readonly CommitNotifier _commitNotifier;
+    private readonly StallTimer _commitStall;
+    private long _resolved;
+    private long _timeouts;
+    private ReplicaFiles? _files;
+    private bool _isNewLeader;
+    private volatile bool _isReplicationDeferred;
+    private volatile bool _holdsBack;
+    private volatile StateBox _state = new(new RaftChange(RaftRole.Follower, 0, 0, "not a member"));
+
+    public RaftDriver(IReplicaHost<TWaiter> host, IProposalAdmission<TWaiter> admission, DriverParts parts)
+    {
+        (_owner, _links, _status, _packer, _header, TimeProvider time, _tracing, _logger) = parts;
+        _host = host;
+        _frameHandler = host as IFrameHandler;
+        _logTrace = new LogTrace(_tracing);
+        _forwarded = new ForwardedProposalHandler<TWaiter>(_packer, _links, _header, admission);
+        _durability = new DurabilityTracker(_links, time);
+        Steps = new RaftSteps(this, time);
+        Action<RaftServer> sendHeld = _ => SendHeldHeartbeats();
+        _readQuorum = new ThriftyReadQuorum(time, () => Steps.Step(sendHeld));
+        Action<RaftServer> flushCommit = server => _commitNotifier!.Flush(server);
+        _commitNotifier = new CommitNotifier(time, () => Steps.Step(flushCommit));
+        _commitStall = new StallTimer(time);
+        Reads = new PendingReads<TWaiter>(host, time);
+        LeaderTime = new LeaderTime(time);
+        Forwarding = new ProposalForwarder<TWaiter>(_links, _header, admission, host, time);
+    }
+
+    /// <summary>The only access to Raft. Any thread.</summary>
+    public RaftSteps Steps { get; }
+
+    /// <summary>The reads that wait for a read index.</summary>
+    public PendingReads<TWaiter> Reads { get; }
+
+    /// <summary>The proposals that go through another leader.</summary>
+    public ProposalForwarder<TWaiter> Forwarding { get; }
+
+    /// <summary>The leader's clock, for reads at a follower.</summary>
+    public LeaderTime LeaderTime { get; }
+
+    public ReplicaCounters Counters { get; } = new();
+
+    /// <summary>The number of waiters for entries that this member has appended. Any thread.</summary>
+    public int PendingCount => _pending.Count;
+
+    /// <summary>How often requests have timed out. Any thread.</summary>
+    public long Timeouts => Volatile.Read(ref _timeouts);
+
+    /// <summary>Role, term and leader as of the last change. Any thread.</summary>
+    public RaftChange State => _state.Change;
+
+    protected override long Calendar => _status.Time;
+
+    protected override long EntryTime => _host.EntryTime;
+
+    protected override PeerSigns Signs => _status.Own;
+
+    protected override long SaveTurn => _status.SaveTurn;
+
+    /// <summary>Creates the server. Steps have an effect from here on. Any thread.</summary>
+    public void Start(ReplicaFiles files, Func<IRaftCallbacks, RaftServer> create)
+    {
+        lock (Steps.Lock)
+        {
+            _files = files;
+            Forwarding.Begin(files.Identity.NodeId);
+            Steps.Start(files.Log!, () => create(this));
+            _links.Adjust(Steps.Server!.Configuration, files.Identity.NodeId);
+        }
+    }
+
+    /// <summary>Stops the server, and fails every waiter. Any thread.</summary>
+    public void Stop()
+    {
+        lock (Steps.Lock)
+        {
+            Steps.Stop();
+            _readQuorum.Reset();
+            _commitNotifier.Reset();
+            Reads.FailAll();
+            while (_pending.TryAbandon(out TWaiter waiter))
+                _host.OnLost(waiter, ProposalFate.Unknown);
+
+            Forwarding.FailAll();
+            _links.Adjust(ClusterConfiguration.Empty, 0);
+        }
+    }
+
+    /// <summary>The size of a proposal header.</summary>
+    public int NameSize => _header.Size;
+
+    /// <summary>A copy of a payload with the header of this session, as <see cref="Forwarding"/> needs it.</summary>
+    public byte[] Named(ReadOnlySpan<byte> payload) => _header.Wrap(Forwarding.Session, payload);
+
+    /// <summary>Records that another member waits for the commit of an entry.</summary>
+    public void AwaitCommit(int node, EntryId entry) => _forwarded.AwaitCommit(node, entry);
+
+    /// <summary>Registers the waiter of an entry that this member has just appended.</summary>
+    public void Await(EntryId entry, in TWaiter waiter) => _pending.Add(entry, waiter);
+
+    /// <summary>Runs a step that appends an entry, and registers its waiter. Any thread.</summary>
+    public ProposeResult Propose(EntryProposal propose, TWaiter waiter)
+    {
+        ProposeResult result = ProposeResult.NotLeader;
+        Steps.Step(server =>
+        {
+            result = propose(server, out EntryId id);
+            if (result == ProposeResult.Accepted)
+            {
+                Await(id, waiter);
+                server.Replicate();
+            }
+        });
+        return result;
+    }
+
+    /// <summary>Proposes a payload through the current or next leader. Any thread.</summary>
+    public bool Forward(byte[] payload, TWaiter waiter, bool needsLeader)
+    {
+        bool isTaken = false;
+        Steps.Step(server =>
+        {
+            isTaken = !needsLeader || server.Leader != 0;
+            if (isTaken)
+                Forwarding.Add(Named(payload), waiter);
+        });
+        return isTaken;
+    }
+
+    /// <summary>Requests a read index from the current or next leader. Any thread.</summary>
+    public bool CatchUp(TWaiter reader, bool needsLeader)
+    {
+        bool isAsked = false;
+        Steps.Step(server =>
+        {
+            isAsked = !needsLeader || server.Leader != 0;
+            if (isAsked)
+            {
+                Steps.AdvanceTime(server); // the lease depends on the current time
+                Reads.Request(server, reader);
+                server.Replicate();
+            }
+        });
+        return isAsked;
+    }
+
+    /// <summary>Whether this member has synced an entry, and how many others are known to have. Any thread.</summary>
+    public (bool IsLocal, int Others) CountCopies(long index)
+    {
+        (bool IsLocal, int Others) result = default;
+        Steps.Step(server => result = (Steps.Log!.Durable.Index >= index, _durability.CountOthers(server, index)));
+        return result;
+    }
+
+    /// <summary>Advances time for Raft and for the deadlines of requests. Any thread.</summary>
+    public void Periodic()
+    {
+        Steps.Periodic();
+        Steps.Step(server =>
+        {
+            Forwarding.OnTick(server);
+            Reads.OnTick(Forwarding.ExpectsLeader);
+            EnforceDeadlines(server);
+        });
+    }
+
+    /// <summary>
+    /// Reports that the state machine has applied more, so that Raft delivers what it held back. Any thread.
+    /// </summary>
+    public void OnApplied()
+    {
+        if (_holdsBack)
+            Steps.Step(static _ => { });
+    }
+
+    /// <summary>
+    /// Replicates new entries. On a socket loop this is deferred to the end of the iteration, so that one message
+    /// carries the entries of all connections.
+    /// </summary>
+    public void ReplicateSoon(RaftServer server)
+    {
+        if (SocketLoop.TryDefer(this))
+            _isReplicationDeferred = true;
+        else
+            server.Replicate();
+    }
+
+    /// <summary>Like <see cref="ReplicateSoon"/>, for a caller that has deferred the delivery already.</summary>
+    public void DeferReplication() => _isReplicationDeferred = true;
+
+    void IDeferredWork.RunDeferred()
+    {
+        if (_isReplicationDeferred)
+        {
+            _isReplicationDeferred = false;
+            Steps.Step(static server => server.Replicate());
+        }
+        else
+        {
+            DeliverNow();
+        }
+    }
+
+    /// <summary>
+    /// Sends queued messages and signals the apply loop; on a socket loop once for each iteration. Called outside the
+    /// lock.
+    /// </summary>
+    public void Deliver()
+    {
+        if (!SocketLoop.TryDefer(this))
+            DeliverNow();
+    }
+
+    /// <summary>Like <see cref="Deliver"/>, but never deferred.</summary>
+    public void DeliverNow()
+    {
+        _links.Flush();
+        _owner.OnFlushed();
+    }
+
+    void IRaftCallbacks.PersistTermAndVote(long term, int votedFor)
+    {
+        _tracing.Write(RaftTrace.RaftLog, $"term {term} and a vote for node {votedFor} are persisted");
+        _files!.Vote(term, votedFor);
+    }
+
+    public override void Send(int to, in AppendRequest message)
+    {
+        Counters.Appends += message.Entries.IsEmpty ? 0 : 1;
+        Counters.AppendedEntries += message.Entries.Length;
+        if (!_readQuorum.TryHold(to, message))
+            Write(to, message);
+    }
+
+    void IRaftCallbacks.Apply(in LogEntry entry)
+    {
+        TWaiter waiter = default!;
+        ReadOnlyMemory<byte> payload = entry.Payload;
+        ProposalId id = entry.Type == EntryType.Application ? _header.Remove(ref payload) : default;
+        while (_pending.TryResolve(entry.Id, out TWaiter pending, out ProposalFate fate))
+        {
+            _resolved++;
+            if (fate == ProposalFate.Committed)
+                waiter = pending;
+            else
+                _host.OnLost(pending, fate);
+        }
+
+        if (Forwarding.TryResolve(entry.Id, id.Session == Forwarding.Session ? id.Sequence : 0, out TWaiter own))
+            waiter = own;
+
+        if (id.Session == 0)
+            _host.OnCommitted(entry, id, waiter);
+        else
+            _host.OnCommitted(entry with { Payload = payload }, id, waiter);
+    }
+
+    void IRaftCallbacks.ReadReady(long readId)
+    {
+        Counters.ReadRounds++;
+        _readQuorum.OnRoundConfirmed();
+        Reads.Confirm(readId);
+    }
+
+    void IRaftCallbacks.ReadsFailed() => Reads.Fail();
+
+    void IRaftCallbacks.StateChanged(in RaftChange change)
+    {
+        RaftChange before = State;
+        _isNewLeader |= change.Role == RaftRole.Leader && before.Role != RaftRole.Leader;
+        if (change.Role != RaftRole.Leader)
+            EndTerm();
+
+        if (change.Role == RaftRole.Follower)
+            _status.Reset();
+
+        Counters.Elections += change.Role == RaftRole.Candidate ? 1 : 0;
+        Counters.LeaderChanges += change.Leader != 0 && change.Leader != before.Leader ? 1 : 0;
+        if (before != change)
+        {
+            _logger.LogInformation(
+                "Now {Role} in term {Term}, leader {Leader}: {Reason}", change.Role, change.Term, change.Leader == 0
+                    ? "unknown" : change.Leader, change.Reason);
+        }
+
+        _tracing.Write(RaftTrace.Node, $"{change.Role} in term {change.Term}, leader {change.Leader}: {change.Reason}");
+        _state = new StateBox(change);
+        _owner.OnStateChanged(change);
+    }
+
+    void IRaftCallbacks.ConfigurationChanged(ClusterConfiguration configuration)
+    {
+        _tracing.Write(
+            RaftTrace.Node, $"the members are {string.Join(", ", configuration.Members.Select(m => $"{m.Id} at {m.Address}{(m.IsVoter ? "" : " (no vote)")}"))}");
+        _links.Adjust(configuration, _files!.Identity.NodeId);
+    }
+
+    ReadOnlyMemory<byte> IRaftCallbacks.ReadSnapshot(SnapshotId snapshot, long offset, int maxBytes) =>
+        _files!.Snapshots.ReadChunk(snapshot, offset, maxBytes);
+
+    void IRaftCallbacks.StoreSnapshotChunk(SnapshotId snapshot, long offset, ReadOnlyMemory<byte> chunk) =>
+        _files!.Snapshots.StoreChunk(snapshot, offset, chunk.Span);
+
+    void IRaftCallbacks.InstallSnapshot(RaftSnapshot snapshot)
+    {
+        _tracing.Write(
+            RaftTrace.Node, $"a snapshot up to {snapshot.Id.Last}, {snapshot.Id.Size} bytes, has been received");
+        _owner.OnSnapshotReceived(snapshot);
+    }
+
+    long IStepHost.Time => _host.EntryTime;
+
+    long IStepHost.Applied => _owner.AppliedIndex;
+
+    void IStepHost.Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+    {
+        ByteReader reader = PeerCodec.Open(frame);
+        PeerFrame kind = PeerCodec.Kind(frame.Span);
+        _tracing.Write(RaftTrace.RaftLibrary, $"from node {from}: {kind}, {frame.Length} bytes");
+        if (server.Role == RaftRole.Leader && kind is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest
+            && PeerCodec.Open(frame).Long() > server.Term)
+        {
+            EndTerm(); // before the new leader's entries overwrite this one's
+        }
+
+        switch (kind)
+        {
+            case PeerFrame.AppendRequest:
+                AppendRequest append = _packer.Pack(
+                    PeerCodec.ReadAppendRequest(ref reader, ref scratch.Entries), scratch.MayKeepFrame);
+                _status.SaveTurn = reader.LongIfAny();
+                Counters.AppendsReceived++;
+                Counters.AppendsWithEntriesReceived += append.Entries.IsEmpty ? 0 : 1;
+                server.Receive(from, append);
+                break;
+            case PeerFrame.AppendReply:
+                AppendReply answer = PeerCodec.ReadAppendReply(ref reader);
+                _status.Record(from, reader.LongIfAny(), server.Configuration);
+                _status.Record(from, (PeerSigns)reader.LongIfAny());
+                _links.LinkTo(from)?.Appends.Answered(answer);
+                _readQuorum.OnReply(from, answer.Round);
+                server.Receive(from, answer);
+                break;
+            case PeerFrame.VoteReply:
+                VoteReply vote = PeerCodec.ReadVoteReply(ref reader);
+                _status.Record(from, reader.LongIfAny(), server.Configuration);
+                server.Time = _host.EntryTime; // it may win the election, and stamps its first entry then
+                server.Receive(from, vote);
+                break;
+            case PeerFrame.ReadIndexReply:
+                ReadIndexReply confirmation = PeerCodec.ReadReadIndexReply(ref reader);
+                if (from == server.Leader)
+                    LeaderTime.OnReceived(reader.LongIfAny());
+
+                server.Receive(from, confirmation);
+                break;
+            case PeerFrame.NamedProposals:
+                if (_forwarded.Receive(server, Steps.Log!, from, ref reader, scratch.MayKeepFrame))
+                    ReplicateSoon(server);
+
+                break;
+            case PeerFrame.ProposalRefused:
+                Forwarding.Receive(ref reader);
+                break;
+            case PeerFrame.HeldRequest:
+                _durability.Answer(server, Steps.Log!, from);
+                break;
+            case PeerFrame.HeldReply:
+                _durability.Receive(ref reader);
+                break;
+            default:
+                Counters.SnapshotPartsReceived += kind == PeerFrame.SnapshotRequest ? 1 : 0;
+                if (_frameHandler?.TryTake(server, from, kind, ref reader, scratch) != true)
+                    Hand(server, from, kind, ref reader, scratch);
+
+                break;
+        }
+    }
+
+    void IStepHost.OnStepCompleted(RaftServer server)
+    {
+        if (_isNewLeader)
+        {
+            _isNewLeader = false;
+            _host.OnBecameLeader(server);
+
+            // Followers learn the outcome of what they sent to the old leader when they apply an entry of this term.
+            foreach (Member member in server.Configuration.Members)
+                _forwarded.AwaitCommit(member.Id, new EntryId(server.Term, server.Cursors.Last));
+        }
+
+        Reads.RetryWithNewLeader(server);
+        if (!_isReplicationDeferred)
+            Forwarding.Forward(server, Steps.Log!, _pending);
+
+        _forwarded.SendCommitIndex(server);
+        _packer.ReleaseFullBlocks();
+        LogCursors cursors = server.Cursors;
+        _holdsBack = cursors.Applied < cursors.Committed;
+        _commitNotifier.OnStep(server, cursors.Committed);
+        _host.OnStepCompleted(server);
+        _logTrace.OnStep(Steps.Log!);
+    }
+
+    void IStepHost.Fail(Exception exception)
+    {
+        _packer.ReleaseFullBlocks();
+        _host.Fail(exception);
+    }
+
+    protected override IFrameQueue? QueueTo(int node, PeerFrame kind)
+    {
+        IFrameQueue? queue = _links.LinkTo(node)?.Queue;
+        _tracing.Write(
+            RaftTrace.RaftLibrary, $"to node {node}: {kind}{(queue is null ? ", dropped: there is no connection" : "")}");
+        return queue;
+    }
+
+    private void Write(int to, in AppendRequest message)
+    {
+        if (QueueTo(to, PeerFrame.AppendRequest) is { } queue)
+            PeerCodec.Write(queue, _links.LinkTo(to)!.Appends.Sort(message, SaveTurn), SaveTurn);
+    }
+
+    /// <summary>
+    /// Fails requests that make no progress although a leader is known. The leader may not receive this node's
+    /// messages, may defer its proposals, or may be unable to commit. Time spent waiting for this node's own state
+    /// machine does not count.
+    /// </summary>
+    private void EnforceDeadlines(RaftServer server)
+    {
+        TimeSpan timeout = _host.RequestTimeout;
+        long bytes = server.WaitingBytes;
+        long expired = _commitStall.Sample(_resolved, _resolved + _pending.Count, timeout, _holdsBack, bytes);
+        bool hasExpired = expired > _resolved;
+        for (; _resolved < expired && _pending.TryAbandon(out TWaiter late); _resolved++)
+            _host.OnLost(late, ProposalFate.Unknown);
+
+        // Queued proposals follow the pending ones, and must not be answered before them.
+        hasExpired |= Forwarding.Expire(timeout, isPaused: _holdsBack || _pending.Count > 0, bytes);
+        hasExpired |= Reads.Expire(timeout, isPaused: _holdsBack);
+        if (hasExpired)
+            Volatile.Write(ref _timeouts, _timeouts + 1);
+    }
+
+    private void SendHeldHeartbeats()
+    {
+        while (_readQuorum.TryRelease(out int to, out AppendRequest message))
+            Write(to, message);
+    }
+
+    /// <summary>
+    /// Called when this member steps down, or is about to. The next leader may still commit the entries that it has
+    /// appended, so their waiters move to <see cref="Forwarding"/>, which finds that out.
+    /// </summary>
+    private void EndTerm()
+    {
+        _readQuorum.Reset();
+        _commitNotifier.Reset();
+        while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
+        {
+            if (_host.SurvivesLeaderChange(waiter) && _files!.Log!.Last.Index >= id.Index
+                && _files.Log.Slice(id.Index, 1, long.MaxValue).Span[0] is var entry && entry.Id == id)
+            {
+                Forwarding.AddAppended(id, entry.Payload.Span, waiter);
+            }
+            else
+            {
+                _host.OnLost(waiter, ProposalFate.Unknown);
+            }
+        }
+    }
+
+    private sealed record StateBox(RaftChange Change);
+}

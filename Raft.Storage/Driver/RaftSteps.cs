@@ -1,0 +1,177 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>The callbacks of <see cref="RaftSteps"/>.</summary>
+internal interface IStepHost
+{
+    /// <summary>The timestamp for new entries, in Unix milliseconds.</summary>
+    long Time { get; }
+
+    /// <summary>The last entry that the state machine has applied.</summary>
+    long Applied { get; }
+
+    /// <summary>
+    /// Passes the message in a frame to the server, under the lock. The bytes are valid during the call.
+    /// </summary>
+    /// <exception cref="FormatException">The frame is malformed or unknown. The server is unchanged.</exception>
+    void Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch);
+
+    /// <summary>Called after each input, under the lock.</summary>
+    void OnStepCompleted(RaftServer server);
+
+    /// <summary>Called after the lock is released, to send what the step has queued.</summary>
+    void Deliver();
+
+    /// <summary>Called when an input has thrown, which leaves the server in an unknown state.</summary>
+    void Fail(Exception exception);
+}
+
+/// <summary>
+/// The only access to a <see cref="RaftServer"/> and its log. Every input is one step under a short lock: update the
+/// server's time and applied index, pass it the input, and start a sync. Messages and replies are sent after the lock
+/// is released, on the same thread.
+/// </summary>
+internal sealed class RaftSteps(IStepHost host, TimeProvider time)
+{
+    private TimeSpan _timePassed;
+    private long _reportedApplied;
+    private long _syncStarted;
+
+    /// <summary>For callers that compose a step from <see cref="Begin"/> and <see cref="End"/>.</summary>
+    public Lock Lock { get; } = new();
+
+    /// <summary>Null before the start and after the end.</summary>
+    public RaftServer? Server { get; private set; }
+
+    /// <summary>The server's log, from the start on.</summary>
+    public RaftLog? Log { get; private set; }
+
+    /// <summary>Creates the server. Under the lock.</summary>
+    public void Start(RaftLog log, Func<RaftServer> create)
+    {
+        Log = log;
+        _reportedApplied = host.Applied;
+        _timePassed = time.Elapsed();
+        Server = create();
+    }
+
+    /// <summary>Drops the server. Under the lock.</summary>
+    public void Stop() => Server = null;
+
+    /// <summary>Runs an input; nothing happens when there is no server.</summary>
+    public void Step(Action<RaftServer> input) => Run(static (server, input) => input(server), input);
+
+    /// <summary>
+    /// Reports a completed sync. The durable position is read under the lock, because the log may have been truncated
+    /// since the sync began.
+    /// </summary>
+    public void LogSynced() => Run(static (server, log) => server.LogSynced(log!.Durable), Log);
+
+    /// <summary>Advances time, and detects a stalled disk.</summary>
+    public void Periodic() => Run(
+        static (server, steps) =>
+        {
+            TimeSpan running = steps.Log!.Statistics.Running;
+            if (running > server.Options.ElectionTimeout)
+                server.DiskStalled($"a write to disk has taken {running.TotalMilliseconds:0} ms so far");
+
+            steps.AdvanceTime(server);
+        },
+        this);
+
+    /// <summary>Handles a frame of another member.</summary>
+    /// <exception cref="FormatException">The frame is malformed or unknown.</exception>
+    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+    {
+        lock (Lock)
+        {
+            if (Server is not { } server)
+                return;
+
+            try
+            {
+                Begin(server);
+                host.Dispatch(server, from, frame, scratch);
+                End(server);
+            }
+            catch (Exception exception) when (exception is not FormatException)
+            {
+                Fail(exception);
+            }
+        }
+
+        host.Deliver();
+    }
+
+    /// <summary>Reads from the server; returns <paramref name="otherwise"/> if there is none.</summary>
+    public T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise)
+    {
+        lock (Lock)
+            return Server is { } server ? read(server, Log!) : otherwise;
+    }
+
+    /// <summary>Prepares the server for an input. Under the lock.</summary>
+    public void Begin(RaftServer server)
+    {
+        server.Time = host.Time;
+        long applied = host.Applied;
+        if (applied != _reportedApplied)
+        {
+            _reportedApplied = applied;
+            server.EntriesApplied(applied);
+        }
+
+        Log!.ReleaseApplied(applied, server.HeldByAll);
+    }
+
+    /// <summary>Completes a step. Under the lock.</summary>
+    public void End(RaftServer server)
+    {
+        host.OnStepCompleted(server);
+
+        // A leader syncs entries when it sends them, not when it appends them, so that one sync covers a whole batch.
+        if (server.Role != RaftRole.Leader || server.SyncTarget > _syncStarted)
+        {
+            Log!.StartSync();
+            _syncStarted = Log.Last.Index;
+        }
+    }
+
+    /// <summary>Advances the server's monotonic clock to now. Under the lock.</summary>
+    public void AdvanceTime(RaftServer server)
+    {
+        TimeSpan now = time.Elapsed();
+        server.Periodic(now - _timePassed);
+        _timePassed = now;
+    }
+
+    /// <summary>Drops the server after an input has thrown. Under the lock.</summary>
+    public void Fail(Exception exception)
+    {
+        Server = null;
+        host.Fail(exception);
+    }
+
+    private void Run<TState>(Action<RaftServer, TState> input, TState state)
+    {
+        lock (Lock)
+        {
+            if (Server is { } server)
+            {
+                try
+                {
+                    Begin(server);
+                    input(server, state);
+                    End(server);
+                }
+                catch (Exception exception)
+                {
+                    Fail(exception);
+                }
+            }
+        }
+
+        host.Deliver();
+    }
+}

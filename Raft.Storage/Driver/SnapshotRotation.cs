@@ -1,0 +1,88 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Lets members take their snapshots one after the other, because a state machine may answer nothing while it is saved.
+/// </summary>
+/// <remarks>
+/// A follower requests permission with a flag in its replies, and the leader names the permitted member in its
+/// messages. The leader comes last itself. <see cref="TryAcquire"/> and <see cref="Release"/> may be called by any
+/// thread; the other methods need the consensus lock.
+/// </remarks>
+internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeProvider time)
+{
+    // A leader of an earlier release sends 0 instead of a node id, and then no member waits for another.
+    private const long Nobody = -1;
+
+    private readonly List<(int Node, long RepliedAt)> _requests = [];
+    private volatile bool _wants;
+    private long _turn = Nobody;
+    private long _endedAt = long.MinValue;
+
+    /// <summary>Whether this member requests permission, or has it.</summary>
+    public bool Wants => _wants;
+
+    /// <summary>The member that has permission, as the leader's messages name it.</summary>
+    public long Turn
+    {
+        get => Volatile.Read(ref _turn);
+        set => Volatile.Write(ref _turn, value);
+    }
+
+    // The leader must see a release before the next request, and the member that has finished catches up meanwhile.
+    private bool IsPausing => time.Milliseconds() < _endedAt + heartbeat.TotalMilliseconds;
+
+    /// <summary>Requests permission; true once this member has it.</summary>
+    public bool TryAcquire()
+    {
+        if (IsPausing)
+            return false;
+
+        _wants = true;
+        long turn = Turn;
+        return turn == 0 || turn == self();
+    }
+
+    /// <summary>Gives the permission back.</summary>
+    public void Release()
+    {
+        Volatile.Write(ref _endedAt, time.Milliseconds());
+        _wants = false;
+    }
+
+    /// <summary>Records the flag in a follower's reply.</summary>
+    public void Record(int node, bool wants)
+    {
+        if (!wants && _requests.Count == 0)
+            return;
+
+        int place = _requests.FindIndex(one => one.Node == node);
+        if (!wants && place >= 0)
+        {
+            _requests.RemoveAt(place);
+            _endedAt = place == 0 ? time.Milliseconds() : _endedAt;
+        }
+        else if (wants && place < 0)
+        {
+            _requests.Add((node, time.Milliseconds()));
+        }
+        else if (wants)
+        {
+            _requests[place] = (node, time.Milliseconds());
+        }
+    }
+
+    /// <summary>Called periodically on the leader: grants the permission to the next member.</summary>
+    public void Decide(RaftServer server)
+    {
+        // A member that stops replying loses its place, so that it cannot block the others.
+        long limit = time.Milliseconds() - (long)server.Options.ElectionTimeout.TotalMilliseconds;
+        _requests.RemoveAll(one => one.RepliedAt < limit);
+        Turn = Turn == self() && _wants ? Turn
+            : IsPausing ? Nobody
+            : _requests.Count > 0 ? _requests[0].Node
+            : _wants && !server.IsSendingSnapshot ? self()
+            : Nobody;
+    }
+}

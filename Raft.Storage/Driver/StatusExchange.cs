@@ -1,0 +1,46 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// The status that members attach to Raft's messages: their wall clock, whether their disk is full, and which of them
+/// may take a snapshot. Used under the consensus lock.
+/// </summary>
+/// <param name="clocks">Compares the wall clocks.</param>
+/// <param name="disk">Tracks the disk space of all members.</param>
+/// <param name="rotation">Orders the members' snapshots; null if they need not wait for each other.</param>
+internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, SnapshotRotation? rotation)
+{
+    /// <summary>This member's wall clock.</summary>
+    public long Time => clocks.Own;
+
+    /// <summary>The flags that this member sends to its leader.</summary>
+    public PeerSigns Own => (disk.IsFull ? PeerSigns.DiskIsFull : PeerSigns.None)
+        | (rotation is { Wants: true } ? PeerSigns.WantsToSave : PeerSigns.None);
+
+    /// <summary>The member that the leader allows to take a snapshot; 0 if all may.</summary>
+    public long SaveTurn
+    {
+        get => rotation?.Turn ?? 0;
+        set
+        {
+            if (rotation is not null)
+                rotation.Turn = value;
+        }
+    }
+
+    /// <summary>Records a member's wall clock.</summary>
+    public void Record(int member, long time, ClusterConfiguration members) => clocks.Note(member, time, members);
+
+    /// <summary>Records the flags in a follower's reply.</summary>
+    public void Record(int member, PeerSigns signs)
+    {
+        disk.Record(member, signs.HasFlag(PeerSigns.DiskIsFull));
+        rotation?.Record(member, signs.HasFlag(PeerSigns.WantsToSave));
+    }
+
+    /// <summary>
+    /// Called when this member becomes a follower, which receives no replies to keep the clocks current.
+    /// </summary>
+    public void Reset() => clocks.Forget();
+}

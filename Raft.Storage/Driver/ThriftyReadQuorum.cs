@@ -1,0 +1,103 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Saves heartbeats under a heavy read load. While read rounds are less than a millisecond apart, each goes only to the
+/// majority that answered the last one first. The other voters get the latest round a millisecond later, so a voter
+/// that stalls delays reads by that time, once.
+/// </summary>
+/// <remarks>
+/// Used under the consensus lock. This cannot affect safety: to Raft, a heartbeat that is held here is late, and one
+/// that a later heartbeat replaces is lost.
+/// </remarks>
+/// <param name="time">Monotonic clock.</param>
+/// <param name="due">Called outside the lock when the held heartbeats are due (<see cref="TryRelease"/>).</param>
+internal sealed class ThriftyReadQuorum(TimeProvider time, Action due)
+{
+    private static readonly TimeSpan HoldTime = TimeSpan.FromMilliseconds(1);
+
+    private readonly List<Voter> _voters = [];
+    private readonly OneShotTimer _timer = new(time, due);
+    private long _answered;
+
+    /// <summary>Holds a message back if it is a heartbeat that is not needed now. False if it must be sent.</summary>
+    public bool TryHold(int to, in AppendRequest message)
+    {
+        Voter voter = Find(to);
+        voter.Held = null;
+        if (!message.Entries.IsEmpty)
+        {
+            voter.Sent = default;
+            return false;
+        }
+
+        // A test may stop the clock, and the delay would then never end.
+        long now = time.GetTimestamp();
+        if (voter.IsSpare && now > voter.SentAt && time.GetElapsedTime(voter.SentAt, now) < HoldTime
+            && message == voter.Sent with { Round = message.Round })
+        {
+            voter.Held = message;
+            _timer.Set(HoldTime);
+            return true;
+        }
+
+        (voter.Sent, voter.SentAt) = (message, now);
+        return false;
+    }
+
+    /// <summary>Records a member's reply to a round.</summary>
+    public void OnReply(int from, long round) => Find(from).Answered = _answered = round;
+
+    /// <summary>Called when a round is confirmed. Voters that have not replied by then were not needed.</summary>
+    public void OnRoundConfirmed()
+    {
+        foreach (Voter voter in _voters)
+            voter.IsSpare = voter.Answered < _answered;
+    }
+
+    /// <summary>Takes the next heartbeat that was held back.</summary>
+    public bool TryRelease(out int to, out AppendRequest message)
+    {
+        _timer.OnFired();
+        Voter? voter = _voters.Find(static one => one.Held is not null);
+        (to, message) = (voter?.Id ?? 0, voter?.Held ?? default);
+        voter?.Held = null;
+        return voter is not null;
+    }
+
+    /// <summary>Called when this member steps down.</summary>
+    public void Reset()
+    {
+        _voters.Clear();
+        _timer.Cancel();
+    }
+
+    private Voter Find(int id)
+    {
+        foreach (Voter voter in _voters)
+        {
+            if (voter.Id == id)
+                return voter;
+        }
+
+        _voters.Add(new Voter(id));
+        return _voters[^1];
+    }
+
+    private sealed class Voter(int id)
+    {
+        public int Id => id;
+
+        /// <summary>Its last message, if that was a heartbeat.</summary>
+        public AppendRequest Sent { get; set; }
+
+        public long SentAt { get; set; }
+
+        public AppendRequest? Held { get; set; }
+
+        public long Answered { get; set; }
+
+        public bool IsSpare { get; set; }
+    }
+}

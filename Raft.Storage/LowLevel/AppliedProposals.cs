@@ -1,0 +1,96 @@
+using System.Buffers.Binary;
+using System.Diagnostics.CodeAnalysis;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// The latest applied sequence number of each recent session of each node. It is replicated state, and belongs in every
+/// snapshot. A node that receives a snapshot instead of entries learns from it which of its proposals took effect, and
+/// sends the others again.
+/// </summary>
+/// <remarks>
+/// One session for each node is not enough. The network may deliver a proposal of an earlier session after those of the
+/// current one, and session ids have no order. The current session would then find nothing of its own, and repeat
+/// writes that were applied.
+/// </remarks>
+[Experimental(LowLevelApi.Id)]
+public sealed class AppliedProposals
+{
+    /// <summary>How many sessions of a node are remembered.</summary>
+    internal const int SessionsPerNode = 64;
+
+    private const int RecordSize = 2 * sizeof(long);
+
+    // For each node, the least recently applied session first.
+    private readonly SortedDictionary<int, List<ProposalId>> _sessions = [];
+
+    /// <summary>Whether any proposal is recorded.</summary>
+    public bool IsAny => _sessions.Count > 0;
+
+    /// <summary>
+    /// Records an applied entry. Call it for every entry; those without a sequence number are ignored.
+    /// </summary>
+    public void Add(long session, long sequence)
+    {
+        if (sequence <= 0)
+            return;
+
+        if (!_sessions.TryGetValue(ProposalHeader.NodeOf(session), out List<ProposalId>? sessions))
+            _sessions.Add(ProposalHeader.NodeOf(session), sessions = []);
+
+        int index = IndexOf(sessions, session);
+        if (index >= 0 || sessions.Count == SessionsPerNode)
+            sessions.RemoveAt(Math.Max(index, 0));
+
+        sessions.Add(new ProposalId(session, sequence));
+    }
+
+    /// <summary>
+    /// The sequence number above which no proposal of a session is applied: 0 if none is, and
+    /// <see cref="long.MaxValue"/> if the session may have been evicted.
+    /// </summary>
+    internal long Latest(long session) => !_sessions.TryGetValue(ProposalHeader.NodeOf(session), out List<ProposalId>? sessions) ? 0
+        : IndexOf(sessions, session) is >= 0 and int index ? sessions[index].Sequence
+        : sessions.Count == SessionsPerNode ? long.MaxValue : 0;
+
+    /// <summary>
+    /// Encodes the table: each session and its sequence number, 8 bytes each, little-endian. Release 0.2.0 keeps the
+    /// last record of each node, which is the one that it would have written.
+    /// </summary>
+    public byte[] Encode()
+    {
+        byte[] bytes = new byte[_sessions.Values.Sum(static sessions => sessions.Count) * RecordSize];
+        int place = 0;
+        foreach ((long session, long sequence) in _sessions.Values.SelectMany(static sessions => sessions))
+        {
+            BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(place++ * sizeof(long)), session);
+            BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(place++ * sizeof(long)), sequence);
+        }
+
+        return bytes;
+    }
+
+    /// <summary>Replaces the table by one from <see cref="Encode"/>.</summary>
+    /// <exception cref="FormatException">The bytes are malformed.</exception>
+    public void Restore(ReadOnlySpan<byte> encoded)
+    {
+        _sessions.Clear();
+        if (encoded.Length % RecordSize != 0)
+            throw new FormatException("the latest proposals cannot be read");
+
+        for (; !encoded.IsEmpty; encoded = encoded[RecordSize..])
+        {
+            Add(BinaryPrimitives.ReadInt64LittleEndian(encoded),
+                BinaryPrimitives.ReadInt64LittleEndian(encoded[sizeof(long)..]));
+        }
+    }
+
+    private static int IndexOf(List<ProposalId> sessions, long session)
+    {
+        int index = sessions.Count - 1;
+        while (index >= 0 && sessions[index].Session != session)
+            index--;
+
+        return index;
+    }
+}

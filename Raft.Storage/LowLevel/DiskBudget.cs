@@ -1,0 +1,218 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Shares a member's disk between the log and the next snapshot. Only a snapshot can shorten the log, so a disk without
+/// space for one would stay full for ever. A snapshot is therefore due while it still fits, and the leader refuses data
+/// with which it would not.
+/// </summary>
+/// <remarks>
+/// As the disk fills, each refusal leaves space for what is refused later: first entries that add data, then all
+/// entries, then the snapshot being written, and last the log itself. The next snapshot is assumed to be no larger than
+/// the latest one plus the log. Members are called within a step unless they say otherwise.
+/// </remarks>
+[Experimental(LowLevelApi.Id)]
+public sealed class DiskBudget
+{
+    private const long Megabyte = 1 << 20;
+
+    // Milliseconds that a leader with a full disk waits for a snapshot before it transfers leadership.
+    private const long TransferDelay = 2000;
+
+    private readonly Func<long> _maxLogBytes;
+    private readonly Func<long> _maxSnapshotBytes;
+    private readonly TimeProvider _time;
+    private readonly ILogger _logger;
+    private readonly HashSet<int> _fullMembers = [];
+    private ReplicaFiles? _files;
+    private long _size;
+    private long _neededBesideLog;
+    private long _logSize;
+    private volatile bool _isNarrow;
+    private volatile bool _isFilling;
+    private bool _lacksMajority;
+    private bool _canSave = true;
+    private long _refusingSince;
+
+    internal DiskBudget(Func<long> maxLogBytes, Func<long> maxSnapshotBytes, TimeProvider time, ILogger logger) =>
+        (_maxLogBytes, _maxSnapshotBytes, _time, _logger) = (maxLogBytes, maxSnapshotBytes, time, logger);
+
+    /// <summary>
+    /// The size of the log from which a snapshot is due: the configured limit, or a third of the space beside the
+    /// latest snapshot. The second third is for a snapshot of entirely new data, and the last for the entries written
+    /// meanwhile. Any thread.
+    /// </summary>
+    internal long LogLimit
+    {
+        get
+        {
+            long free = Log.FreeBytes;
+            long room = free > long.MaxValue / 2 ? free
+                : free + _files!.Snapshots.Unfinished + Log.FileSize - _files.Snapshots.Size - Reserve;
+            return Math.Min(_maxLogBytes(), Math.Max(room / 3, Reserve / 2));
+        }
+    }
+
+    /// <summary>Whether the disk space, and not the configuration, limits the log. Any thread.</summary>
+    internal bool IsNarrow => _isNarrow;
+
+    /// <summary>Whether the log fills a small disk so fast that the next check is due soon. Any thread.</summary>
+    internal bool IsFilling => _isFilling;
+
+    /// <summary>Whether this member's disk is too full for more data. Any thread.</summary>
+    public bool IsFull => Log.FreeBytes < Needed;
+
+    /// <summary>The space that data never uses: a sixteenth of the disk, and at most 64 MB.</summary>
+    private long Reserve => Math.Clamp(_size / 16, Megabyte, 64 * Megabyte);
+
+    /// <summary>
+    /// The free space below which data is refused: that for the next snapshot, which may hold the whole log.
+    /// </summary>
+    private long Needed => Volatile.Read(ref _neededBesideLog) + Log.FileSize - _files!.Snapshots.Unfinished;
+
+    private RaftLog Log => _files!.Log!;
+
+    /// <summary>Called before the log is opened.</summary>
+    /// <returns>
+    /// The log's settings for this disk. A small disk gets small segments, because only whole ones can be deleted.
+    /// </returns>
+    internal RaftLogOptions Begin(ReplicaFiles files, RaftLogOptions log)
+    {
+        _files = files;
+        _size = files.DiskSize;
+        files.Snapshots.Reserve = Reserve / 2;
+        return log with
+        {
+            SegmentBytes = (int)Math.Clamp(_size / 32, Megabyte, log.SegmentBytes),
+            Reserve = Reserve / 8,
+        };
+    }
+
+    /// <summary>Whether the leader may append an entry of this size that can make the state grow.</summary>
+    public bool HasSpaceForData(long bytes)
+    {
+        if (_lacksMajority)
+            return false;
+
+        if (Log.FreeBytes - bytes >= Needed)
+            return true;
+
+        Measure(); // recent entries may have replaced data, instead of adding to it
+        return Log.FreeBytes - bytes >= Needed;
+    }
+
+    /// <summary>Whether the leader may append an entry of this size that adds no data, such as a deletion.</summary>
+    public bool HasSpaceForChanges(long bytes) => Log.FreeBytes - bytes >= Reserve / 4;
+
+    /// <summary>
+    /// Whether the leader may append an entry whose effect is unknown. Small ones count as adding no data.
+    /// </summary>
+    public bool HasSpaceFor(int bytes)
+    {
+        const int small = 1024;
+        return bytes <= small ? HasSpaceForChanges(bytes) : HasSpaceForData(bytes);
+    }
+
+    /// <summary>Records whether a follower's disk is full.</summary>
+    internal void Record(int member, bool isFull)
+    {
+        if (isFull)
+            _fullMembers.Add(member);
+        else if (_fullMembers.Count > 0)
+            _fullMembers.Remove(member);
+    }
+
+    /// <summary>
+    /// Called periodically: measures the space, logs changes, and lets a leader with a full disk transfer leadership.
+    /// </summary>
+    /// <param name="server">This member's server.</param>
+    /// <param name="canSave">Whether the last attempt to take a snapshot succeeded.</param>
+    internal void Check(RaftServer server, bool canSave)
+    {
+        _canSave = canSave;
+        Measure();
+        long size = Log.FileSize;
+        long limit = LogLimit;
+        _isNarrow = limit < _maxLogBytes();
+        _isFilling = _isNarrow && size - _logSize > limit / 64;
+        _logSize = size;
+        if (server.Role != RaftRole.Leader)
+            _fullMembers.Clear();
+
+        bool isFull = IsFull;
+        _lacksMajority = _fullMembers.Count > 0 && !HaveMajority(server, voter => !_fullMembers.Contains(voter));
+        if (!isFull && !_lacksMajority)
+        {
+            if (_refusingSince != 0)
+                _logger.LogInformation("The disk has room again");
+
+            _refusingSince = 0;
+        }
+        else if (_refusingSince == 0)
+        {
+            _refusingSince = _time.Milliseconds();
+            _logger.LogWarning("{Whose} nearly full, {Free} bytes are free beside '{Snapshot}': a leader refuses what may "
+                + "add data. Make room, or delete data", isFull ? "The disk is"
+                : $"The disks of the nodes {string.Join(", ", _fullMembers)} are", Log.FreeBytes, _files!.Snapshots.Path);
+        }
+        else if (isFull && _time.Milliseconds() - _refusingSince > TransferDelay)
+        {
+            TransferLeadership(server);
+        }
+    }
+
+    /// <summary>Reports a new snapshot to Raft, and limits the tail that the log keeps to what fits.</summary>
+    internal void SnapshotTaken(RaftServer server, SnapshotId id, bool keepsTail = true, long retained = 0)
+    {
+        RaftOptions options = server.Options;
+        server.Options = options with
+        {
+            KeptEntries = keepsTail ? options.KeptEntries : 0,
+            KeptBytes = Math.Min(options.KeptBytes, LogLimit / 4),
+        };
+        long budget = (LogLimit / 2) - (retained * LogRecord.HeadSize);
+        if (retained > 0 && budget > 0)
+        {
+            server.Options = options with
+            {
+                KeptEntries = (int)Math.Clamp(retained, server.Options.KeptEntries, int.MaxValue),
+                KeptBytes = Math.Max(server.Options.KeptBytes, budget),
+            };
+        }
+
+        server.SnapshotTaken(id);
+        server.Options = options;
+        Log.LookForRoom();
+        _canSave = true;
+        Measure();
+    }
+
+    private void Measure()
+    {
+        long log = Log.FileSize;
+        long next = Math.Min(_files!.Snapshots.Size + log, _maxSnapshotBytes());
+        Volatile.Write(ref _neededBesideLog, Reserve + (_canSave ? next : 2 * next) - log);
+    }
+
+    /// <summary>Transfers leadership to a member with disk space, if such members form a majority.</summary>
+    private void TransferLeadership(RaftServer server)
+    {
+        bool HasSpace(int voter) => voter != server.NodeId && !_fullMembers.Contains(voter);
+        if (server.Role == RaftRole.Leader && HaveMajority(server, HasSpace) && server.Status().Peers
+            .Where(peer => HasSpace(peer.Id) && peer is { IsVoter: true, IsWiped: false }
+                && peer.Silence < server.Options.ElectionTimeout).MaxBy(peer => peer.Match) is { Id: > 0 and var other })
+        {
+            _logger.LogWarning("Node {NodeId} has room on its disk and is to lead", other);
+            server.TransferLeadership(other);
+        }
+    }
+
+    private static bool HaveMajority(RaftServer server, Func<int, bool> counts)
+    {
+        int[] voters = [.. server.Configuration.Members.Where(member => member.IsVoter).Select(member => member.Id)];
+        return 2 * voters.Count(counts) > voters.Length;
+    }
+}

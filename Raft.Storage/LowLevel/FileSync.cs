@@ -1,0 +1,40 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Win32.SafeHandles;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Makes a file durable, and throws if the system could not. Use this instead of <c>FileStream.Flush(true)</c> and
+/// <c>RandomAccess.FlushToDisk</c>: on Unix, .NET 10 ignores a failed fsync.
+/// </summary>
+[Experimental(LowLevelApi.Id)]
+public static class FileSync
+{
+    /// <summary>Writes the stream's buffer, then syncs the file's data and metadata (owner, permissions).</summary>
+    /// <exception cref="IOException">The file may not be on the disk.</exception>
+    public static void Sync(FileStream file)
+    {
+        file.Flush();
+        Sync(file.SafeFileHandle, file.Name);
+    }
+
+    /// <summary>Syncs the data and length. On Linux this skips timestamps, which cost a journal commit.</summary>
+    /// <exception cref="IOException">The data may not be on the disk.</exception>
+    internal static void SyncData(SafeFileHandle file, string path)
+    {
+        if (!OperatingSystem.IsLinux())
+            Sync(file, path);
+        else if (LibC.DataSync(file) != 0)
+            throw LibC.LastError("fdatasync", path);
+    }
+
+    /// <summary>Syncs the data and metadata of a file or, on Unix, a directory.</summary>
+    /// <exception cref="IOException">It may not be on the disk.</exception>
+    internal static void Sync(SafeFileHandle file, string path)
+    {
+        if (OperatingSystem.IsWindows())
+            RandomAccess.FlushToDisk(file); // FlushFileBuffers, whose failure .NET does report
+        else if ((OperatingSystem.IsMacOS() ? LibC.FullSync(file) : LibC.Sync(file)) != 0)
+            throw LibC.LastError("fsync", path);
+    }
+}

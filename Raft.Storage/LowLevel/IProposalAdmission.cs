@@ -1,0 +1,53 @@
+using System.Diagnostics.CodeAnalysis;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>A precondition that travels to the leader beside a forwarded proposal, and does not enter the log.</summary>
+[Experimental(LowLevelApi.Id)]
+public interface IProposalCondition
+{
+    /// <summary>The size of its encoding in bytes.</summary>
+    int Length { get; }
+
+    /// <summary>Writes its encoding, which has to tell its own end.</summary>
+    /// <param name="destination">Has exactly <see cref="Length"/> bytes.</param>
+    void Write(Span<byte> destination);
+}
+
+/// <summary>
+/// Decides whether a forwarded or queued proposal may enter the log, right before it does. Called within a step.
+/// </summary>
+/// <typeparam name="TWaiter">Identifies a request.</typeparam>
+[Experimental(LowLevelApi.Id)]
+public interface IProposalAdmission<TWaiter>
+{
+    /// <summary>On the leader: checks a proposal of any member.</summary>
+    /// <param name="server">The leader's server.</param>
+    /// <param name="log">Its log.</param>
+    /// <param name="condition">What another member has sent with the proposal, if anything.</param>
+    /// <param name="payload">The payload, without its <see cref="ProposalHeader"/>.</param>
+    /// <returns><see cref="ProposalRefusal.None"/> if it may enter the log.</returns>
+    ProposalRefusal Admit(RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload);
+
+    /// <summary>On the leader: further checks a queued proposal of its own, whose payload was admitted.</summary>
+    ProposalRefusal Admit(RaftServer server, RaftLog log, in TWaiter waiter) => ProposalRefusal.None;
+
+    /// <summary>On a follower, before a proposal is sent: provides its condition.</summary>
+    /// <param name="waiter">Identifies the proposal.</param>
+    /// <param name="wasSent">
+    /// Whether a leader may have appended it already. Then only the leader can abort it, and the result must be true.
+    /// </param>
+    /// <param name="condition">Null if it has none.</param>
+    /// <returns>False to abort the proposal.</returns>
+    bool TryGetCondition(in TWaiter waiter, bool wasSent, out IProposalCondition? condition)
+    {
+        condition = null;
+        return true;
+    }
+
+    /// <summary>On the leader: decodes the condition at the beginning of some bytes.</summary>
+    /// <exception cref="FormatException">They are malformed.</exception>
+    IProposalCondition ReadCondition(ReadOnlyMemory<byte> bytes, out int length) =>
+        throw new FormatException("A proposal has a condition, but this node knows none.");
+}

@@ -1,0 +1,32 @@
+using System.Diagnostics.CodeAnalysis;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>Why a leader does not append a proposal. The numbers are sent on the wire, and never change.</summary>
+[Experimental(LowLevelApi.Id)]
+public enum ProposalRefusal : byte
+{
+    /// <summary>The proposal is accepted. Never sent.</summary>
+    None = 0,
+
+    /// <summary>The leader cannot append it now. It is sent again, with all later proposals.</summary>
+    Deferred = 1,
+
+    /// <summary>Its condition no longer holds.</summary>
+    Aborted = 2,
+
+    /// <summary>It exceeds the maximum size of an entry.</summary>
+    TooLarge = 3,
+
+    /// <summary>The cluster's disks are nearly full.</summary>
+    DiskIsFull = 4,
+
+    /// <summary>The state exceeds the leader's memory limit.</summary>
+    OutOfMemory = 5,
+
+    /// <summary>Its proposer no longer wants it (<see cref="IReplicaHost{TWaiter}.IsWithdrawn"/>). Never sent.</summary>
+    Withdrawn = 254,
+
+    /// <summary>No leader received it in time, or the leader's reason for refusing it was lost. Never sent.</summary>
+    Unspecified = 255,
+}

@@ -1,0 +1,201 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// A member's files: its identity and vote, its log, and its latest snapshot. The directory is locked until this is
+/// disposed.
+/// </summary>
+[Experimental(LowLevelApi.Id)]
+public sealed class ReplicaFiles : IDisposable
+{
+    private readonly DataDirectory _directory;
+    private readonly MetadataFile _metadata = null!;
+    private readonly string _logName;
+    private bool _isClosed;
+
+    /// <summary>Opens the directory of a member, or an empty one.</summary>
+    /// <param name="path">The directory. It is created if it is missing.</param>
+    /// <param name="logName">The name of the log, from which the names of its segments are derived.</param>
+    /// <param name="snapshotName">The name of the snapshot file.</param>
+    /// <param name="disk">The file system; null for the real one.</param>
+    /// <exception cref="StorageException">The directory is in use, damaged, or cannot be used.</exception>
+    public ReplicaFiles(string path, string logName, string snapshotName, IDisk? disk = null)
+    {
+        _logName = logName;
+        _directory = DataDirectory.Open(path, disk ?? Platform.Simulation?.Disk ?? new PosixDisk());
+        try
+        {
+            _metadata = MetadataFile.Open(_directory);
+            Snapshots = SnapshotStore.Open(_directory, snapshotName);
+            if (!IsMember && RaftLog.Exists(_directory, logName))
+            {
+                throw new StorageException(
+                    $"There is a log in '{_directory.Path}' but no '{MetadataFile.FileName}', which says whose it is and how "
+                    + "this node voted. Put the file back, if you have it. Otherwise replace the node: remove it from the cluster, "
+                    + "and let a new one join with an empty directory.");
+            }
+        }
+        catch
+        {
+            Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>The cluster id, node id, term and vote.</summary>
+    public Metadata Identity => _metadata.Current;
+
+    /// <summary>Whether the files belong to a member of a cluster.</summary>
+    public bool IsMember => Identity.ClusterId.Length > 0;
+
+    /// <summary>The locked directory.</summary>
+    internal DataDirectory Directory => _directory;
+
+    /// <summary>The snapshot file.</summary>
+    public SnapshotStore Snapshots { get; } = null!;
+
+    /// <summary>The size of the disk in bytes; <see cref="long.MaxValue"/> if unknown.</summary>
+    internal long DiskSize => _directory.Disk.TotalBytes(_directory.Path);
+
+    /// <summary>Free bytes on that disk; <see cref="long.MaxValue"/> if unknown.</summary>
+    public long FreeBytes => _directory.Disk.FreeBytes(_directory.Path);
+
+    /// <summary>
+    /// Whether the log is a witness's, without payloads. A marker file records that, because the log itself shows it
+    /// only from the entry that added this node.
+    /// </summary>
+    internal bool IsWitness
+    {
+        get => _directory.Disk.Exists(WitnessMarker);
+        set
+        {
+            if (value == IsWitness)
+                return;
+
+            if (value)
+                _directory.Disk.Open(WitnessMarker, DiskOpen.Create).Dispose();
+            else
+                _directory.Disk.Delete(WitnessMarker);
+
+            _directory.Disk.SyncDirectory(Path);
+        }
+    }
+
+    private string WitnessMarker => System.IO.Path.Combine(Path, "raft.witness");
+
+    /// <summary>The path of the data directory.</summary>
+    public string Path => _directory.Path;
+
+    /// <summary>The log; null until the replica has opened it.</summary>
+    public RaftLog? Log { get; private set; }
+
+    /// <summary>A random id for a new cluster.</summary>
+    public static string NewClusterId() => Metadata.NewClusterId();
+
+    /// <summary>
+    /// Durably records the member's identity. This must precede anything that it does in the cluster.
+    /// </summary>
+    /// <param name="clusterId">The id of the cluster (<see cref="NewClusterId"/>).</param>
+    /// <param name="nodeId">The member's id in it.</param>
+    /// <param name="isFounding">
+    /// Whether this member bootstraps the cluster, which a start after a crash has to resume.
+    /// </param>
+    public void Enter(string clusterId, int nodeId, bool isFounding) =>
+        _metadata.Save(Identity with { ClusterId = clusterId, NodeId = nodeId, IsFounding = isFounding });
+
+    /// <summary>Durably records that the bootstrap is complete.</summary>
+    public void Founded() => _metadata.Save(Identity with { IsFounding = false });
+
+    /// <summary>Durably records the oldest protocol version that the cluster accepts.</summary>
+    internal void RequireProtocol(int version) => _metadata.Save(Identity with { RequiredProtocol = version });
+
+    /// <summary>Durably records the term and the vote.</summary>
+    public void Vote(long term, int votedFor) => _metadata.Save(Identity with { Term = term, VotedFor = votedFor });
+
+    /// <summary>Recovers the log, or creates it.</summary>
+    /// <param name="settings">Adjusts the log's settings.</param>
+    /// <param name="logger">Receives the warnings of the recovery.</param>
+    /// <exception cref="StorageException">The log is damaged, belongs to another node, or cannot be used.</exception>
+    internal RaftLog OpenLog(Func<RaftLogOptions, RaftLogOptions> settings, ILogger logger)
+    {
+        (string clusterId, int nodeId) = (Identity.ClusterId, Identity.NodeId);
+        RaftLogOptions options = new() { ClusterId = clusterId, NodeId = nodeId, FileName = _logName };
+        options = settings(options);
+        Log = RaftLog.Open(_directory, Platform.Simulation?.Configure(options) ?? options);
+        foreach (string warning in Log.Warnings)
+            logger.LogWarning("{Warning}", warning);
+
+        return Log;
+    }
+
+    /// <summary>The persistent state from which a server starts.</summary>
+    /// <param name="snapshot">The snapshot that was loaded.</param>
+    /// <exception cref="SnapshotDamagedException">There is a gap between the snapshot and the log.</exception>
+    internal RaftRestart Restart(RaftSnapshot? snapshot)
+    {
+        if (Log!.Base.Index > (snapshot?.Id.Last.Index ?? 0))
+        {
+            string found = snapshot is null ? "is missing" : $"ends with entry {snapshot.Id.Last}";
+            throw new SnapshotDamagedException(
+                Snapshots.Path, $"{found}, but the log begins only after entry {Log.Base}");
+        }
+
+        return new RaftRestart(Identity.StoreId, Identity.Term, Identity.VotedFor, snapshot);
+    }
+
+    /// <summary>Closes the files. The directory stays locked.</summary>
+    public void Close()
+    {
+        if (!_isClosed)
+        {
+            _isClosed = true;
+            Log?.Dispose();
+            _metadata?.Dispose();
+            Snapshots?.Dispose();
+        }
+    }
+
+    /// <summary>
+    /// Closes the files and moves them into a subdirectory, which leaves that of a node without a cluster.
+    /// </summary>
+    /// <returns>The path of the subdirectory.</returns>
+    internal string Archive(string folder)
+    {
+        Close();
+        IDisk disk = _directory.Disk;
+        string target = System.IO.Path.Combine(Path, folder);
+        disk.CreateDirectory(target);
+
+        // The order makes an interruption safe. Once the metadata is gone, the node cannot come back with its old
+        // identity and a partial log; and while a log file is left, it refuses to start at all. The lock file stays,
+        // because it is held and Windows cannot move it.
+        string snapshotName = System.IO.Path.GetFileName(Snapshots.Path);
+        IEnumerable<IGrouping<int, string>> stages = disk.List(Path)
+            .Where(name => name == snapshotName || name.StartsWith("raft.", StringComparison.Ordinal) || IsLog(name))
+            .Where(name => name != DataDirectory.LockName)
+            .GroupBy(name => name == MetadataFile.FileName ? 0 : name != snapshotName && IsLog(name) ? 2 : 1)
+            .OrderBy(stage => stage.Key);
+        foreach (IGrouping<int, string> stage in stages)
+        {
+            foreach (string name in stage)
+                disk.Rename(System.IO.Path.Combine(Path, name), System.IO.Path.Combine(target, name));
+
+            disk.SyncDirectory(target);
+            disk.SyncDirectory(Path);
+        }
+
+        return target;
+
+        bool IsLog(string name) => name.StartsWith(_logName, StringComparison.Ordinal);
+    }
+
+    /// <summary>Closes the files and unlocks the directory.</summary>
+    public void Dispose()
+    {
+        Close();
+        _directory.Dispose();
+    }
+}

@@ -1,0 +1,62 @@
+using System.Diagnostics.CodeAnalysis;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// The deadlines of a queue that is served in order: an item expires when it has waited for the timeout, and the queue
+/// has not advanced in that time. The queue is sampled at every tick, so a request costs no reading of the clock.
+/// </summary>
+[Experimental(LowLevelApi.Id)]
+public sealed class StallTimer(TimeProvider time)
+{
+    // The slowest transfer that is waited for: about 1 MB/s.
+    private const int BytesPerMillisecond = 1024;
+
+    // A gap between two ticks counts for at most this part of the timeout. After a pause of this process the answers
+    // are probably waiting in its sockets.
+    private const int MinTicks = 4;
+
+    // The newest item at each sample since the queue last advanced.
+    private readonly Queue<(double SeenAt, long Item)> _samples = new();
+    private long _completed;
+    private long _newest;
+    private long _sampledAt;
+    private double _elapsed;
+
+    /// <summary>Milliseconds that an item of this size may wait.</summary>
+    public static double Limit(TimeSpan timeout, long bytes) =>
+        timeout.TotalMilliseconds + (bytes / BytesPerMillisecond);
+
+    /// <summary>Samples the queue, whose items are numbered from 1. The caller removes expired ones.</summary>
+    /// <param name="completed">The last item that has left the queue.</param>
+    /// <param name="newest">The last item that has entered it.</param>
+    /// <param name="timeout">How long a small item may wait.</param>
+    /// <param name="isPaused">Whether the time since the last sample does not count.</param>
+    /// <param name="bytes">What has to be transferred before the oldest item can complete.</param>
+    /// <returns>The last item that has expired; <paramref name="completed"/> if none has.</returns>
+    public long Sample(long completed, long newest, TimeSpan timeout, bool isPaused = false, long bytes = 0)
+    {
+        long now = time.Milliseconds();
+        _elapsed += isPaused ? 0 : Math.Min(now - _sampledAt, timeout.TotalMilliseconds / MinTicks);
+        _sampledAt = now;
+        if (completed != _completed || newest < _newest)
+        {
+            _samples.Clear();
+            _completed = _newest = completed;
+        }
+
+        if (newest > _newest)
+            _samples.Enqueue((_elapsed, _newest = newest));
+
+        while (_samples.TryPeek(out (double SeenAt, long) oldest) && _elapsed - oldest.SeenAt > Limit(timeout, bytes))
+            _completed = _samples.Dequeue().Item;
+
+        return _completed;
+    }
+
+    /// <summary>Samples a single wait, and returns whether it has expired; it then begins anew.</summary>
+    /// <param name="wait">Identifies what is waited for; 0 if nothing is.</param>
+    /// <param name="timeout">How long it may take.</param>
+    public bool HasExpired(long wait, TimeSpan timeout) =>
+        Sample(Math.Max(wait - 1, 0), wait, timeout) == wait && wait > 0;
+}

@@ -1,0 +1,84 @@
+using System.Diagnostics.CodeAnalysis;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// The results of the entries with a token, which answer retries. They expire after ten minutes of cluster time, so all
+/// nodes agree on whether an entry is a retry. Apply loop only.
+/// </summary>
+internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
+{
+    private const long Kept = 10 * 60 * 1000;
+
+    private readonly Dictionary<Guid, byte[]> _results = [];
+    private readonly Queue<(Guid Token, long Until)> _order = new();
+
+    /// <summary>Whether an entry with this token has been applied.</summary>
+    public bool TryFind(Guid token, long now, [MaybeNullWhen(false)] out TResult result)
+    {
+        while (_order.TryPeek(out (Guid Token, long Until) first) && first.Until <= now)
+            _results.Remove(_order.Dequeue().Token);
+
+        bool isKnown = _results.TryGetValue(token, out byte[]? bytes);
+        result = isKnown && format is not null ? format.Read(bytes) : default;
+        return isKnown;
+    }
+
+    /// <returns>The result as it is stored.</returns>
+    public byte[] Add(Guid token, long now, TResult result)
+    {
+        if (format is null)
+        {
+            throw new InvalidOperationException(
+                $"An entry has a token, and the state machine does not implement IResultFormat<{typeof(TResult).Name}>.");
+        }
+
+        byte[] encoded = format.Write(result);
+        AddEncoded(token, now, encoded);
+        return encoded;
+    }
+
+    public void AddEncoded(Guid token, long now, byte[] result)
+    {
+        _results.Add(token, result);
+        _order.Enqueue((token, now + Kept));
+    }
+
+    public bool IsAny => _order.Count > 0;
+
+    /// <summary>Returns a function that writes the results as they are now, on any thread.</summary>
+    public Action<Stream> Capture()
+    {
+        (Guid Token, long Until, byte[] Result)[] all =
+            [.. _order.Select(one => (one.Token, one.Until, _results[one.Token]))];
+        return stream =>
+        {
+            using BinaryWriter writer = new(stream, System.Text.Encoding.UTF8, leaveOpen: true);
+            writer.Write(all.Length);
+            foreach ((Guid token, long until, byte[] result) in all)
+            {
+                writer.Write(token.ToByteArray());
+                writer.Write(until);
+                writer.Write(result.Length);
+                writer.Write(result);
+            }
+        };
+    }
+
+    /// <summary>Replaces the results by those of a verified snapshot; null if it has none.</summary>
+    public void Restore(Stream? written)
+    {
+        _results.Clear();
+        _order.Clear();
+        if (written is null)
+            return;
+
+        using BinaryReader reader = new(written, System.Text.Encoding.UTF8, leaveOpen: true);
+        for (int left = reader.ReadInt32(); left > 0; left--)
+        {
+            Guid token = new(reader.ReadBytes(16));
+            _order.Enqueue((token, reader.ReadInt64()));
+            _results.Add(token, reader.ReadBytes(reader.ReadInt32()));
+        }
+    }
+}
