@@ -19,9 +19,6 @@ internal static partial class Daemon
     /// <summary>Set in the environment of the second process.</summary>
     private const string Variable = "REDIS_RAFT_DAEMON";
 
-    /// <summary>The last byte of a start that worked; there is none in log lines.</summary>
-    private const byte Started = 0;
-
     /// <summary>Whether this process is the second one.</summary>
     public static bool IsThis => Environment.GetEnvironmentVariable(Variable) is { Length: > 0 };
 
@@ -62,7 +59,7 @@ internal static partial class Daemon
         Stream output = process.StandardOutput.BaseStream;
         for (int said = output.ReadByte(); said >= 0; said = output.ReadByte())
         {
-            if (said == Started)
+            if (said == LogSink.StartedMark)
                 return ExitCode.Success;
             log.WriteByte((byte)said);
         }
@@ -74,7 +71,7 @@ internal static partial class Daemon
 
     /// <summary>
     /// In the second process: leaves the terminal, and answers the stream to the first one, which wants to see log lines
-    /// until <see cref="Report"/>. Null in any other process.
+    /// until <see cref="LogSink.LeaveStarter"/>. Null in any other process.
     /// </summary>
     public static Stream? Detach()
     {
@@ -87,13 +84,6 @@ internal static partial class Daemon
         for (int standard = 0; standard <= 2; standard++)
             _ = Duplicate(nothing, standard);
         return starter;
-    }
-
-    /// <summary>Lets the first process end.</summary>
-    public static void Report(Stream starter)
-    {
-        starter.WriteByte(Started);
-        starter.Dispose();
     }
 
     [LibraryImport("libc", EntryPoint = "setsid")]

@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// One node's share of the replicated state machine, from its data directory to its links: puts its parts together, and
 /// lets time pass for them.
 /// </summary>
-internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, IDisposable
+internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, IPeerHost, IDisposable
 {
     private static readonly TimeSpan GraceForReplies = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
@@ -106,24 +106,16 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     public SharedOptions SharedOptions { get; }
 
-    /// <summary>What all members understand. Any thread.</summary>
     public int GroupVersion => _upgrade.Version;
 
-    /// <inheritdoc cref="GroupUpgrade.AppliedVersion"/>
     public int AppliedGroupVersion => _upgrade.AppliedVersion;
 
-    /// <summary>What maxmemory limits: keys, values and their tables, scripts and functions. Any thread.</summary>
     public long UsedMemory => _context.Databases.UsedMemory + _context.Scripts.Bytes;
 
-    /// <summary>Whether that exceeds maxmemory. Any thread.</summary>
     public bool IsOutOfMemory => _options.Data.MaxMemory is > 0 and long limit && UsedMemory > limit;
 
-    /// <inheritdoc cref="IConsensusHost.AnswersClients"/>
     public bool AnswersClients => _options.Raft.FollowerProxy && GroupVersion >= Engine.GroupVersion.Names;
 
-    /// <summary>
-    /// Whether a member is known to be of an earlier release, and so keeps the group from what is new. Any thread.
-    /// </summary>
     public bool IsHeldBack => _upgrade.IsHeldBack;
 
     public PeerMesh Mesh { get; }
@@ -132,10 +124,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     public ClusterMembership Membership { get; }
 
-    /// <summary>Set by the module that connects this group to others, before the node starts.</summary>
     public IShardRouter? Router { get; set; }
 
-    /// <summary>Opens a connection to another node.</summary>
     public TransportDialer Dial => _dial;
 
     public ProxyCounters ProxyCounters { get; } = new();
@@ -144,13 +134,10 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     public Admission Admission { get; } = new();
 
-    /// <summary>Whether this node's calendar is right.</summary>
     public PeerClocks Clocks => Replica.Clocks;
 
-    /// <summary>What a leader would stamp an entry with. Any thread.</summary>
     public long Time => _time.Now;
 
-    /// <summary>On a leader, the cluster time of an entry that would be appended now. Any thread.</summary>
     public long NextEntryTime => Math.Max(_time.Now, Application.ClusterTime);
 
     public SnapshotManager Snapshots => Replica.Snapshots;
@@ -159,36 +146,27 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     public NodeStates States { get; }
 
-    /// <summary>How often and how long the log was synced; null outside of a cluster.</summary>
     public SyncStatistics? Syncs => States.Files?.Log?.Statistics;
 
     public LogEvents LogEvents { get; }
 
-    /// <summary>Raised on the log's thread with the duration of each sync.</summary>
     public event Action<TimeSpan> SyncMeasured
     {
         add => LogEvents.SyncMeasured += value;
         remove => LogEvents.SyncMeasured -= value;
     }
 
-    /// <summary>How often uncommitted writes have paused all clients.</summary>
     public long BackpressureCount => Consensus.Intake.HeldBack;
 
-    /// <summary>Bytes of snapshots received from leaders since start.</summary>
     public long SnapshotBytesReceived => States.Files?.Snapshots.ReceivedBytes ?? 0;
 
-    /// <summary>The latest snapshot's last entry and length; none before the first.</summary>
     public SnapshotId LatestSnapshot => Snapshots.Latest;
 
     /// <summary>Ends when the node was removed from its cluster; faulted when it cannot go on.</summary>
     public Task Ended => _ended.Task;
 
-    /// <summary>
-    /// What Redis calls a replica: a member that does not lead, also while it loads its data, or is about to become one.
-    /// </summary>
     public bool IsFollower => Admission.State != NodeState.Uninitialized && Consensus.State.Role != RaftRole.Leader;
 
-    /// <summary>The group as this node sees it now.</summary>
     public GroupView Group => GroupView.Of(Consensus, Self);
 
     /// <summary>
@@ -201,16 +179,12 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
         Replica.StartClock();
     }
 
-    /// <inheritdoc cref="SharedOptions.Override"/>
     public void OverrideDataOptions(Func<DataOptions, DataOptions> change) => SharedOptions.Override(change);
 
-    /// <summary>Saves the state to an in-memory snapshot and loads it again. Apply thread only.</summary>
     public void ReloadData() => SnapshotFormat.Reload(Replica.ConfigurationAt(Application.AppliedIndex));
 
-    /// <summary>Tells the other nodes the present address of this one.</summary>
     public void IntroduceAnew() => Consensus.Step(server => Mesh.IntroduceAnew(server.Configuration, Self.NodeId));
 
-    /// <summary>Completes when more requests may be taken from clients. Any thread.</summary>
     public Task RoomAsync()
     {
         Task room = Consensus.Intake.RoomAsync();
@@ -232,12 +206,8 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }
 
-    /// <summary>
-    /// Whether a node was a member, and the group has decided to go on without it: what is applied stays so.
-    /// </summary>
     public bool WasRemoved(int nodeId) => Consensus.ConfigurationAt(Application.AppliedIndex).HasRemoved(nodeId);
 
-    /// <summary>The cluster goes on without this node: the process ends, and its files are put aside.</summary>
     public void Retire()
     {
         if (Interlocked.Exchange(ref _retired, 1) == 0)
@@ -319,6 +289,10 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
 
     void IConsensusHost.OnLogFailed(Exception exception) => LogEvents.OnFailed(exception);
 
+    IApplyLoop IServerHost.Application => Application;
+
+    LoadingProgress IServerHost.Loading => States.Loading;
+
     IConsensus IRequestHost.Consensus => Consensus;
 
     long IRequestHost.BusyThreshold => (long)_options.Data.BusyReplyThreshold.TotalMilliseconds;
@@ -335,7 +309,6 @@ internal sealed class RaftHost : IApplicationHost, IConsensusHost, IPeerHost, ID
             Retire();
     }
 
-    /// <summary>The time that reads see: the leader's, also at a follower whose own clock is wrong.</summary>
     public long ReadTime() =>
         Consensus.State.Role == RaftRole.Leader ? _time.Now : Consensus.LeaderTime ?? _time.Now;
 

@@ -7,7 +7,7 @@ namespace Redis.Server;
 /// Between clients, Raft (<see cref="RaftReplica{TWaiter}"/>) and the application: what clients ask becomes proposals and
 /// reads, what Raft commits becomes work.
 /// </summary>
-internal sealed class Consensus : IConsensus, IPeerReceiver, IReplicaHost<Proposer>, IDisposable
+internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposable
 {
     private readonly IConsensusHost _host;
     private readonly Application _application;

@@ -15,7 +15,7 @@ internal sealed class ClientServices
     /// <summary>The commands, with rename-command applied.</summary>
     public required CommandTable Commands { get; init; }
 
-    public required RaftHost Host { get; init; }
+    public required IServerHost Host { get; init; }
 
     public required Databases Databases { get; init; }
 

@@ -30,7 +30,7 @@ internal static class MemberCommands
         if (RaftHelp.TryWrite("RAFT.NODE", args, reply))
             return true;
 
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         if (args.Is(1, "instance"u8) && args.Count == 2)
         {
             reply.BulkString(client.Services.Membership.Instance);

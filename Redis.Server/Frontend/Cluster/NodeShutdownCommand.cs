@@ -13,7 +13,7 @@ internal static class NodeShutdownCommand
 
     private static bool NodeShutdown(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         if (!host.Consensus.IsStarted)
         {
             reply.Raw(host.Admission.Refusal(null)!);
@@ -32,7 +32,7 @@ internal static class NodeShutdownCommand
 
     private static async Task RetireAsync(ClientConnection client)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         string? objection = await client.Services.Membership.VerifyRemovedAsync().ConfigureAwait(false);
         host.Application.Complete(client.Requests, reply =>
         {

@@ -88,7 +88,7 @@ internal static class RaftCommands
 
     private static async Task InitAsync(ClientConnection client, string? wanted)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         try
         {
             string id = await client.Services.Membership.BootstrapAsync(wanted).ConfigureAwait(false);
@@ -106,7 +106,7 @@ internal static class RaftCommands
     /// </summary>
     private static bool CanEnterCluster(ClientServices services, RespWriter reply)
     {
-        RaftHost host = services.Host;
+        IServerHost host = services.Host;
         if (host.Admission.State == NodeState.Uninitialized)
         {
             try
@@ -162,7 +162,7 @@ internal static class RaftCommands
 
     private static bool TransferLeader(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         long target = 0;
         if (args.Count > 2)
         {
@@ -188,7 +188,7 @@ internal static class RaftCommands
 
     private static async Task TransferAsync(ClientConnection client, int target)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         string? failure = await client.Services.Membership.TransferLeadershipAsync(target).ConfigureAwait(false);
         host.Application.Complete(client.Requests, reply =>
         {
@@ -201,7 +201,7 @@ internal static class RaftCommands
 
     private static void TimeoutNow(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         if (!host.Consensus.IsStarted)
         {
             reply.Raw(host.Admission.Refusal(null)!);

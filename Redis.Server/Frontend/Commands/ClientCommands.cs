@@ -262,7 +262,7 @@ internal static class ClientCommands
         }
 
         ClientConnection? found = client.Services.Clients.Find(id);
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         reply.Integer(found is not null
             && (WaitCommands.End(found.Requests, reason)
                 || host.Application.Unblock(found.Requests, reason)

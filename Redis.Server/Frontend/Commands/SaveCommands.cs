@@ -45,7 +45,7 @@ internal static class SaveCommands
 
     private static async Task SaveAsync(ClientConnection client)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         string? failure = await host.Snapshots.TakeAsync(keepsTail: true).ConfigureAwait(false);
         host.Application.Complete(client.Requests, reply =>
         {
@@ -73,7 +73,7 @@ internal static class SaveCommands
     /// <summary>BGREWRITEAOF: takes a snapshot, after the one in progress if there is one.</summary>
     private static void RewriteLog(ClientConnection client, RespWriter reply, bool isInTransaction)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         if (!host.Consensus.IsStarted)
         {
             reply.Raw(host.Admission.Refusal(null)!);
@@ -90,7 +90,7 @@ internal static class SaveCommands
     /// <summary>Whether a snapshot can be taken now. If not, writes the error reply.</summary>
     private static bool IsReady(ClientConnection client, RespWriter reply)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         if (!host.Consensus.IsStarted)
             reply.Raw(host.Admission.Refusal(null)!);
         else if (host.Snapshots.IsInProgress)

@@ -106,7 +106,7 @@ internal static class WaitCommands
 
     private static bool TryParse(ClientConnection client, CommandArgs args, RespWriter reply, out Wanted wanted)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         wanted = default;
         if (!host.AnswersClients && host.Consensus.RefusalUnlessLeader() is { } refusal)
         {

@@ -4,7 +4,7 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>This node's Raft member, as connections, node-local commands and modules use it. Any thread.</summary>
-internal interface IConsensus
+internal interface IConsensus : IPeerReceiver
 {
     /// <summary>Raised under the consensus lock when role, term or leader has changed.</summary>
     event Action<RaftChange>? StateChanged;
@@ -34,6 +34,9 @@ internal interface IConsensus
 
     /// <summary>Proposes a new entry for the request at the head of a stream. Apply thread only.</summary>
     void ProposeAgain(RequestStream stream, byte[] payload);
+
+    /// <summary>Registers a connection that another member has opened to this node.</summary>
+    void Connected(int from, string address);
 
     /// <summary>Runs an input of the Raft server under the consensus lock.</summary>
     void Step(Action<RaftServer> input);

@@ -6,7 +6,7 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>INFO raft, with RedisRaft's fields.</summary>
-internal sealed class RaftInfoSection(RaftHost host, ServerOptions options, InfoRows rows,
+internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, InfoRows rows,
     Func<Databases> databases, Func<string> accessWarning, ClusterMembership membership)
 {
     public void Write(StringBuilder text)

@@ -175,7 +175,7 @@ internal sealed class ServerInfo
 
     private void WritePersistence(StringBuilder text)
     {
-        RaftHost host = _services.Host;
+        IServerHost host = _services.Host;
         SnapshotManager snapshots = host.Snapshots;
         InfoText.Section(text, "Persistence",
             ("loading", host.Admission.State == NodeState.Loading ? 1 : 0),
@@ -196,7 +196,7 @@ internal sealed class ServerInfo
             ("rdb_saves_consecutive_failures", snapshots.ConsecutiveFailures),
             ("rdb_last_cow_size", 0),
             ("rdb_last_load_keys_expired", 0),
-            ("rdb_last_load_keys_loaded", host.States.Loading.LoadedKeys),
+            ("rdb_last_load_keys_loaded", host.Loading.LoadedKeys),
             ("aof_enabled", 0),
             ("aof_rewrite_in_progress", 0),
             ("aof_rewrite_scheduled", 0),
@@ -210,7 +210,7 @@ internal sealed class ServerInfo
             ("module_fork_in_progress", 0),
             ("module_fork_last_cow_size", 0));
         if (host.Admission.State == NodeState.Loading)
-            InfoText.Fields(text, LoadingFields(host.States.Loading));
+            InfoText.Fields(text, LoadingFields(host.Loading));
     }
 
     private static (string Name, object Value)[] LoadingFields(LoadingProgress loading) =>

@@ -11,6 +11,9 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class LogSink : IDisposable
 {
+    /// <summary>Tells the process that launched a daemon that the start succeeded. No log line has this byte.</summary>
+    public const byte StartedMark = 0;
+
     private const int MaxQueuedLines = 10_000;
     private static readonly TimeSpan FlushTimeout = TimeSpan.FromSeconds(1);
 
@@ -117,8 +120,8 @@ internal sealed class LogSink : IDisposable
         {
             Stream? starter = _starter;
             _starter = null;
-            if (starter is not null)
-                Daemon.Report(starter);
+            starter?.WriteByte(StartedMark);
+            starter?.Dispose();
             return;
         }
 

@@ -19,7 +19,7 @@ internal sealed class PeerIntroduction(int from, string address, PeerPurpose pur
     {
         introduction = null;
         ClientServices services = client.Services;
-        RaftHost host = services.Host;
+        IServerHost host = services.Host;
         if (!Numbers.TryParseInteger(args[1], out long version) || !Numbers.TryParseInteger(args[3], out long from)
             || !Numbers.TryParseInteger(args[4], out long to))
         {

@@ -8,7 +8,7 @@ internal static class ImportCommand
 
     private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         byte[]? refusal = host.Consensus.RefusalUnlessLeader();
         if (refusal is not null && !host.Consensus.IsStarted)
         {

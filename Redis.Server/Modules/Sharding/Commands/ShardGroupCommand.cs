@@ -261,7 +261,7 @@ internal static class ShardGroupCommand
 
     private static async Task LinkAsync(ClientConnection client, string address)
     {
-        RaftHost host = client.Services.Host;
+        IServerHost host = client.Services.Host;
         ShardState state = client.Services.Sharding.State;
         ShardInquiry inquiry = new(host.NodeClient, client.Services.Options.Raft);
         string? failure;

@@ -1,12 +1,12 @@
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>How far the loading of a snapshot is. Any thread may ask.</summary>
 internal sealed class LoadingProgress(RdbReader reader, long totalBytes)
 {
     /// <summary>Before the first loading.</summary>
-    public static LoadingProgress None { get; } = new(new RdbReader(Stream.Null, new Engine.DataOptions()), 0);
+    public static LoadingProgress None { get; } = new(new RdbReader(Stream.Null, new DataOptions()), 0);
 
     /// <summary>Unix time in milliseconds.</summary>
     public long StartedAt { get; } = Platform.UnixMilliseconds;
