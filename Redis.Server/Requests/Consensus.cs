@@ -4,8 +4,9 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Between clients, Raft (<see cref="RaftReplica{TWaiter}"/>) and the application: what clients ask becomes proposals and
-/// reads, what Raft commits becomes work.
+/// The adapter between the server and its <see cref="RaftReplica{TWaiter}"/>. Requests go in through
+/// <see cref="RequestSubmitter"/>. Committed entries, confirmed reads and failures come out through the callbacks,
+/// which run under the consensus lock and only queue work for the <see cref="Application"/>.
 /// </summary>
 internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposable
 {
@@ -26,7 +27,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     public Consensus(
         Application application, PeerMesh mesh, ElectionPause pause, ProxyCounters counters, IConsensusHost host,
         Admission admission, SlotRedirection redirection, WatchCheck watchCheck,
-        WriteAdmission writeAdmission, Func<long> clock, RaftSection options, ReplicaOptions settings, ISnapshotFormat snapshots)
+        WriteAdmission writeAdmission, Func<long> clock, RaftSection options, ReplicaOptions settings,
+        ISnapshotFormat snapshots)
     {
         _writeAdmission = writeAdmission;
         _host = host;
@@ -47,37 +49,30 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
 
     public RaftReplica<Proposer> Replica { get; }
 
-    /// <summary>Whether this node is a member of a cluster (or about to become one).</summary>
     public bool IsStarted => Replica.IsStarted;
 
-    /// <summary>Role, term and leader, as of the last change. Any thread.</summary>
     public RaftChange State => Replica.State;
 
-    /// <summary>Called under the lock when role, term or leader changed.</summary>
     public event Action<RaftChange>? StateChanged;
 
-    /// <summary>Whether this node leads, and has applied all that earlier leaders have committed.</summary>
     public bool IsCurrent =>
         Read((server, _) => server.Role == RaftRole.Leader && _submitter.HasAppliedRecoveredLog(server), false);
 
-    /// <summary>Whether more requests may be taken from clients.</summary>
     public IntakeBound Intake { get; }
 
     public ReplicaCounters Counters => Replica.Counters;
 
-    /// <summary>Proposed entries with somebody who waits for them.</summary>
     public int PendingEntryCount => Replica.PendingCount;
 
-    /// <summary>This run of this node (<see cref="NamedPayload"/>).</summary>
+    /// <summary>The session id in this node's proposal ids (<see cref="NamedPayload"/>).</summary>
     public long Run => Replica.Session;
 
     /// <inheritdoc cref="RaftReplica{TWaiter}.LeaderTime"/>
     public long? LeaderTime => Replica.LeaderTime;
 
-    /// <summary>Where the leader is; null: none is known.</summary>
     public string? LeaderAddress => Read(static (server, _) => server.Configuration.Find(server.Leader)?.Address, null);
 
-    /// <summary>Puts a server in place; from here on steps happen.</summary>
+    /// <summary>Starts Raft. Requests for data are held back until the node has caught up.</summary>
     public void Start(RaftOptions options, RaftSnapshot? snapshot)
     {
         _submitter.RecoveredIndex = Replica.OpenLog().Last.Index;
@@ -86,7 +81,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         CatchUpAfterStart();
     }
 
-    /// <summary>Takes the server out of service; what waits is answered as unknown.</summary>
+    /// <summary>Stops Raft. Pending requests are answered with an unknown outcome.</summary>
     public void Stop()
     {
         Replica.Stop();
@@ -99,11 +94,11 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
         Replica.Receive(from, frame, scratch);
 
-    /// <summary>A node has connected and said who it is.</summary>
+    /// <summary>Called after the handshake of a peer's connection.</summary>
     public void Connected(int from, string address)
     {
-        // Also before there is a server: the leader may be quicker than the end of this node's own JOIN, and introduces
-        // itself only once. Forgotten, it would never get an answer.
+        // This is recorded even before Raft has started. The leader may connect before this node's JOIN has finished,
+        // and introduces itself only once.
         _tracing.Write(RaftTrace.Connection, $"node {from} at {address} has connected");
         Replica.Synchronize(() => _mesh.AddInbound(from, address));
     }
@@ -125,21 +120,17 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
 
     public T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise) => Replica.Read(read, otherwise);
 
-    /// <summary>Runs a step that makes an entry, and reports what becomes of it on the application's turn.</summary>
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
         Replica.Propose(propose, new Proposer(null, 0, done));
 
     /// <inheritdoc cref="RaftReplica{TWaiter}.CountCopies"/>
     public (bool IsLocal, int Others) HowManyHold(long index) => Replica.CountCopies(index);
 
-    /// <summary>
-    /// Proposes an entry for this node through whoever leads; false where that is not possible, or nobody does.
-    /// </summary>
     public bool ProposeAnywhere(byte[] payload, Action<ProposalFate> done) => ProposePayload(payload, done)
         || (_host.KnowsNames && Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: true));
 
     /// <summary>
-    /// As <see cref="ProposeAnywhere"/>, but without a leader the entry waits for one, ahead of later writes.
+    /// Like <see cref="ProposeAnywhere"/>, but without a leader the entry waits for one, ahead of later writes.
     /// </summary>
     public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => _host.KnowsNames
         ? Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: false) : ProposePayload(payload, done);
@@ -151,10 +142,6 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         Replica.TryPropose(payload, new Proposer(stream, request.Number), needsLeader: false);
     }
 
-    /// <summary>
-    /// Runs an action on the application's turn once all is applied here that was committed by now, or with false when
-    /// nobody could say what that is. False at once: there is no leader to ask.
-    /// </summary>
     public bool CatchUp(Action<bool> done) =>
         Replica.TryRead(new Proposer(null, 0, fate => done(fate == ProposalFate.Committed)), needsLeader: true);
 
@@ -163,15 +150,14 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
 
     public void Dispose() => Stop();
 
-    /// <summary>Null when this node leads; otherwise the ready reply that says where to go.</summary>
     public byte[]? RefusalUnlessLeader() => Read((server, _) => _admission.Refusal(server), _admission.Refusal(null));
 
-    /// <summary>The members as of an applied entry.</summary>
+    /// <summary>The configuration at an applied index.</summary>
     public ClusterConfiguration ConfigurationAt(long index) => Replica.ConfigurationAt(index);
 
     /// <summary>
-    /// On the leader: makes time pass for the state machine when a waiting command or a key has fallen due by the
-    /// leader's clock and no client's entry carries the news. One tick at a time.
+    /// On the leader, proposes an empty entry to advance cluster time when a key has expired or a blocked command has
+    /// timed out. One is in flight at a time.
     /// </summary>
     public void TickIfDue()
     {
@@ -183,9 +169,6 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         }
     }
 
-    /// <summary>
-    /// Proposes an entry of this server's own; false when this node does not lead or takes nothing now.
-    /// </summary>
     public bool ProposePayload(byte[] payload, Action<ProposalFate> done) =>
         Propose((RaftServer server, out EntryId id) =>
         {
@@ -194,11 +177,11 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
                 ? server.Propose(payload, out id) : ProposeResult.Overloaded;
         }, done) == ProposeResult.Accepted;
 
-    /// <summary>The application has applied more.</summary>
+    /// <summary>Called on the apply thread after a batch with entries.</summary>
     public void Progressed()
     {
         EndStartPauseIfDue();
-        TickIfDue(); // many keys that are due at once are removed over several ticks
+        TickIfDue(); // keys that expire together are removed over several ticks
     }
 
     TimeSpan IReplicaHost.TickInterval => _host.TickInterval;
@@ -214,9 +197,9 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     bool IReplicaHost<Proposer>.IsWithdrawn(in Proposer waiter) =>
         waiter is { Stream.IsGone: true, Request.MayBlock: true };
 
-    void IReplicaHost<Proposer>.OnCommitted(in LogEntry entry, ProposalId name, in Proposer waiter) =>
+    void IReplicaHost<Proposer>.OnCommitted(in LogEntry entry, ProposalId id, in Proposer waiter) =>
         _application.Add(Work.Apply(
-            entry, waiter, name, waiter.Done is { } done ? Call(done, ProposalFate.Committed) : null));
+            entry, waiter, id, waiter.Done is { } done ? Call(done, ProposalFate.Committed) : null));
 
     void IReplicaHost<Proposer>.OnReadConfirmed(in Proposer reader) => _application.Add(
         reader.Stream is { } stream
@@ -262,10 +245,10 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         StateChanged?.Invoke(change);
     }
 
-    /// <summary>Clients of nodes that are gone wait for nothing any more.</summary>
+    /// <summary>Removes the waiters of members that are not connected, because their clients are gone.</summary>
     void IReplicaHost.OnBecameLeader(RaftServer server)
     {
-        // Behind what is applied there is this leader's first entry, at least; more may hold a command that waits.
+        // The last entry is this leader's first one. Any other unapplied entry may hold a blocking command.
         if (_application.Waiters == 0 && _application.AppliedIndex >= server.Cursors.Last - 1)
             return;
 
@@ -284,8 +267,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     void IReplicaHost.Fail(Exception exception) => _host.Fail(exception);
 
     /// <summary>
-    /// Clients wait until this node has applied what is committed, because until then it takes its group for one of an
-    /// earlier release. If no leader is found in time, they wait again when there is one.
+    /// Holds requests back until this node has applied what is committed. Until then its group version and users are
+    /// out of date. If no leader is found in time, this is repeated when there is one.
     /// </summary>
     private void CatchUpAfterStart() => CatchUpWithNextLeader(isCaughtUp =>
     {
@@ -307,7 +290,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         }
     }
 
-    // A method of its own, because a lambda in Apply would allocate its closure for every entry.
+    // A separate method, because a lambda in OnCommitted would allocate its closure for every entry.
     private static Action Call(Action<ProposalFate> done, ProposalFate fate) => () => done(fate);
 
     private void EndWaitsOf(RaftServer server, int node)

@@ -4,8 +4,8 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Whether writes enter the log that clients of another node than the leader have asked for: what they watch must be as
-/// it was, and there has to be room.
+/// Gives forwarded and queued writes the same checks as the leader's own: <see cref="WriteAdmission"/>, and
+/// <see cref="WatchCheck"/> for a transaction whose entry does not carry its watched keys.
 /// </summary>
 internal sealed class ForwardingRules(WatchCheck watchCheck, WriteAdmission writeAdmission)
     : IProposalAdmission<Proposer>
@@ -20,7 +20,8 @@ internal sealed class ForwardingRules(WatchCheck watchCheck, WriteAdmission writ
     public IProposalCondition ReadCondition(ReadOnlyMemory<byte> bytes, out int length) =>
         WatchCondition.Read(bytes.Span, out length);
 
-    public ProposalRefusal Admit(RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
+    public ProposalRefusal Admit(
+        RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
         condition is WatchCondition watched && !watchCheck.IsClean(watched, server, log) ? ProposalRefusal.Aborted
             : writeAdmission.Check(payload);
 

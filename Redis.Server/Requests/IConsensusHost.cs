@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Redis.Server;
 
-/// <summary>What consensus needs of its node.</summary>
+/// <summary>What <see cref="Consensus"/> and its parts need of the node.</summary>
 internal interface IConsensusHost
 {
     /// <inheritdoc cref="GroupUpgrade.AppliedVersion"/>
@@ -11,13 +11,15 @@ internal interface IConsensusHost
     /// <inheritdoc cref="RaftReplica.Disk"/>
     DiskBudget Disk { get; }
 
-    /// <summary>Whether all members know entries that name who asked (<see cref="NamedPayload"/>). Any thread.</summary>
+    /// <summary>Whether the group version supports proposal ids (<see cref="NamedPayload"/>). Any thread.</summary>
     bool KnowsNames { get; }
 
-    /// <summary>Whether this node answers its clients, whoever leads (raft.follower-proxy). Any thread.</summary>
+    /// <summary>
+    /// Whether this node forwards its clients' writes when it does not lead (raft.follower-proxy). Any thread.
+    /// </summary>
     bool AnswersClients { get; }
 
-    /// <summary>Whether the data exceed maxmemory here. Any thread.</summary>
+    /// <summary>Whether this node's data exceeds maxmemory. Any thread.</summary>
     bool IsOutOfMemory { get; }
 
     /// <summary>The OOM reply.</summary>
@@ -29,6 +31,6 @@ internal interface IConsensusHost
     /// <inheritdoc cref="IReplicaHost.OnLogFailed"/>
     void OnLogFailed(Exception exception);
 
-    /// <summary>Raft cannot go on: the process must end.</summary>
+    /// <summary>Ends the process after a fatal error.</summary>
     void Fail(Exception exception);
 }

@@ -4,12 +4,12 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Reconciles the blocked commands in the replicated state with the clients that wait for them. A waiter without a
-/// client would take the next element, which would be lost. Any proposal can fail, so this asks for a waiter's removal
-/// for as long as the state has it. On the application's turn, except for <see cref="Look"/>.
+/// Reconciles the waiters in the replicated state with the clients that wait for them. A waiter without a client would
+/// take the next element, which would be lost. Any proposal can fail, so a waiter's removal is proposed for as long as
+/// the state has it. Apply thread only, except for <see cref="Look"/>.
 /// </summary>
 /// <remarks>
-/// Each node removes its own waiters, those of its earlier runs included, and confirms the rest after an election
+/// Each node removes its own waiters, including those of its earlier sessions, and confirms the rest after an election
 /// (<see cref="Waiting.BeginTerm"/>). The leader removes those of nodes that do not answer.
 /// </remarks>
 internal sealed class OrphanedWaits(Application application, Consensus consensus, NodeIdentity self,
@@ -25,21 +25,21 @@ internal sealed class OrphanedWaits(Application application, Consensus consensus
     private bool _isConfirming;
     private bool _hasSuspendedOrphans;
     private int _isPosted;
-    private long _nextLook;
+    private long _nextCheck;
 
     private BlockedClients Blocked => context.Databases.Blocked;
 
     private BlockedRequests Requests => application.Blocked;
 
-    /// <summary>Called by the clock.</summary>
+    /// <summary>Called at each tick of the Raft clock.</summary>
     public void Look()
     {
         bool isCutOff = _cutOff.HasExpired(consensus.Replica.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
         long now = time.Milliseconds();
-        if ((now < _nextLook && !isCutOff) || Blocked.Count == 0)
+        if ((now < _nextCheck && !isCutOff) || Blocked.Count == 0)
             return;
 
-        _nextLook = now + Interval;
+        _nextCheck = now + Interval;
         application.Post(() =>
         {
             AbandonStalledWaits(isCutOff);
@@ -48,22 +48,18 @@ internal sealed class OrphanedWaits(Application application, Consensus consensus
         });
     }
 
-    /// <summary>Reconciles after the work that is queued, without waiting for the clock. Any thread.</summary>
     public void ReconcileSoon()
     {
         if (Interlocked.Exchange(ref _isPosted, 1) == 0)
             application.Post(Reconcile);
     }
 
-    /// <summary>A command has begun to wait, and no client of this node waits for it.</summary>
-    /// <param name="run">The run of the node that proposed it.</param>
-    public void OnWaiterWithoutClient(long run)
+    public void OnWaiterWithoutClient(long session)
     {
-        if (ProposalHeader.NodeOf(run) == self.NodeId)
+        if (ProposalHeader.NodeOf(session) == self.NodeId)
             ReconcileSoon();
     }
 
-    /// <summary>Proposes a waiter's removal, unless that is in flight already.</summary>
     public void Remove(EntryPosition waiter, UnblockReason reason)
     {
         if (!_beingRemoved.Add(waiter))
@@ -83,19 +79,19 @@ internal sealed class OrphanedWaits(Application application, Consensus consensus
     private void Reconcile()
     {
         Volatile.Write(ref _isPosted, 0);
-        long run = consensus.Run;
-        if (run == 0)
+        long session = consensus.Run;
+        if (session == 0)
             return;
 
-        // A waiter that names no node belongs to the leader that appended it.
+        // A waiter without a proposal id belongs to the leader that appended it.
         long ownTerm = consensus.State is { Role: RaftRole.Leader } state ? state.Term : 0;
         bool needsConfirmation = false;
         _hasSuspendedOrphans = false;
         foreach (BlockedClient waiter in Blocked.InOrderOfArrival)
         {
-            if (waiter.Run != run && (waiter.Run != 0 || waiter.Id.Term != ownTerm))
+            if (waiter.Run != session && (waiter.Run != 0 || waiter.Id.Term != ownTerm))
             {
-                needsConfirmation |= waiter.Node == self.NodeId; // of an earlier run, which the confirmation ends
+                needsConfirmation |= waiter.Node == self.NodeId; // the confirmation removes those of earlier sessions
             }
             else if (Requests.ReasonToRemove(waiter.Id) is { } reason)
             {
@@ -109,7 +105,7 @@ internal sealed class OrphanedWaits(Application application, Consensus consensus
         }
 
         if (needsConfirmation && !_hasSuspendedOrphans && !_isConfirming)
-            _isConfirming = consensus.ProposeQueued(RunOverPayload.Build(self.NodeId, run), OnConfirmed);
+            _isConfirming = consensus.ProposeQueued(RunOverPayload.Build(self.NodeId, session), OnConfirmed);
     }
 
     private void OnConfirmed(ProposalFate fate)
@@ -137,11 +133,15 @@ internal sealed class OrphanedWaits(Application application, Consensus consensus
         _dueAt = dueAt;
         EntryPosition[] overdue = [.. dueAt.Where(wait => wait.Value < now).Select(static wait => wait.Key).Order()];
         bool hasStalled = _overdue.HasExpired(overdue.FirstOrDefault().Index, options.ProxyResponseTimeout);
-        foreach (EntryPosition id in isCutOff ? [.. Requests.Clients.Select(static wait => wait.Key)] : hasStalled ? overdue : [])
+        EntryPosition[] abandoned = isCutOff ? [.. Requests.Clients.Select(static wait => wait.Key)]
+            : hasStalled ? overdue : [];
+        foreach (EntryPosition id in abandoned)
             Requests.Abandon(id);
     }
 
-    /// <summary>A closed connection tells the leader at once. This finds the rest, such as a loss of power.</summary>
+    /// <summary>
+    /// The leader notices a closed connection at once. This finds the other failures, such as a loss of power.
+    /// </summary>
     private void RemoveWaitersOfSilentNodes()
     {
         if (consensus.State.Role != RaftRole.Leader)

@@ -36,10 +36,11 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
             }
         }
 
-        BatchContent content =
-            (hasRead ? BatchContent.Reads : BatchContent.None) | (hasWrite ? BatchContent.Proposals : BatchContent.None);
+        BatchContent content = (hasRead ? BatchContent.Reads : BatchContent.None)
+            | (hasWrite ? BatchContent.Proposals : BatchContent.None);
         replica.Submit(content, (Submitter: this, Stream: stream, HasRead: hasRead, HasWrite: hasWrite),
-            static (server, batch) => batch.Submitter.SubmitLocked(batch.Stream, server, batch.HasRead, batch.HasWrite));
+            static (server, batch) =>
+                batch.Submitter.SubmitLocked(batch.Stream, server, batch.HasRead, batch.HasWrite));
     }
 
     /// <summary>
@@ -88,7 +89,8 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
         for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
         {
             ClientRequest request = stream[number];
-            byte[]? refusal = stream.Refusal ?? (request.Kind == RequestKind.Read ? plan.ReadRefusal : plan.WriteRefusal);
+            byte[]? refusal = stream.Refusal
+                ?? (request.Kind == RequestKind.Read ? plan.ReadRefusal : plan.WriteRefusal);
             if (request.Kind is RequestKind.Local or RequestKind.Reply)
                 request.Accept();
             else if (refusal is not null)
@@ -141,7 +143,9 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
     private bool IsCatchingUp(RequestStream stream, RaftServer? server) => pause.IsCatchingUp
         && (pause.IsOn || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(stream))));
 
-    /// <summary>PUBLISH is forwarded even with raft.follower-proxy no: some clients publish where they subscribe.</summary>
+    /// <summary>
+    /// PUBLISH is forwarded even with raft.follower-proxy no: some clients publish where they subscribe.
+    /// </summary>
     private static bool OnlyPublishes(RequestStream stream)
     {
         for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
@@ -226,7 +230,9 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
             stream.Refusal = refusal;
     }
 
-    /// <summary>Copies a write out of the connection's input buffer. The log, the peers and the engine share the copy.</summary>
+    /// <summary>
+    /// Copies a write out of the connection's input buffer. The log, the peers and the engine share the copy.
+    /// </summary>
     private Memory<byte> Pack(ClientRequest write, bool hasProposalId)
     {
         int idSize = hasProposalId ? ProposalIdSize : 0;

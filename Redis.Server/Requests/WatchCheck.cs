@@ -4,31 +4,31 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Decides about the transactions with WATCH that <see cref="ReplicatedWatches"/> does not: those that only read, those
-/// that are passed on to another group, and those of a group that still has members of release 0.2.0. In such a group
-/// the leader decides before it proposes, and counts any entry that might change a watched key as a change.
+/// Decides transactions with WATCH while a group has members of release 0.2.0, which do not know
+/// <see cref="ReplicatedWatches"/>. The leader decides before it appends the entry. It cannot know what the unapplied
+/// entries will do, so any that might change a watched key aborts the transaction. Called under the consensus lock.
 /// </summary>
 internal sealed class WatchCheck(Application application, CommandTable table)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly List<KeyPosition> _keys = [];
 
-    /// <summary>
-    /// Of a transaction that writes, right before it is proposed. What the entries before it will do that are not
-    /// applied yet is not known: the keys they name decide. Under the consensus lock, on the leader.
-    /// </summary>
-    // The order counts: what is applied after this index is looked at in the log, what was before has left its mark.
+    /// <summary>Whether the keys that a client of the leader watches are certainly unchanged.</summary>
+    /// <remarks>
+    /// The applied index is read first. Every change up to it has marked the watch set, and later ones are found in the
+    /// log.
+    /// </remarks>
     public bool IsClean(WatchSet watches, RaftServer server, RaftLog log) =>
         IsUntouched(watches, application.AppliedIndex, application.Movers > 0, log)
             && !watches.AbortsExec && watches.EarliestExpiry >= server.NextEntryTime;
 
-    /// <summary>The same of what another node's client watches.</summary>
+    /// <summary>Whether the keys that a client of a follower watches are certainly unchanged.</summary>
     public bool IsClean(WatchCondition condition, RaftServer server, RaftLog log) =>
         condition.Applied >= log.Base.Index && condition.Watches.EarliestExpiry >= server.NextEntryTime
             && IsUntouched(condition.Watches, condition.Applied, condition.Moves || application.Movers > 0, log);
 
     /// <summary>
-    /// What a leader needs to know to decide for a client of this node; null: something has changed.
+    /// The condition that a follower sends with the transaction; null if a watched key has changed already.
     /// </summary>
     public WatchCondition? ConditionOf(WatchSet watches)
     {
@@ -36,10 +36,11 @@ internal sealed class WatchCheck(Application application, CommandTable table)
         return watches.AbortsExec ? null : condition;
     }
 
-    /// <param name="watches">The keys.</param>
-    /// <param name="applied">What was applied when they were as they had been.</param>
-    /// <param name="moves">Whether commands wait that will change keys which no entry names.</param>
-    /// <param name="log">The entries since.</param>
+    /// <summary>Whether no entry after an index can change a watched key.</summary>
+    /// <param name="watches">The watched keys.</param>
+    /// <param name="applied">The index up to which they are known to be unchanged.</param>
+    /// <param name="moves">Whether a blocked command, such as BLMOVE, may change a key that no entry names.</param>
+    /// <param name="log">The leader's log.</param>
     private bool IsUntouched(WatchSet watches, long applied, bool moves, RaftLog log)
     {
         long index = applied + 1;

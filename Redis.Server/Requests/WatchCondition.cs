@@ -3,18 +3,17 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// What a client watches, as another node tells the leader with the EXEC: only if nothing has changed since, it takes
-/// place.
+/// The watched keys that a follower forwards with a transaction, for the leader's <see cref="WatchCheck"/>.
 /// </summary>
-/// <param name="Applied">The last entry applied there when the keys were as they had been.</param>
-/// <param name="Moves">Whether commands waited then that change other keys than those that entries name.</param>
-/// <param name="Watches">The keys.</param>
+/// <param name="Applied">The follower's applied index, up to which the keys are unchanged.</param>
+/// <param name="Moves">Whether a blocked command could then change a key that no entry names.</param>
+/// <param name="Watches">The watched keys.</param>
 internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches) : IProposalCondition
 {
-    /// <summary>One that no leader finds met: no log goes back so far.</summary>
+    /// <summary>A condition that always fails, because no log reaches back to its index.</summary>
     public static WatchCondition Unmet { get; } = new(Applied: -1, Moves: false, new WatchSet());
 
-    /// <summary>Bytes of it in a frame: Applied, Moves, when the first key expires, each database with its keys.</summary>
+    /// <summary>The encoded length: Applied, Moves, the earliest expiry, and each database with its keys.</summary>
     public int Length
     {
         get

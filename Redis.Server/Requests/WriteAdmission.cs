@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// </summary>
 internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
 {
-    /// <summary>Redis answers so when it cannot save.</summary>
+    /// <summary>Redis uses this error code when it cannot save.</summary>
     private static readonly byte[] DiskIsFull =
         "-MISCONF The cluster's disks are nearly full: commands that may add data are refused until there is room. Reading and deleting go on\r\n"u8.ToArray();
 
@@ -37,7 +37,9 @@ internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
         host.Disk.HasSpaceForData(payload.Length)
         || (host.Disk.HasSpaceForChanges(payload.Length) && !MayAddData(payload));
 
-    /// <summary>Scripts and requests with a token carry the state of memory in their entry.</summary>
+    /// <summary>
+    /// Scripts and requests with a token are exempt, because their entries carry an out-of-memory flag.
+    /// </summary>
     private bool NeedsMemory(ReadOnlySpan<byte> payload) =>
         _commands.Any(payload, static command => command.Has(CommandFlags.DenyOom) && command is not ScriptCommand)
             && !_commands.HasToken(payload);

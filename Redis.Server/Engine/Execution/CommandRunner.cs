@@ -44,7 +44,9 @@ internal sealed class CommandRunner(
     /// <summary>Whether the entry just applied is a transaction with <see cref="WatchVerdict.Undecided"/>.</summary>
     public bool IsUndecided { get; private set; }
 
-    /// <summary>Whether the prepared payload calls a function that may write, by the libraries as they are now.</summary>
+    /// <summary>
+    /// Whether the prepared payload calls a function that may write, by the libraries as they are now.
+    /// </summary>
     public bool IsWritingFunction => _command is ScriptCommand { IsReadByState: true } call
         && !call.IsRead(context.Scripts, ArgsIn(_payload.Span));
 
@@ -399,8 +401,8 @@ internal sealed class CommandRunner(
 
         ReadOnlySpan<byte> frames = payload[TransactionPayload.Read(payload).FramesAt..];
         bool asksForRights = _commands.Any(payload, static command => command.AsksForRights);
-        return new OnceRequest(_token.Span, SipHash.Hash(_token.Span), OnceCommand.SumOf(context, frames, asksForRights),
-            _commands.FirstSlot(payload) ?? -1, version);
+        return new OnceRequest(_token.Span, SipHash.Hash(_token.Span),
+            OnceCommand.SumOf(context, frames, asksForRights), _commands.FirstSlot(payload) ?? -1, version);
     }
 
     /// <summary>The arguments of a single command, without its token.</summary>

@@ -33,7 +33,9 @@ internal abstract class EngineClient
     public abstract void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply);
 }
 
-/// <summary>Times commands for the node's statistics, and shows them to MONITOR. The engine has no clock itself.</summary>
+/// <summary>
+/// Times commands for the node's statistics, and shows them to MONITOR. The engine has no clock itself.
+/// </summary>
 internal interface ICommandMeter
 {
     /// <summary>Returns a timestamp for <see cref="Ran"/>.</summary>

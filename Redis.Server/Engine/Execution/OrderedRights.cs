@@ -34,7 +34,9 @@ internal sealed class OrderedRights(CommandContext context)
             context.Caller = _rights.IsUnrestricted ? null : new Caller(name, _rights, context);
     }
 
-    /// <summary>Whether the request may run. If not, it has been answered; a transaction is refused as a whole.</summary>
+    /// <summary>
+    /// Whether the request may run. If not, it has been answered; a transaction is refused as a whole.
+    /// </summary>
     /// <param name="request">A command or a transaction.</param>
     /// <param name="witness">The client, if it is connected to this node.</param>
     public bool Allows(ReadOnlySpan<byte> request, IDenialWitness? witness)

@@ -4,7 +4,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>The state of a node on its way into a cluster.</summary>
+/// <summary>The stages by which a node becomes a member of a cluster.</summary>
 internal enum NodeState
 {
     /// <summary>No cluster: waits for RAFT.CLUSTER INIT or JOIN.</summary>
@@ -13,14 +13,16 @@ internal enum NodeState
     /// <summary>RAFT.CLUSTER JOIN is under way.</summary>
     Joining,
 
-    /// <summary>Reads its data from disk.</summary>
+    /// <summary>Loading its data from disk, or a snapshot from the leader.</summary>
     Loading,
 
     /// <summary>A member of a cluster.</summary>
     Up,
 }
 
-/// <summary>Whether this node can take a request about data now, and the error if not.</summary>
+/// <summary>
+/// Decides by the node's state and role whether it can serve data, and holds the error replies if not.
+/// </summary>
 internal sealed class Admission
 {
     public static readonly byte[] NoLeader = "-CLUSTERDOWN No raft leader\r\n"u8.ToArray();
@@ -35,7 +37,7 @@ internal sealed class Admission
     private volatile int _state;
     private volatile bool _isInstalling;
 
-    /// <summary>How far the node has come. Any thread.</summary>
+    /// <summary>The current stage. Any thread.</summary>
     public NodeState State
     {
         get => _isInstalling ? NodeState.Loading : (NodeState)_state;
@@ -43,7 +45,7 @@ internal sealed class Admission
     }
 
     /// <summary>
-    /// Whether a leader's snapshot is being loaded. That may begin and end while the node still starts or joins: it is
+    /// Whether a snapshot from the leader is being loaded. This may overlap with starting or joining, and the node is
     /// up when both are over. Any thread.
     /// </summary>
     public bool IsInstalling
@@ -65,7 +67,7 @@ internal sealed class Admission
     };
 
     /// <summary>
-    /// Null when the server leads; otherwise the ready reply for a data request. Under the consensus lock.
+    /// Null on the leader; otherwise the error reply to a request for data. Called under the consensus lock.
     /// </summary>
     public byte[]? Refusal(RaftServer? server)
     {

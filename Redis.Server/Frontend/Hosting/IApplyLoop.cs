@@ -14,7 +14,9 @@ internal interface IApplyLoop
     /// <summary>The id of the last applied entry. Apply thread only.</summary>
     EntryId LastApplied { get; }
 
-    /// <summary>Whether a snapshot is replacing the state, which no read may see meanwhile. Apply thread only.</summary>
+    /// <summary>
+    /// Whether a snapshot is replacing the state, which no read may see meanwhile. Apply thread only.
+    /// </summary>
     bool IsStateIncomplete { get; }
 
     /// <summary>The timestamp of the last applied entry. Any thread.</summary>

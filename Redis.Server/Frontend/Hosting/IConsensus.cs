@@ -41,7 +41,9 @@ internal interface IConsensus : IPeerReceiver
     /// <summary>Runs an input of the Raft server under the consensus lock.</summary>
     void Step(Action<RaftServer> input);
 
-    /// <summary>Inspects Raft under the consensus lock; returns <paramref name="otherwise"/> outside a cluster.</summary>
+    /// <summary>
+    /// Inspects Raft under the consensus lock; returns <paramref name="otherwise"/> outside a cluster.
+    /// </summary>
     T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise);
 
     /// <summary>Runs a step that appends an entry, and reports its outcome on the apply thread.</summary>

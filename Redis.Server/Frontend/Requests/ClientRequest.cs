@@ -20,7 +20,9 @@ internal enum RequestKind : byte
     Reply,
 }
 
-/// <summary>What a request waits for. Every request also waits until the earlier ones of its connection are answered.</summary>
+/// <summary>
+/// What a request waits for. Every request also waits until the earlier ones of its connection are answered.
+/// </summary>
 internal enum RequestState : byte
 {
     /// <summary>The slot holds no request.</summary>
@@ -110,7 +112,9 @@ internal sealed class ClientRequest
     /// <summary>Whether a read decides expiry by cluster time alone, without the leader's clock.</summary>
     public bool UsesClusterTime { get; set; }
 
-    /// <summary>Whether an error in <see cref="Reply"/> counts as a failed call in INFO, not as a rejected one.</summary>
+    /// <summary>
+    /// Whether an error in <see cref="Reply"/> counts as a failed call in INFO, not as a rejected one.
+    /// </summary>
     public bool IsFailedCall { get; set; }
 
     /// <summary>Whether <see cref="Reply"/> comes from another shard group.</summary>
@@ -125,7 +129,9 @@ internal sealed class ClientRequest
     /// <summary>Writes the payload with its headers.</summary>
     public void CopyTo(Span<byte> destination) => Write(destination, Header, Database, Payload.Span);
 
-    /// <summary>Fills a free slot. The bytes of a write must stay valid until it is submitted; others are copied.</summary>
+    /// <summary>
+    /// Fills a free slot. The bytes of a write must stay valid until it is submitted; others are copied.
+    /// </summary>
     public void Stage(
         long number, RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes, byte[]? header, int database)
     {

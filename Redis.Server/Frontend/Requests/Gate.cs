@@ -71,7 +71,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
 
     /// <summary>
     /// The fast path for commands such as GET and SET. The checks that do not depend on the command are made once for a
-    /// run of them. Returns false, and does nothing, if the request needs <see cref="Stage(Command, CommandArgs, ReadOnlyMemory{byte})"/>.
+    /// run of them. Returns false, and does nothing, if the request needs <see cref="Stage(Command, CommandArgs,
+    /// ReadOnlyMemory{byte})"/>.
     /// </summary>
     public bool TryStagePlain(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
@@ -252,8 +253,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         TransactionControl.IsExec(command) ? client.Transaction.IsAboutData : command.IsAboutData;
 
     /// <summary>
-    /// RAFT.ONCE token command: checked and classified as the command inside, but logged with its token. A local command
-    /// is safe to repeat, and runs without it.
+    /// RAFT.ONCE token command: checked and classified as the command inside, but logged with its token. A local
+    /// command is safe to repeat, and runs without it.
     /// </summary>
     private void UnwrapOnce(CommandArgs args, ReadOnlyMemory<byte> frame)
     {
@@ -276,12 +277,13 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         else if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || _classifier.IsIgnored(inside))
         {
             bool changesUsers = inside == AclCommands.SetUser || inside == AclCommands.DelUser;
-            StageFrame(
-                FrameRewriting.Of(args.From(first)), new StagedToken(OfUserChange: changesUsers ? args[1].ToArray() : null));
+            StagedToken token = new(OfUserChange: changesUsers ? args[1].ToArray() : null);
+            StageFrame(FrameRewriting.Of(args.From(first)), token);
         }
         else
         {
-            Stage(inside, args.From(first), OnceRules.InLog(client, args, inside, frame), new StagedToken(IsInFrame: true));
+            frame = OnceRules.InLog(client, args, inside, frame);
+            Stage(inside, args.From(first), frame, new StagedToken(IsInFrame: true));
         }
     }
 

@@ -140,8 +140,8 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             && loop.ClusterTime < _now;
 
     /// <summary>
-    /// Turns an FCALL into a write: it was taken for a read because this node had not applied the function's new version.
-    /// The connection holds back writes while such a call is in flight, so the order of its requests is kept.
+    /// Turns an FCALL into a write: it was taken for a read because this node had not applied the function's new
+    /// version. The connection holds back writes while such a call is in flight, so the order of its requests is kept.
     /// </summary>
     private bool TryPromote(RequestStream stream, ClientRequest read)
     {

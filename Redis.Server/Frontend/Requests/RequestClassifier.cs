@@ -11,7 +11,9 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
 {
     private static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
 
-    /// <summary>Whether the command is a data command that is staged unchanged, as a read or write by its flags.</summary>
+    /// <summary>
+    /// Whether the command is a data command that is staged unchanged, as a read or write by its flags.
+    /// </summary>
     public static bool IsPlain(Command command) => command.GetType() == typeof(Command) && command.Handler is not null
         && (command.Flags & (CommandFlags.Blocking | CommandFlags.Admin)) == 0
         && (command.Traits & (CommandTraits.Watches | CommandTraits.AsksForRights)) == 0
@@ -92,8 +94,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         else if (command is ScriptCommand script)
         {
             bool isRead = script.IsRead(services.Scripts, args);
-            pipeline.Stage(
-                isRead ? RequestKind.Read : RequestKind.Write, command, LimitsPayload.Wrap(services.ScriptLimits, frame));
+            frame = LimitsPayload.Wrap(services.ScriptLimits, frame);
+            pipeline.Stage(isRead ? RequestKind.Read : RequestKind.Write, command, frame);
             if (isRead && script.IsReadByState)
                 pipeline.HoldBackWrites();
         }

@@ -5,7 +5,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Turns a connection's input into batches of requests: parses them, passes each through the <see cref="Gate"/>, and
-/// submits the batch with one call. Earlier batches may still be in flight. Network thread only, unless stated otherwise.
+/// submits the batch with one call. Earlier batches may still be in flight. Network thread only, unless stated
+/// otherwise.
 /// </summary>
 /// <remarks>
 /// A batch ends early when the next request has to wait (<see cref="WaitAsync"/>): for the reply to one that may change
@@ -295,7 +296,8 @@ internal sealed class RequestPipeline
     /// <summary>Samples the latency of a request, unless it depends on other clients.</summary>
     private void BeginTiming(ClientRequest last)
     {
-        if (last.Kind is RequestKind.Read or RequestKind.Write && !last.MayBlock && Volatile.Read(ref _timedRequest) == 0)
+        if (last.Kind is RequestKind.Read or RequestKind.Write && !last.MayBlock
+            && Volatile.Read(ref _timedRequest) == 0)
         {
             _timedSince = _services.ReplyTimes.Begin();
             Volatile.Write(ref _timedRequest, last.Number);

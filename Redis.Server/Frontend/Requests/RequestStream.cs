@@ -63,10 +63,14 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
 
     public bool WritesLowerCase { get; set; }
 
-    /// <summary>The header that names the user (<see cref="UserPayload"/>); null if permissions are not rechecked.</summary>
+    /// <summary>
+    /// The header that names the user (<see cref="UserPayload"/>); null if permissions are not rechecked.
+    /// </summary>
     public byte[]? UserHeader { get; set; }
 
-    /// <summary>The error for reads and writes if the leader would refuse the login (<see cref="AccessComparison"/>).</summary>
+    /// <summary>
+    /// The error for reads and writes if the leader would refuse the login (<see cref="AccessComparison"/>).
+    /// </summary>
     public byte[]? LoginRefusal { get; set; }
 
     /// <summary>The local commands of the EXEC in flight; null if it has none.</summary>
@@ -118,7 +122,9 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
         set => _hasEnded = value;
     }
 
-    /// <summary>Whether the client left during a blocking command. The requests pipelined after it are discarded.</summary>
+    /// <summary>
+    /// Whether the client left during a blocking command. The requests pipelined after it are discarded.
+    /// </summary>
     public bool HasLeftWaiting
     {
         get => _hasLeftWaiting;
@@ -193,7 +199,9 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <summary>Adds a request to the next batch. Network thread only.</summary>
     /// <param name="kind">How it is answered.</param>
     /// <param name="command">Its row of the command table, if it has one.</param>
-    /// <param name="bytes">Its frame or payload; for <see cref="RequestKind.Reply"/> the reply, which is not copied.</param>
+    /// <param name="bytes">
+    /// Its frame or payload; for <see cref="RequestKind.Reply"/> the reply, which is not copied.
+    /// </param>
     /// <param name="database">The database of a read or write.</param>
     public ClientRequest Stage(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes, int database = 0)
     {

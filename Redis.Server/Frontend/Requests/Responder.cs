@@ -44,7 +44,9 @@ internal sealed class Responder
     /// <summary>The client whose request is running; null for an entry of another node.</summary>
     public RequestStream? Running { get; private set; }
 
-    /// <summary>A stream whose next request is too slow for a network thread. The dedicated thread begins with it.</summary>
+    /// <summary>
+    /// A stream whose next request is too slow for a network thread. The dedicated thread begins with it.
+    /// </summary>
     public RequestStream? Unfinished { get; set; }
 
     /// <summary>Answers a client's requests until one has to wait.</summary>
@@ -149,8 +151,8 @@ internal sealed class Responder
     /// </summary>
     /// <remarks>
     /// A lagging node tells later connections from earlier ones by its estimate of the leader's clock
-    /// (<see cref="SharedUsers.LocksOut"/>), which is rounded down twice. Without the delay, a connection that is opened
-    /// right after the reply could pass for an earlier one, and need no password.
+    /// (<see cref="SharedUsers.LocksOut"/>), which is rounded down twice. Without the delay, a connection that is
+    /// opened right after the reply could pass for an earlier one, and need no password.
     /// </remarks>
     public bool TryDelayNewPassword(RequestStream stream, ClientRequest write, long entryTime)
     {

@@ -5,8 +5,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Keeps the node responsive during a long script. Between two of its instructions, this answers the requests that need
-/// not wait for it, with BUSY or, like SCRIPT KILL, by running them. Writes that are proposed already wait. Apply thread
-/// only.
+/// not wait for it, with BUSY or, like SCRIPT KILL, by running them. Writes that are proposed already wait. Apply
+/// thread only.
 /// </summary>
 internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Responder responder, ScriptAnswers answers,
     CommandMeter meter, IRequestHost host) : IScriptHost
@@ -92,8 +92,8 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
     }
 
     /// <summary>
-    /// Runs SCRIPT KILL, FUNCTION KILL, FUNCTION STATS or WATCH. A watch that begins in the middle of a script sees more
-    /// changes than one that begins after it, so EXEC may abort needlessly, but never runs wrongly.
+    /// Runs SCRIPT KILL, FUNCTION KILL, FUNCTION STATS or WATCH. A watch that begins in the middle of a script sees
+    /// more changes than one that begins after it, so EXEC may abort needlessly, but never runs wrongly.
     /// </summary>
     private void RunRead(ClientRequest request, WatchSet? watches)
     {

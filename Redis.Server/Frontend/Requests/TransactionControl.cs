@@ -170,7 +170,8 @@ internal static class TransactionControl
             payload = queue.Token is { } token
                 ? OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span) : payload;
             payload = queue.AsksForRights ? AccessCheck.OnBehalf(client, payload) : payload;
-            payload = queue.HasScript || (queue.HasToken && queue.TakesMemory) ? LimitsPayload.Wrap(client.Services.ScriptLimits, payload) : payload;
+            payload = queue.HasScript || (queue.HasToken && queue.TakesMemory)
+                ? LimitsPayload.Wrap(client.Services.ScriptLimits, payload) : payload;
             client.Requests.LocalParts = LocalPartsOf(queue);
             queue.Depart();
             client.Pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
@@ -185,7 +186,8 @@ internal static class TransactionControl
         command is LocalCommand ? client.Services.Secrets.Hide(command, frame) : frame;
 
     private static LocalParts? LocalPartsOf(TransactionQueue queue) => !queue.HasLocal ? null
-        : new LocalParts([.. queue.Frames.Select((queued, position) => new LocalPart(position, queued.Command, queued.Frame))
+        : new LocalParts([.. queue.Frames
+            .Select((queued, position) => new LocalPart(position, queued.Command, queued.Frame))
             .Where(part => part.Command is LocalCommand)]);
 
     private static void Reply(ClientConnection client, Command command, byte[] reply, bool hasFailed = false) =>

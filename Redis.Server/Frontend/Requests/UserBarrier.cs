@@ -17,7 +17,9 @@ internal sealed class UserBarrier(ClientServices services)
     private long _coveredBytes;
     private long _position;
 
-    /// <summary>Whether the request that was just offered to the gate has to be offered again after the barrier.</summary>
+    /// <summary>
+    /// Whether the request that was just offered to the gate has to be offered again after the barrier.
+    /// </summary>
     public bool IsRequested { get; private set; }
 
     /// <summary>Whether this request is decided by this node alone, from the users that it knows.</summary>

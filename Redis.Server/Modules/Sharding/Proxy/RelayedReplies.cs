@@ -2,7 +2,9 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Completes a request that another group has answered, once it is the next one of its client. Apply thread only.</summary>
+/// <summary>
+/// Completes a request that another group has answered, once it is the next one of its client. Apply thread only.
+/// </summary>
 internal sealed class RelayedReplies(CommandContext context)
 {
     private readonly PayloadCommands _commands = new(context.Table);
