@@ -287,7 +287,7 @@ internal sealed class Application : ApplyLoop<Work>, IApplyLoop
     }
 
     /// <summary>Drops an entry that the snapshot which is about to replace the state contains.</summary>
-    private void Skip(in Work work)
+    private static void Skip(in Work work)
     {
         PayloadBlock.Release(work.Entry.Payload);
         work.Stream?.LoseWrite(work.Number);

@@ -39,13 +39,8 @@ internal sealed class BlockedRequests : IWaiterReplies
         _responder = responder;
         _host = host;
         _rights = new WaiterRights(context, users, this, host);
-        _reply = new RespWriter
-        {
-            IsInBlocks = true,
-            IsExpendable = true,
-            ErrorWritten = context.Reply.ErrorWritten,
-            MayGrowTo = length => _served?.Client.MayReceive(length) != false,
-        };
+        _reply = responder.CreateWriter(isExpendable: true);
+        _reply.MayGrowTo = length => _served?.Client.MayReceive(length) != false;
         context.Waiting.Replies = this;
     }
 

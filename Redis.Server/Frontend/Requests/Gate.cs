@@ -71,8 +71,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
 
     /// <summary>
     /// The fast path for commands such as GET and SET. The checks that do not depend on the command are made once for a
-    /// run of them. Returns false, and does nothing, if the request needs <see cref="Stage(Command, CommandArgs,
-    /// ReadOnlyMemory{byte})"/>.
+    /// run of them. Returns false, and does nothing, if the request needs the full checks.
     /// </summary>
     public bool TryStagePlain(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {

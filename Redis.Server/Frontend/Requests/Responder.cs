@@ -24,7 +24,7 @@ internal sealed class Responder
     private readonly Invalidations _invalidations;
     private readonly RespWriter _reply;
     private readonly ReadRunner _reads;
-    private readonly RespWriter _pushesAfterReply = new();
+    private readonly RespWriter _pushesAfterReply;
     private readonly List<RequestStream> _unflushed = [];
 
     public Responder(IApplyLoop loop, CommandRunner runner, CommandMeter meter, IRequestHost host)
@@ -38,6 +38,7 @@ internal sealed class Responder
         _reply.ErrorWritten = meter.Statistics.CountError;
         _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
         _reply.IsExpendable = true;
+        _pushesAfterReply = CreateWriter(isExpendable: false);
         _reads = new ReadRunner(loop, runner, meter, this, host);
     }
 
@@ -48,6 +49,10 @@ internal sealed class Responder
     /// A stream whose next request is too slow for a network thread. The dedicated thread begins with it.
     /// </summary>
     public RequestStream? Unfinished { get; set; }
+
+    /// <summary>A writer for output that is produced while the engine's own writer holds another reply.</summary>
+    public RespWriter CreateWriter(bool isExpendable) =>
+        new() { IsInBlocks = true, IsExpendable = isExpendable, ErrorWritten = _reply.ErrorWritten };
 
     /// <summary>Answers a client's requests until one has to wait.</summary>
     /// <param name="stream">The client.</param>

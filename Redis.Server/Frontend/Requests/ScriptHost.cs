@@ -15,7 +15,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
     private readonly HashSet<RequestStream> _streams = [];
 
     // The engine's own writer holds the script's reply.
-    private readonly RespWriter _reply = new() { ErrorWritten = meter.Statistics.CountError };
+    private readonly RespWriter _reply = responder.CreateWriter(isExpendable: false);
     private int _visited;
 
     public long BusyThreshold => host.BusyThreshold;
