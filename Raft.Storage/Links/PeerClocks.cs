@@ -15,7 +15,7 @@ namespace Raft.Storage.LowLevel;
 public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
 {
     /// <summary>Smaller differences, in milliseconds, are ignored, because messages take time.</summary>
-    public const long Tolerance = 5000;
+    internal const long Tolerance = 5000;
 
     // A smaller change of a clock does not cause a new comparison.
     private const long MinChange = 1000;
@@ -25,7 +25,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     private volatile Comparison _comparison = new(ClusterConfiguration.Empty, 0, 0);
 
     /// <summary>This node's wall clock.</summary>
-    public long Own => wallClock();
+    internal long Own => wallClock();
 
     /// <summary>This node's wall clock plus <see cref="Correction"/>.</summary>
     public long Agreed
@@ -73,7 +73,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     }
 
     /// <summary>Returns a voter whose clock agrees with the majority, or 0 if none is known.</summary>
-    public int RightVoter(ClusterConfiguration members) =>
+    internal int RightVoter(ClusterConfiguration members) =>
         _epochs.Keys.Order().FirstOrDefault(id => members.Find(id)?.CanLead() == true && Error(id) == 0);
 
     private Comparison Compare(long own)

@@ -37,7 +37,7 @@ public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger
     public bool IsConnected(int nodeId) => LinkTo(nodeId) is { IsConnected: true };
 
     /// <summary>The address that a node announced on its inbound connection, or null.</summary>
-    public string? AnnouncedBy(int nodeId) => _inbound.GetValueOrDefault(nodeId)?.Address;
+    internal string? AnnouncedBy(int nodeId) => _inbound.GetValueOrDefault(nodeId)?.Address;
 
     /// <summary>Whether a node has a connection to this one.</summary>
     public bool HasInbound(int nodeId) => _inbound.ContainsKey(nodeId);

@@ -84,7 +84,7 @@ public sealed class SocketLoop
     /// Marks work that may take long, until the result is disposed. Meanwhile <see cref="ReplaceStalledThreads"/> may
     /// give this thread's loop to a new thread. Has no effect on other threads.
     /// </summary>
-    public static InlineWorkScope BeginInlineWork()
+    internal static InlineWorkScope BeginInlineWork()
     {
         if (_current is not { } loop)
             return default;
@@ -99,7 +99,7 @@ public sealed class SocketLoop
     /// Starts a new thread for each loop whose inline work has lasted longer than <paramref name="limit"/>. The new
     /// thread resumes the iteration; the old one exits after its work. Thread-safe.
     /// </summary>
-    public static void ReplaceStalledThreads(TimeSpan limit)
+    internal static void ReplaceStalledThreads(TimeSpan limit)
     {
         foreach (SocketLoop loop in Running)
         {
@@ -231,18 +231,13 @@ public sealed class SocketLoop
     }
 
     /// <summary>The result of <see cref="BeginInlineWork"/>.</summary>
-    public readonly ref struct InlineWorkScope
+    internal readonly ref struct InlineWorkScope(SocketLoop? loop, long since)
     {
-        private readonly SocketLoop? _loop;
-        private readonly long _since;
-
-        internal InlineWorkScope(SocketLoop loop, long since) => (_loop, _since) = (loop, since);
-
         /// <summary>Returns this thread to its loop, unless it has been replaced.</summary>
         public void Dispose()
         {
-            if (_loop?.TryClaim(_since) == true)
-                _current = _loop;
+            if (loop?.TryClaim(since) == true)
+                _current = loop;
         }
     }
 }

@@ -45,10 +45,10 @@ public static class Platform
     public static TimeSpan ElapsedSince(long timestamp) => Stopwatch.GetElapsedTime(timestamp, Timestamp);
 
     /// <summary>A generator for values that need not be secret, such as election timeouts.</summary>
-    public static Random NewRandom() => Simulation is { } simulation ? new(simulation.Random.Next()) : new();
+    internal static Random NewRandom() => Simulation is { } simulation ? new(simulation.Random.Next()) : new();
 
     /// <summary><see cref="RandomNumberGenerator.GetBytes(int)"/>.</summary>
-    public static byte[] RandomBytes(int count)
+    internal static byte[] RandomBytes(int count)
     {
         if (Simulation is not { } simulation)
             return RandomNumberGenerator.GetBytes(count);
@@ -59,7 +59,7 @@ public static class Platform
     }
 
     /// <summary><see cref="RandomNumberGenerator.GetInt32(int, int)"/>.</summary>
-    public static int RandomInt32(int from, int to) =>
+    internal static int RandomInt32(int from, int to) =>
         Simulation?.Random.Next(from, to) ?? RandomNumberGenerator.GetInt32(from, to);
 
     /// <summary><see cref="Task.Delay(TimeSpan, CancellationToken)"/>.</summary>
@@ -120,7 +120,7 @@ public static class Platform
     public static void Sleep(int milliseconds) => Sleep(TimeSpan.FromMilliseconds(milliseconds));
 
     /// <summary>Blocks until a task has ended, and throws what it threw.</summary>
-    public static void Wait(Task task)
+    internal static void Wait(Task task)
     {
         Simulation?.Block(() => task.IsCompleted, Timeout.InfiniteTimeSpan);
         task.GetAwaiter().GetResult();

@@ -26,6 +26,9 @@ internal sealed class TestCluster : IDisposable
     /// <summary>What nodes that are added run, where it is not this build (<see cref="TestNode.Program"/>).</summary>
     public string? Program { get; init; }
 
+    /// <summary>Environment variables for the first start of nodes that are added.</summary>
+    public Dictionary<string, string> Variables { get; } = [];
+
     public IEnumerable<TestNode> Running => _nodes.Where(node => node.IsRunning);
 
     /// <summary>Nodes that form a cluster, all of them voting; the first one leads at the start.</summary>
@@ -68,7 +71,7 @@ internal sealed class TestCluster : IDisposable
                 Program = Program
             };
             _nodes.Add(node);
-            node.Start();
+            node.Start(Variables);
             added.Add(node);
         }
 
