@@ -10,7 +10,9 @@ public delegate void SpanWriter<TState>(Span<byte> destination, in TState state)
 /// <summary>The outgoing frames for one node.</summary>
 internal interface IFrameQueue
 {
-    /// <summary>Reserves <paramref name="length"/> bytes at the end, and has <paramref name="write"/> fill them.</summary>
+    /// <summary>
+    /// Reserves <paramref name="length"/> bytes at the end, and has <paramref name="write"/> fill them.
+    /// </summary>
     void Append<TState>(int length, in TState state, SpanWriter<TState> write)
         where TState : allows ref struct;
 }

@@ -20,7 +20,9 @@ public enum PeerLane
 [Experimental(LowLevelApi.Id)]
 public readonly record struct PeerConnection(Transport Transport, int Version, IPeerReceiver? Receiver = null);
 
-/// <summary>Supplies the handshake and the addresses that a <see cref="PeerMesh"/> needs. Must be thread-safe.</summary>
+/// <summary>
+/// Supplies the handshake and the addresses that a <see cref="PeerMesh"/> needs. Must be thread-safe.
+/// </summary>
 [Experimental(LowLevelApi.Id)]
 public interface IPeerHost
 {

@@ -34,7 +34,9 @@ internal interface IPeerLink
     IFrameLane? OpenLane();
 }
 
-/// <summary>A connection that sends large frames in order, at most once. If it ends, its queued frames are lost.</summary>
+/// <summary>
+/// A connection that sends large frames in order, at most once. If it ends, its queued frames are lost.
+/// </summary>
 internal interface IFrameLane : IDisposable
 {
     /// <summary>Whether the connection has ended. Thread-safe.</summary>

@@ -41,7 +41,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     public long Correction => Compare(wallClock() - monotonicClock()).Correction;
 
     /// <summary>
-    /// How many milliseconds a peer's clock is ahead of the majority's; 0 within the tolerance, or if it is unknown.
+    /// How many milliseconds a peer's clock is ahead of the majority's; 0 if within the tolerance or unknown.
     /// </summary>
     public long Error(int nodeId)
     {

@@ -4,8 +4,9 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The kinds of frame between nodes. The values are part of the wire format: 1 to 9 are Raft's messages, 10 to 12 belong
-/// to the server's proxy, 13 to 16 to forwarding and progress, and those from 32 to <see cref="RaftNode{TResult}"/>.
+/// The kinds of frame between nodes. The values are part of the wire format: 1 to 9 are Raft's messages, 10 to 12
+/// belong to the server's proxy, 13 to 16 to forwarding and progress, and those from 32 to
+/// <see cref="RaftNode{TResult}"/>.
 /// </summary>
 internal enum PeerFrame : byte
 {

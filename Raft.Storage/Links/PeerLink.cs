@@ -76,7 +76,9 @@ public sealed class PeerLink : IPeerLink, IDisposable
     /// <summary>The bytes that wait to be sent.</summary>
     public long Waiting => ActiveQueue?.Waiting ?? 0;
 
-    /// <summary>Whether an outbound connection is open, which proves that the peer is at <see cref="Address"/>.</summary>
+    /// <summary>
+    /// Whether an outbound connection is open, which proves that the peer is at <see cref="Address"/>.
+    /// </summary>
     internal bool IsReached => _outbound is not null;
 
     /// <summary>The peer's own connection, if the protocol is two-way. Used while there is no outbound one.</summary>

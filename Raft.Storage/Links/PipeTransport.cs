@@ -86,25 +86,21 @@ internal sealed class PipeTransport(IDuplexPipe pipe) : Transport
 
     internal override void OnReaderCompleted() => _readerDone.TrySetResult();
 
-    /// <summary>The connection is over, so a step that fails must not keep the later ones from running.</summary>
-    private static Task IgnoringFailureAsync(Func<Task> step) =>
-        Task.Run(step).ContinueWith(static done => done.Exception, TaskScheduler.Default);
+    /// <summary>
+    /// Runs the application's code on the thread pool, because the caller of <see cref="Close"/> may hold a lock. A
+    /// failure is ignored, so that the remaining steps still run.
+    /// </summary>
+    private static ConfiguredTaskAwaitable RunStep(Func<ValueTask> step) =>
+        Task.Run(() => step().AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-    // Every step runs on the thread pool: it calls the application's code, and the caller of Close may hold a lock.
     private async Task ReleaseAsync()
     {
-        await IgnoringFailureAsync(() => Cancel(Input.CancelPendingRead)).ConfigureAwait(false);
-        await IgnoringFailureAsync(() => Cancel(Output.CancelPendingFlush)).ConfigureAwait(false);
+        await Task.Run(Input.CancelPendingRead).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.Run(Output.CancelPendingFlush).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _writerDone.Task.ConfigureAwait(false);
-        await IgnoringFailureAsync(() => Output.CompleteAsync().AsTask()).ConfigureAwait(false);
+        await RunStep(() => Output.CompleteAsync());
         await _readerDone.Task.ConfigureAwait(false);
-        await IgnoringFailureAsync(() => Input.CompleteAsync().AsTask()).ConfigureAwait(false);
+        await RunStep(() => Input.CompleteAsync());
         _released.SetResult();
-
-        static Task Cancel(Action cancel)
-        {
-            cancel();
-            return Task.CompletedTask;
-        }
     }
 }

@@ -127,7 +127,9 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
         }
     }
 
-    /// <summary>Reserves <paramref name="length"/> bytes at the end, and has <paramref name="write"/> fill them.</summary>
+    /// <summary>
+    /// Reserves <paramref name="length"/> bytes at the end, and has <paramref name="write"/> fill them.
+    /// </summary>
     public void Append<TState>(int length, in TState state, SpanWriter<TState> write)
         where TState : allows ref struct
     {

@@ -48,7 +48,8 @@ public abstract class Transport : IDuplexPipe, ISendTarget
 
     /// <summary>Takes ownership of a socket that was just accepted, and passes its transport to a callback.</summary>
     /// <param name="socket">The socket.</param>
-    /// <param name="onAccepted">Called in the order in which the sockets were accepted. Must not block or throw.</param>
+    /// <param name="onAccepted">Called in the order in which the sockets were accepted. Must not block or
+    /// throw.</param>
     public static void Accept(Socket socket, Action<Transport> onAccepted)
     {
         if (SocketLoop.IsEnabled)

@@ -63,14 +63,18 @@ public sealed class TransportReader
     /// <summary>Whether a <see cref="ReadAhead"/> has been started and not yet taken over.</summary>
     public bool IsReadingAhead => _readAhead is not null;
 
-    /// <summary>Removes bytes from the start of <see cref="Unread"/>. Their memory stays valid as long as that.</summary>
+    /// <summary>
+    /// Removes bytes from the start of <see cref="Unread"/>. Their memory stays valid as long as that.
+    /// </summary>
     public void Consume(int count)
     {
         Debug.Assert(count >= 0 && count <= Length, "Only received bytes can be consumed.");
         _start += count;
     }
 
-    /// <summary>Waits for more bytes and appends them to <see cref="Unread"/>; false at the end of the stream.</summary>
+    /// <summary>
+    /// Waits for more bytes and appends them to <see cref="Unread"/>; false at the end of the stream.
+    /// </summary>
     /// <param name="needed">The minimum length of the incomplete message, as far as it is known.</param>
     public async ValueTask<bool> ReadAsync(int needed = 0) => Accept(await ReceiveAsync(needed).ConfigureAwait(false));
 
@@ -218,7 +222,9 @@ public sealed class TransportReader
         _end = unread.Length;
     }
 
-    /// <summary>Compacts or grows the buffer until at least <paramref name="count"/> bytes are free at its end.</summary>
+    /// <summary>
+    /// Compacts or grows the buffer until at least <paramref name="count"/> bytes are free at its end.
+    /// </summary>
     private void Reserve(int count)
     {
         Debug.Assert(_segmentEnd is null, "The unread bytes must be in the buffer.");

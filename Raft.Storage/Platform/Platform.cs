@@ -90,7 +90,9 @@ public static class Platform
     /// </summary>
     public static Task<T> Share<T>(Task<T> task) => Simulation?.Intercept(task) ?? task;
 
-    /// <summary>In a simulation, accepts its connections to a port until the result is disposed; otherwise null.</summary>
+    /// <summary>
+    /// In a simulation, accepts its connections to a port until the result is disposed; otherwise null.
+    /// </summary>
     public static IDisposable? ListenIfSimulated(int port, Action<Transport> onAccepted) =>
         Simulation?.Listen(port, onAccepted);
 

@@ -10,7 +10,9 @@ internal sealed record RespReply(string Text, IReadOnlyList<RespReply> Items, bo
     public string? MovedTo =>
         IsError && Text.StartsWith("MOVED ", StringComparison.Ordinal) ? Text.Split(' ')[^1] : null;
 
-    /// <summary>Whether the node is not a ready leader. The request had no effect and can be retried elsewhere.</summary>
+    /// <summary>
+    /// Whether the node is not a ready leader. The request had no effect and can be retried elsewhere.
+    /// </summary>
     public bool IsOfNonLeader => IsError && (Text == "ERR not leader"
         || Text.Split(' ')[0] is "MOVED" or "CLUSTERDOWN" or "TRYAGAIN" or "LOADING" or "NOTLEADER");
 

@@ -104,7 +104,9 @@ internal sealed class ClientSocket
         return Output.EmptiedAsync();
     }
 
-    /// <summary>Discards the queued replies and ends the input, upon which the connection closes. Thread-safe.</summary>
+    /// <summary>
+    /// Discards the queued replies and ends the input, upon which the connection closes. Thread-safe.
+    /// </summary>
     public void Abort()
     {
         Output.Close();

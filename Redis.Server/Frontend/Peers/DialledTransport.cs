@@ -27,7 +27,9 @@ internal sealed class DialledTransport(Task<Transport> connecting) : ISendTarget
     /// </summary>
     public bool TryForgo() => Interlocked.CompareExchange(ref _state, Abandoned, NothingSent) != Sent;
 
-    /// <summary>Runs a <see cref="PeerSession"/> once the connection is open. A failure to open is a disconnect.</summary>
+    /// <summary>
+    /// Runs a <see cref="PeerSession"/> once the connection is open. A failure to open is a disconnect.
+    /// </summary>
     public async Task ReceiveFramesAsync(int from, IPeerReceiver receiver, ILogger logger)
     {
         if (await TryOpenAsync().ConfigureAwait(false) is { } transport)

@@ -23,9 +23,9 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
         RespClient client = await DialAsync(address, cancellation).ConfigureAwait(false);
         try
         {
-            return await LogInAsync(client, login ?? options.NodeLogin, cancellation).ConfigureAwait(false) is { } refusal
-                ? throw new IOException($"{address} answers: {refusal}")
-                : client;
+            RespReply? refusal =
+                await LogInAsync(client, login ?? options.NodeLogin, cancellation).ConfigureAwait(false);
+            return refusal is null ? client : throw new IOException($"{address} answers: {refusal}");
         }
         catch
         {
