@@ -91,7 +91,8 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
     }
 
     /// <returns><see cref="ProposalRefusal.None"/> if it was appended.</returns>
-    private ProposalRefusal Append(RaftServer server, RaftLog log, in ForwardedEntry entry, bool mayKeep, out EntryId id)
+    private ProposalRefusal Append(
+        RaftServer server, RaftLog log, in ForwardedEntry entry, bool mayKeep, out EntryId id)
     {
         id = default;
         ProposalRefusal reason = admission.Admit(server, log, entry.Condition, header.Unwrap(entry.Payload.Span));

@@ -52,7 +52,8 @@ internal static class ForwardingCodec
     /// Reads the beginning of a frame, and the number of proposals for <see cref="ReadEntry{TWaiter}"/>.
     /// </summary>
     public static (ForwardingHead Head, int Count) ReadHead(ref ByteReader reader) =>
-        (new ForwardingHead(reader.Long(), reader.Long(), reader.Long(), reader.Byte() != 0), reader.Count(EntryHeadSize));
+        (new ForwardingHead(reader.Long(), reader.Long(), reader.Long(), reader.Byte() != 0),
+            reader.Count(EntryHeadSize));
 
     public static ForwardedEntry ReadEntry<TWaiter>(ref ByteReader reader, IProposalAdmission<TWaiter> admission)
     {

@@ -8,7 +8,9 @@ internal interface IDriverOwner
     /// <summary>The last entry that the state machine has applied.</summary>
     long AppliedIndex { get; }
 
-    /// <summary>Called within a step when a snapshot from the leader is complete, and has to become the state.</summary>
+    /// <summary>
+    /// Called within a step when a snapshot from the leader is complete, and has to become the state.
+    /// </summary>
     void OnSnapshotReceived(RaftSnapshot snapshot);
 
     /// <summary>Called within a step when the role, the term or the leader has changed.</summary>

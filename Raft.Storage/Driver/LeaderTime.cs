@@ -2,8 +2,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// A follower's estimate of the leader's wall clock: the time in the latest read-index reply, plus the monotonic time
-/// since. It is never ahead of the leader, and no earlier than the leader's time when the follower's read was confirmed.
-/// So reads see time in order across nodes, whatever the follower's own wall clock says. Any thread.
+/// since. It is never ahead of the leader, and no earlier than the leader's time when the follower's read was
+/// confirmed. So reads see time in order across nodes, whatever the follower's own wall clock says. Any thread.
 /// </summary>
 internal sealed class LeaderTime(TimeProvider time)
 {

@@ -7,7 +7,8 @@ namespace Raft.Storage.LowLevel;
 /// <param name="Entry">The entry that this member appended for it as the leader, if any.</param>
 /// <param name="Payload">The payload, with its header.</param>
 /// <param name="Waiter">Its waiter.</param>
-internal readonly record struct OutstandingProposal<T>(long Number, EntryId Entry, ReadOnlyMemory<byte> Payload, T Waiter);
+internal readonly record struct OutstandingProposal<T>(
+    long Number, EntryId Entry, ReadOnlyMemory<byte> Payload, T Waiter);
 
 /// <summary>
 /// The queue of a member's forwarded proposals, which decides when one may be sent again. Used under the consensus

@@ -17,7 +17,8 @@ namespace Raft.Storage.LowLevel;
 /// </para>
 /// </remarks>
 internal sealed class ProposalForwarder<TWaiter>(
-    IPeerLinks links, ProposalHeader header, IProposalAdmission<TWaiter> admission, IReplicaHost<TWaiter> host, TimeProvider time)
+    IPeerLinks links, ProposalHeader header, IProposalAdmission<TWaiter> admission, IReplicaHost<TWaiter> host,
+    TimeProvider time)
 {
     // The target size of a frame. A single proposal may be larger.
     private const int FrameBytes = 256 * 1024;
@@ -152,7 +153,8 @@ internal sealed class ProposalForwarder<TWaiter>(
         _hasProgressed = false;
 
         // A refusal travels on another connection and may be lost. Resending is safe, because the leader deduplicates.
-        double longest = _isLongInFlight ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2 : _silenceLimit;
+        double longest = _isLongInFlight
+            ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2 : _silenceLimit;
         if (_proposals.AnySent && now - _progressAt > longest)
             (_queue, _progressAt, _silenceLimit) = (null, now, 2 * _silenceLimit);
     }

@@ -4,8 +4,8 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Keeps the database of an <see cref="IDurableStateMachine{TResult}"/> in step with the log, so that each entry changes
-/// it exactly once. Used at startup, and then only on the apply loop.
+/// Keeps the database of an <see cref="IDurableStateMachine{TResult}"/> in step with the log, so that each entry
+/// changes it exactly once. Used at startup, and then only on the apply loop.
 /// </summary>
 /// <remarks>
 /// The checkpoint in the database names its last entry. After a restart, Raft delivers all entries after the snapshot
@@ -16,7 +16,8 @@ namespace Raft.Storage;
 /// the <see cref="ResultJournal"/> that a replay needs.
 /// </para>
 /// </remarks>
-internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machine, RaftNodeOptions options) : IDisposable
+internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machine, RaftNodeOptions options)
+    : IDisposable
 {
     private const string StagingName = "raft.staging";
 
@@ -30,7 +31,9 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
     public long CheckpointIndex => Volatile.Read(ref _checkpointIndex);
 
     /// <summary>Reads the checkpoint and the journal.</summary>
-    /// <exception cref="StorageException">The database belongs to another directory, and cannot be restored.</exception>
+    /// <exception cref="StorageException">
+    /// The database belongs to another directory, and cannot be restored.
+    /// </exception>
     public void Open(ReplicaFiles files)
     {
         _files = files;

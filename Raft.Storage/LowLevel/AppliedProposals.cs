@@ -49,7 +49,8 @@ public sealed class AppliedProposals
     /// The sequence number above which no proposal of a session is applied: 0 if none is, and
     /// <see cref="long.MaxValue"/> if the session may have been evicted.
     /// </summary>
-    internal long Latest(long session) => !_sessions.TryGetValue(ProposalHeader.NodeOf(session), out List<ProposalId>? sessions) ? 0
+    internal long Latest(long session) =>
+        !_sessions.TryGetValue(ProposalHeader.NodeOf(session), out List<ProposalId>? sessions) ? 0
         : IndexOf(sessions, session) is >= 0 and int index ? sessions[index].Sequence
         : sessions.Count == SessionsPerNode ? long.MaxValue : 0;
 

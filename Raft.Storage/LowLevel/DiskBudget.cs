@@ -156,7 +156,8 @@ public sealed class DiskBudget
             _refusingSince = _time.Milliseconds();
             _logger.LogWarning("{Whose} nearly full, {Free} bytes are free beside '{Snapshot}': a leader refuses what may "
                 + "add data. Make room, or delete data", isFull ? "The disk is"
-                : $"The disks of the nodes {string.Join(", ", _fullMembers)} are", Log.FreeBytes, _files!.Snapshots.Path);
+                : $"The disks of the nodes {string.Join(", ", _fullMembers)} are",
+                Log.FreeBytes, _files!.Snapshots.Path);
         }
         else if (isFull && _time.Milliseconds() - _refusingSince > TransferDelay)
         {
@@ -164,7 +165,10 @@ public sealed class DiskBudget
         }
     }
 
-    /// <summary>Reports a new snapshot to Raft, and limits the tail that the log keeps to what fits.</summary>
+    /// <summary>
+    /// Reports a new snapshot to Raft, and limits the tail that the log keeps to what fits. The tail includes the
+    /// entries that <see cref="SnapshotManager.RetainAfter"/> asks for, up to half of the log's limit.
+    /// </summary>
     internal void SnapshotTaken(RaftServer server, SnapshotId id, bool keepsTail = true, long retained = 0)
     {
         RaftOptions options = server.Options;
@@ -203,7 +207,8 @@ public sealed class DiskBudget
         bool HasSpace(int voter) => voter != server.NodeId && !_fullMembers.Contains(voter);
         if (server.Role == RaftRole.Leader && HaveMajority(server, HasSpace) && server.Status().Peers
             .Where(peer => HasSpace(peer.Id) && peer is { IsVoter: true, IsWiped: false }
-                && peer.Silence < server.Options.ElectionTimeout).MaxBy(peer => peer.Match) is { Id: > 0 and var other })
+                && peer.Silence < server.Options.ElectionTimeout)
+            .MaxBy(peer => peer.Match) is { Id: > 0 and var other })
         {
             _logger.LogWarning("Node {NodeId} has room on its disk and is to lead", other);
             server.TransferLeadership(other);

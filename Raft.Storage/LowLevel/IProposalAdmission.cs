@@ -3,7 +3,9 @@ using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>A precondition that travels to the leader beside a forwarded proposal, and does not enter the log.</summary>
+/// <summary>
+/// A precondition that travels to the leader beside a forwarded proposal, and does not enter the log.
+/// </summary>
 [Experimental(LowLevelApi.Id)]
 public interface IProposalCondition
 {

@@ -3,7 +3,9 @@ using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>The part of <see cref="IReplicaHost{TWaiter}"/> that does not depend on how requests are represented.</summary>
+/// <summary>
+/// The part of <see cref="IReplicaHost{TWaiter}"/> that does not depend on how requests are represented.
+/// </summary>
 [Experimental(LowLevelApi.Id)]
 public interface IReplicaHost
 {

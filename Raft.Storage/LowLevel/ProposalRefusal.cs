@@ -24,7 +24,9 @@ public enum ProposalRefusal : byte
     /// <summary>The state exceeds the leader's memory limit.</summary>
     OutOfMemory = 5,
 
-    /// <summary>Its proposer no longer wants it (<see cref="IReplicaHost{TWaiter}.IsWithdrawn"/>). Never sent.</summary>
+    /// <summary>
+    /// Its proposer no longer wants it (<see cref="IReplicaHost{TWaiter}.IsWithdrawn"/>). Never sent.
+    /// </summary>
     Withdrawn = 254,
 
     /// <summary>No leader received it in time, or the leader's reason for refusing it was lost. Never sent.</summary>

@@ -10,8 +10,8 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <remarks>
 /// <para>
-/// Life cycle: <see cref="Open"/> the directory, give the files an identity if they have none, <see cref="Start(RaftOptions)"/>,
-/// and finally <see cref="Dispose"/>.
+/// Life cycle: <see cref="Open"/> the directory, give the files an identity if they have none,
+/// <see cref="Start(RaftOptions)"/>, and finally <see cref="Dispose"/>.
 /// </para>
 /// <para>
 /// Every input to Raft is a <i>step</i>: it runs under one short lock, on the thread that brings it. After the lock is
@@ -42,7 +42,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         Disk = new DiskBudget(() => format.MaxLogBytes, () => format.MaxSnapshotBytes, time, options.Logger);
         Clocks = new PeerClocks(
             options.WallClock ?? (() => time.GetUtcNow().ToUnixTimeMilliseconds()), time.Milliseconds);
-        Rotation = options.SnapshotInterval is null ? null : new SnapshotRotation(() => NodeId, options.SnapshotSpacing, time);
+        Rotation = options.SnapshotInterval is null
+            ? null : new SnapshotRotation(() => NodeId, options.SnapshotSpacing, time);
         Snapshots = new SnapshotManager(this, loop, format, options);
         loop.Attach(this);
     }
@@ -85,8 +86,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     /// <summary>The time until the next tick is due.</summary>
     /// <remarks>
-    /// An election begins at its exact time. If it were rounded up to a common interval, two servers that drew different
-    /// timeouts would still collide again and again.
+    /// An election begins at its exact time. If it were rounded up to a common interval, two servers that drew
+    /// different timeouts would still collide again and again.
     /// </remarks>
     internal TimeSpan UntilTick
     {

@@ -62,8 +62,8 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     {
         _packer = new PayloadPacker(options.PoolsPayloads);
         Driver = new RaftDriver<TWaiter>(host, admission ?? new DiskAdmission(Disk), new DriverParts(
-            this, links, new StatusExchange(Clocks, Disk, Rotation), _packer, options.ProposalHeader, options.TimeProvider,
-            options.Tracing, options.Logger));
+            this, links, new StatusExchange(Clocks, Disk, Rotation), _packer, options.ProposalHeader,
+            options.TimeProvider, options.Tracing, options.Logger));
         _steps = Driver.Steps;
     }
 
@@ -148,7 +148,8 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
                 }
                 else
                 {
-                    if ((content & BatchContent.Reads) != 0 && server is { Role: RaftRole.Leader, Options.LeaseReads: true })
+                    bool hasReads = (content & BatchContent.Reads) != 0;
+                    if (hasReads && server is { Role: RaftRole.Leader, Options.LeaseReads: true })
                         _steps.AdvanceTime(server); // the lease depends on the current time
 
                     _steps.Begin(server);
@@ -220,7 +221,8 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     internal override void FailProposalsInSnapshot(EntryId last, AppliedProposals applied) =>
         Driver.Forwarding.FailHeldBySnapshot(last, applied.Latest(Session));
 
-    private protected override void StartDriver(Func<IRaftCallbacks, RaftServer> create) => Driver.Start(Files!, create);
+    private protected override void StartDriver(Func<IRaftCallbacks, RaftServer> create) =>
+        Driver.Start(Files!, create);
 
     private protected override void StopDriver() => Driver.Stop();
 

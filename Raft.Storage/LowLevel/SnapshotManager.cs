@@ -178,13 +178,21 @@ public sealed class SnapshotManager
             && (size > hardLimit || !_replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false));
     }
 
-    /// <summary>Within a step: whether <see cref="RetainAfter"/> asks for more than compaction is likely to keep.</summary>
-    private bool IsReaderLagging() => _replica.Files!.Log! is var log
-        && RetainedCount(log.Last.Index) > (log.Last.Index - log.Base.Index) / 3;
+    /// <summary>
+    /// Within a step: whether <see cref="RetainAfter"/> asks for more than compaction is likely to keep.
+    /// </summary>
+    private bool IsReaderLagging()
+    {
+        RaftLog log = _replica.Files!.Log!;
+        return RetainedCount(log.Last.Index) > (log.Last.Index - log.Base.Index) / 3;
+    }
 
-    /// <summary>Within a step: the entries up to an index that the reader needs; 0 if it has lost some already.</summary>
+    /// <summary>
+    /// Within a step: the entries up to an index that the reader needs; 0 if it has lost some already.
+    /// </summary>
     private long RetainedCount(long through) =>
-        RetainAfter?.Invoke() is { } after && after >= _replica.Files!.Log!.Base.Index ? Math.Max(0, through - after) : 0;
+        RetainAfter?.Invoke() is { } after && after >= _replica.Files!.Log!.Base.Index
+            ? Math.Max(0, through - after) : 0;
 
     /// <summary>A failed snapshot is repeated early if the state has shrunk, because it may fit now.</summary>
     private bool MayRetry() => ConsecutiveFailures == 0 || _time.Milliseconds() > Volatile.Read(ref _retryAt)

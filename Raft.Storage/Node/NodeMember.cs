@@ -10,7 +10,7 @@ namespace Raft.Storage;
 internal sealed class NodeMember
     : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
 {
-    // "Raft.Storage: who asked", in 16 bytes that no program writes by chance.
+    // The marker of a proposal header: 16 bytes that no program writes by chance.
     private static readonly byte[] NameMark =
         [0x9C, 0x52, 0x46, 0x4E, 0x41, 0x4D, 0x45, 0x31, 0xE7, 0x05, 0xB8, 0x6A, 0xC3, 0x11, 0x7D, 0xF4];
 
@@ -72,10 +72,10 @@ internal sealed class NodeMember
     /// <summary>Whether another node has reported that this one is no longer a member.</summary>
     public bool WasRemoved { get; private set; }
 
-    /// <summary>When this node leads.</summary>
+    /// <summary>Signals when this node begins and ceases to lead.</summary>
     public Office Office { get; } = new();
 
-    /// <summary>Ends when the node has stopped; faulted when it cannot go on.</summary>
+    /// <summary>Completes when the node has stopped; faulted if it failed.</summary>
     public Task Ended => _ended.Task;
 
     /// <summary>Role, term and leader as of the last change. Any thread.</summary>
@@ -87,8 +87,8 @@ internal sealed class NodeMember
             ? (identity.ClusterId, identity.NodeId) : ("", 0);
 
     /// <summary>
-    /// Whether a new cluster still waits for some of its first members: what is answered before could be lost with one
-    /// disk.
+    /// Whether a new cluster still waits for some of its initial members. It accepts no proposal meanwhile, because
+    /// that would be acknowledged with a single copy on disk.
     /// </summary>
     public bool IsGathering
     {
@@ -103,7 +103,7 @@ internal sealed class NodeMember
     /// <summary>The wall clock that entries are stamped with, in milliseconds since the Unix epoch.</summary>
     public long Time => Replica.Clocks.Agreed;
 
-    /// <summary>Whether this node wants to be removed.</summary>
+    /// <summary>Whether this node has requested its own removal.</summary>
     public bool IsLeaving { get; set; }
 
     /// <summary>Opens the directory anew, after a failed start whose files were archived.</summary>
@@ -113,7 +113,9 @@ internal sealed class NodeMember
         Replica.Reopen(_options.OpenFiles);
     }
 
-    /// <summary>Restores the state and starts Raft. From here on the node is a member, or about to become one.</summary>
+    /// <summary>
+    /// Restores the state and starts Raft. From here on the node is a member, or about to become one.
+    /// </summary>
     public void Start()
     {
         _protocol.Start(Replica.Files!);
@@ -127,10 +129,10 @@ internal sealed class NodeMember
         Replica.Start(options, snapshot);
     }
 
-    /// <inheritdoc cref="RaftSteps.Step"/>
-    public void Step(Action<RaftServer> input) => _driver.Steps.Step(input);
+    /// <inheritdoc cref="RaftReplica.Step"/>
+    public void Step(Action<RaftServer> input) => Replica.Step(input);
 
-    /// <inheritdoc cref="RaftSteps.Read"/>
+    /// <inheritdoc cref="RaftReplica.Read{T}(Func{RaftServer, T}, T)"/>
     public T Look<T>(Func<RaftServer, T> look, T otherwise) => Replica.Read(look, otherwise);
 
     /// <summary>
@@ -153,12 +155,12 @@ internal sealed class NodeMember
     {
         _driver.Steps.AdvanceTime(server); // a lease must be checked against the current time
         while (reads.TryDequeue(out Request? read))
-            _driver.Reads.Request(server, read);
+            Replica.RequestRead(read);
 
         server.Replicate();
     }
 
-    /// <summary>The node cannot go on, or is to end. What waits is told.</summary>
+    /// <summary>Stops the node, and fails all pending requests. The exception is null for an orderly stop.</summary>
     public void Fail(Exception? exception)
     {
         lock (_driver.Steps.Lock)
@@ -192,9 +194,9 @@ internal sealed class NodeMember
 
     TimeSpan IReplicaHost.RequestTimeout => _options.Timeout;
 
-    void IReplicaHost<Request>.OnCommitted(in LogEntry entry, ProposalId name, in Request waiter)
+    void IReplicaHost<Request>.OnCommitted(in LogEntry entry, ProposalId id, in Request waiter)
     {
-        _loop.Enqueue(new StateMachineWork(entry, name, waiter));
+        _loop.Enqueue(new StateMachineWork(entry, id, waiter));
         if (entry.Type == EntryType.Configuration)
             _network.Drop(ClusterConfiguration.Decode(entry.Payload.Span));
     }
@@ -244,7 +246,8 @@ internal sealed class NodeMember
     }
 
     ProposalRefusal IProposalAdmission<Request>.Admit(
-        RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) => Admit(payload.Length);
+        RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
+        Admit(payload.Length);
 
     ProposalRefusal IProposalAdmission<Request>.Admit(RaftServer server, RaftLog log, in Request waiter) =>
         IsGathering ? ProposalRefusal.Deferred : waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
@@ -274,7 +277,7 @@ internal sealed class NodeMember
         Replica.Disconnected(from);
     }
 
-    /// <summary>A connection that this node made itself tells only where the other side has made none.</summary>
+    /// <summary>An outbound connection has ended. That counts only if the peer has no inbound one.</summary>
     void IPeerReceiver.Disconnected(int from)
     {
         if (!_network.IsGuest(from))
@@ -306,10 +309,10 @@ internal sealed class NodeMember
                 return result;
         }
 
-        if (_driver.Forwarding.Bytes > _options.Raft.MaxUncommittedBytes)
+        if (Replica.ForwardedBytes > _options.Raft.MaxUncommittedBytes)
             return ProposeResult.Overloaded;
 
-        _driver.Forwarding.Add(_driver.Named(payload), request);
+        Replica.Forward(_driver.Named(payload), request);
         return ProposeResult.Accepted;
     }
 
@@ -344,7 +347,7 @@ internal sealed class NodeMember
         };
     }
 
-    /// <summary>Whether this leader may take an entry.</summary>
+    /// <summary>The admission check for every proposal.</summary>
     private ProposalRefusal Admit(int length) => IsGathering ? ProposalRefusal.Deferred
         : Replica.Disk.HasSpaceFor(length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
 

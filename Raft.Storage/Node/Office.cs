@@ -1,6 +1,6 @@
 namespace Raft.Storage;
 
-/// <summary>Tells a program when its node begins to lead, and when that ends. Any thread.</summary>
+/// <summary>Signals to a program when its node becomes the leader, and when that ends. Thread-safe.</summary>
 internal sealed class Office : IDisposable
 {
     private readonly Lock _lock = new();
@@ -8,7 +8,7 @@ internal sealed class Office : IDisposable
     private CancellationTokenSource? _end;
     private long _term;
 
-    /// <summary>Ends when this node leads; it has ended already while it does.</summary>
+    /// <summary>Completes when this node becomes the leader. It is complete while the node leads.</summary>
     public Task<RaftLeadership> Taken
     {
         get
@@ -18,7 +18,7 @@ internal sealed class Office : IDisposable
         }
     }
 
-    /// <param name="term">In which this node leads; 0: it does not.</param>
+    /// <summary>Records the term in which this node leads; 0 if it does not.</summary>
     public void Update(long term)
     {
         lock (_lock)
@@ -29,7 +29,7 @@ internal sealed class Office : IDisposable
             _term = term;
             if (_end is { } end)
             {
-                _ = end.CancelAsync(); // who hears it may take long, and this one may hold locks
+                _ = end.CancelAsync(); // its callbacks may be slow, and the caller may hold locks
                 _end = null;
                 _next = New();
             }
@@ -42,7 +42,7 @@ internal sealed class Office : IDisposable
         }
     }
 
-    /// <summary>The node has stopped.</summary>
+    /// <summary>Ends the leadership, because the node has stopped.</summary>
     public void Dispose() => Update(0);
 
     private static TaskCompletionSource<RaftLeadership> New() => new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -3,8 +3,10 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>An item for a <see cref="StateMachineLoop{TResult}"/>: an entry with its request, a read or an action.</summary>
-internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Name, Request? Request, Action? Action = null)
+/// <summary>
+/// An item for a <see cref="StateMachineLoop{TResult}"/>: an entry with its request, a read or an action.
+/// </summary>
+internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, Request? Request, Action? Action = null)
 {
     public static StateMachineWork Read(Request read) => new(default, default, read);
 }
@@ -81,7 +83,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         {
             Watchdog.Enter(StateMachineActivity.Applying, work.Entry.Index);
             Apply(work.Entry, work.Request as Request<TResult>);
-            Snapshots.Proposals.Add(work.Name.Session, work.Name.Sequence);
+            Snapshots.Proposals.Add(work.Id.Session, work.Id.Sequence);
         }
 
         return WorkResult.Done;

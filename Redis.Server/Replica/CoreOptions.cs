@@ -29,7 +29,7 @@ internal sealed class CoreOptions(ServerOptions options)
     }
 
     /// <summary>
-    /// A lease depends on what all voters have promised since their start, so the option cannot change later.
+    /// Refuses changes that would break lease reads. A lease relies on what every voter has promised since its start.
     /// </summary>
     public string? CheckLease(IReadOnlyList<Option> changed) =>
         (options.Raft.QuorumReads == QuorumReads.Lease) != _leaseReads

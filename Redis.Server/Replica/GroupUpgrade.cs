@@ -4,31 +4,30 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// On the leader: raises the group's version by a log entry, once all members have said that they understand the new
-/// one.
+/// On the leader: raises the group version with a log entry, once all members have announced support for it.
 /// </summary>
 internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, PeerMesh mesh)
 {
     private int _proposed;
 
     /// <summary>
-    /// What all members understand, on the leader from its proposal on: what follows it in the log comes after it
-    /// everywhere.
+    /// The group version. On the leader it includes a proposed increase, because later entries follow that in every
+    /// log.
     /// </summary>
     public int Version => Math.Max(context.Version, Volatile.Read(ref _proposed));
 
     /// <summary>
-    /// The version as of the last applied entry. An entry of a kind that older members cannot skip needs this one: it may
-    /// be proposed again to another leader, whose log lacks the rise.
+    /// The version as of the last applied entry. An entry that older members cannot skip must check this one: it may be
+    /// proposed again to another leader, whose log lacks the increase.
     /// </summary>
     public int AppliedVersion => context.Version;
 
-    /// <summary>Whether a member has said that it does not understand the newest version. Any thread.</summary>
+    /// <summary>Whether a member is known not to support the newest version. Any thread.</summary>
     public bool IsHeldBack =>
         Version < GroupVersion.Newest
             && mesh.Links.Any(static link => link.Version is >= GroupVersion.Oldest and < GroupVersion.Newest);
 
-    /// <summary>Proposes the rise where one is due. Any thread.</summary>
+    /// <summary>Proposes an increase if all members support one. Any thread.</summary>
     public void Offer()
     {
         if (context.Version >= GroupVersion.Newest || consensus.State.Role != Raft.Core.RaftRole.Leader)

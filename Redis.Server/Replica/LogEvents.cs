@@ -3,21 +3,20 @@ using Raft.Storage;
 
 namespace Redis.Server;
 
-/// <summary>What a node does when its log was synced, or could not be. On the log's thread.</summary>
+/// <summary>Handles the completed and failed syncs of the log, on the log's thread.</summary>
 internal sealed class LogEvents(
     Consensus consensus, Application application, CommandMeter meter, Action<Exception> fail, ServerOptions options,
     ILogger logger)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
-    /// <summary>Told how long each sync took.</summary>
+    /// <summary>Called with the duration of each sync.</summary>
     public Action<TimeSpan>? SyncMeasured { get; set; }
 
     public void ListenTo(RaftLog log) => log.Statistics.Measured = elapsed => SyncMeasured?.Invoke(elapsed);
 
     /// <summary>
-    /// To latency monitoring a sync of the log is what that of an append-only file is to Redis, with appendfsync
-    /// always.
+    /// Reports a slow sync to the latency monitor, under the event name that Redis uses with appendfsync always.
     /// </summary>
     public void OnSynced(RaftLog log)
     {
@@ -32,8 +31,8 @@ internal sealed class LogEvents(
         application.Post(() => meter.Latency.Add("aof-fsync-always", milliseconds));
 
     /// <summary>
-    /// The log could not be written: nothing is acknowledged from here on, as nothing counts as durable. If this node
-    /// leads, another one has to before the process ends.
+    /// Ends the process after a write to the log has failed. It first waits up to an election timeout for a new leader,
+    /// because a node that has just stepped down helps to elect one.
     /// </summary>
     public void OnFailed(Exception exception)
     {

@@ -5,8 +5,8 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Brings this node from one <see cref="NodeState"/> to the next: opens what its disk holds, founds a cluster or takes up
-/// a place in one.
+/// Takes a node through its <see cref="NodeState"/>s: it recovers the data directory, bootstraps a cluster, or starts
+/// as a new member of one.
 /// </summary>
 internal sealed class NodeStates(
     Consensus consensus, Admission admission, NodeIdentity self, SnapshotLoading loading,
@@ -19,15 +19,15 @@ internal sealed class NodeStates(
     /// <summary>Null before <see cref="Open"/>.</summary>
     public ReplicaFiles? Files => consensus.Replica.Files;
 
-    /// <summary>Completes when what the disk held at the start is loaded.</summary>
+    /// <summary>Completes when the data that was on disk at startup is loaded.</summary>
     public Task Loaded => _loaded.Task;
 
-    /// <summary>The loading in progress, or the last one.</summary>
+    /// <summary>The progress of the current load, or of the last one.</summary>
     public LoadingProgress Loading => loading.Progress;
 
     /// <summary>
-    /// Opens the data directory and, where it belongs to a cluster, begins to take up its place there. Clients may come
-    /// meanwhile and are told LOADING; if it cannot, the node fails.
+    /// Opens the data directory. If it is a member's, recovery begins in the background: clients get LOADING meanwhile,
+    /// and an error fails the node.
     /// </summary>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open()
@@ -46,23 +46,23 @@ internal sealed class NodeStates(
     }
 
     /// <summary>
-    /// Starts a new cluster of this node alone. Data of a Redis, or of another cluster, that left its file here becomes
-    /// the cluster's: it is in the first snapshot before anybody can join. On the application's turn.
+    /// Bootstraps a cluster of this node alone. Data that a Redis or another cluster has left in the directory is
+    /// imported, and is in the first snapshot before any node can join. Called on the apply thread.
     /// </summary>
-    /// <returns>The cluster's id, once it is settled.</returns>
+    /// <returns>The cluster's id, once the bootstrap is durable.</returns>
     public async Task<string> InitAsync(string? clusterId)
     {
         NodeState before = admission.State;
-        admission.State = NodeState.Joining; // who wants to begin or join another one comes too late
+        admission.State = NodeState.Joining; // so that a concurrent INIT or JOIN is refused
         try
         {
             string id = clusterId ?? ReplicaFiles.NewClusterId();
-            bool movesIn = loading.HasData(Files!.Snapshots);
-            if (movesIn)
+            bool isImport = loading.HasData(Files!.Snapshots);
+            if (isImport)
                 await LoadToMoveInAsync().ConfigureAwait(false);
 
             EnterCluster(id, options.Raft.Id > 0 ? options.Raft.Id : 1, isFounding: true);
-            await founding.RunAsync(Files, movesIn).ConfigureAwait(false);
+            await founding.RunAsync(Files, isImport).ConfigureAwait(false);
             admission.State = NodeState.Up;
             return id;
         }
@@ -73,7 +73,7 @@ internal sealed class NodeStates(
         }
     }
 
-    /// <summary>Takes up the place in a cluster that RAFT.NODE ADD made for this node.</summary>
+    /// <summary>Starts as the member that the leader has added for this node.</summary>
     public void BecomeMember(string clusterId, int nodeId)
     {
         if (Files!.Snapshots.SetAside("before-join") is { } aside)
@@ -83,30 +83,30 @@ internal sealed class NodeStates(
         admission.State = NodeState.Up;
     }
 
-    /// <summary>Ends what is under way. The files stay open.</summary>
+    /// <summary>Cancels a recovery in progress. The files stay open.</summary>
     public void Dispose()
     {
         loading.Dispose();
         _restoring?.Join(options.Raft.ElectionTimeout);
     }
 
-    /// <summary>From the disk to a running server: log, snapshot, and whether they fit together.</summary>
+    /// <summary>Recovers the log and the snapshot, checks that they fit together, and starts Raft.</summary>
     private async Task RestoreAsync()
     {
         try
         {
             ReplicaFiles files = Files!;
             RaftLog log = OpenLog();
-            bool mayMoveIn = ClusterFounding.MayMoveIn(log);
+            bool mayImport = ClusterFounding.MayMoveIn(log);
             bool hasData = files.Snapshots.Exists
-                || (mayMoveIn && files.Identity.IsFounding && loading.HasData(files.Snapshots));
+                || (mayImport && files.Identity.IsFounding && loading.HasData(files.Snapshots));
             RaftSnapshot? snapshot =
-                hasData ? loading.Load(files.Snapshots, self.ClusterId, movesIn: mayMoveIn) : null;
+                hasData ? loading.Load(files.Snapshots, self.ClusterId, movesIn: mayImport) : null;
             StartServer(snapshot);
             await membership.VerifyIdentityAsync().ConfigureAwait(false);
-            bool movesIn = hasData && snapshot is null;
-            if (files.Identity.IsFounding || movesIn)
-                await founding.RunAsync(files, movesIn).ConfigureAwait(false); // an interrupted INIT goes on
+            bool isImport = hasData && snapshot is null;
+            if (files.Identity.IsFounding || isImport)
+                await founding.RunAsync(files, isImport).ConfigureAwait(false); // resumes an interrupted INIT
 
             admission.State = NodeState.Up;
             _loaded.TrySetResult();

@@ -6,8 +6,8 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server;
 
 /// <summary>
-/// One node's share of the replicated state machine, from its data directory to its links: puts its parts together, and
-/// lets time pass for them.
+/// Connects the Redis state machine to a <see cref="RaftReplica"/>: it creates the parts between them, and does their
+/// periodic work.
 /// </summary>
 internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, IPeerHost, IDisposable
 {
@@ -162,16 +162,14 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
 
     public SnapshotId LatestSnapshot => Snapshots.Latest;
 
-    /// <summary>Ends when the node was removed from its cluster; faulted when it cannot go on.</summary>
+    /// <summary>Completes when the node was removed from its cluster; faulted if it cannot continue.</summary>
     public Task Ended => _ended.Task;
 
     public bool IsFollower => Admission.State != NodeState.Uninitialized && Consensus.State.Role != RaftRole.Leader;
 
     public GroupView Group => GroupView.Of(Consensus, Self);
 
-    /// <summary>
-    /// Opens the data directory (<see cref="NodeStates.Open"/>), and lets time pass from here on.
-    /// </summary>
+    /// <summary>Opens the data directory (<see cref="NodeStates.Open"/>), and starts the clock.</summary>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open()
     {
@@ -192,8 +190,9 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
     }
 
     /// <summary>
-    /// Goes on as the only member, by force, with all that its disk holds in a snapshot. Null: done; or why not.
+    /// Forces this node to be the only member, and saves everything that its log holds in a snapshot.
     /// </summary>
+    /// <returns>Null on success; otherwise the reason.</returns>
     public async Task<string?> RecoverAloneAsync()
     {
         Consensus.Step(server => server.RecoverAlone());
@@ -235,7 +234,7 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
         Replica.Dispose();
     }
 
-    /// <summary>The node cannot go on: says why and lets the process end.</summary>
+    /// <summary>Logs why the node cannot continue, and lets the process end.</summary>
     public void Fail(Exception exception)
     {
         if (exception.GetBaseException() is OutOfMemoryException)
@@ -248,7 +247,7 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
         }
         finally
         {
-            _ended.TrySetException(exception); // also when there is no memory for a line in the log
+            _ended.TrySetException(exception); // even if there is no memory to log it
         }
     }
 
@@ -264,7 +263,7 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
             }
             catch (IOException)
             {
-                return null; // the system does not tell; the links will say so
+                return null; // the address is unknown, which the links will report
             }
         }
     }
@@ -325,7 +324,8 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
         Ticked?.Invoke();
         if (Application.LastApplied.Term == Consensus.State.Term)
         {
-            SharedOptions.Offer(); // an earlier offer might not know the end of the log
+            // Before an entry of this term is applied, the log may hold newer options or a newer version.
+            SharedOptions.Offer();
             _upgrade.Offer();
         }
     }

@@ -3,22 +3,22 @@ using Raft.Core;
 namespace Redis.Server;
 
 /// <summary>
-/// The options that decide data are the same for the whole group: those of the leader, from the log entry on in which
-/// it announces them. A new leader with another configuration announces its own.
+/// Replicates the options that affect data, such as encoding thresholds, so that all nodes apply entries alike. The
+/// leader proposes its own values, which take effect at that entry. A new leader with other values proposes those.
 /// </summary>
 internal sealed class SharedOptions(ServerOptions options, CommandContext context, Consensus consensus)
 {
     private DataOptions? _proposed;
     private volatile DataOptions _overrides = new();
 
-    /// <summary>Changes settings that redis.conf has no option for. They hold while this node leads.</summary>
+    /// <summary>Changes settings that have no option in redis.conf. They hold while this node leads.</summary>
     public void Override(Func<DataOptions, DataOptions> change)
     {
         _overrides = change(_overrides);
         Offer();
     }
 
-    /// <summary>On the leader: proposes this node's options where the group has others. Any thread.</summary>
+    /// <summary>On the leader: proposes this node's options if they differ from the group's. Any thread.</summary>
     public void Offer()
     {
         if (consensus.State.Role != RaftRole.Leader)

@@ -2,10 +2,10 @@ using Raft.Storage;
 
 namespace Redis.Server;
 
-/// <summary>Slows loading down by so many microseconds a key, for tests (key-load-delay). One thread.</summary>
+/// <summary>Simulates key-load-delay: slows loading by some microseconds for each key. Not thread-safe.</summary>
 internal sealed class LoadingPace(Func<double> delay)
 {
-    // A sleep takes about a millisecond at least, so shorter ones are gathered.
+    // A sleep takes at least about a millisecond, so shorter delays are accumulated.
     private const double ShortestSleep = 1000;
 
     private double _owed;

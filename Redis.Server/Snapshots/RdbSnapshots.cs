@@ -142,7 +142,9 @@ internal sealed class RdbSnapshots(
         }
     }
 
-    /// <summary>Simulates rdb-key-save-delay. The option is read again and again, so that a test can end the wait.</summary>
+    /// <summary>
+    /// Simulates rdb-key-save-delay. The option is read again and again, so that a test can end the wait.
+    /// </summary>
     private void DelayPerKey(long keys)
     {
         long started = Platform.Timestamp;

@@ -6,8 +6,8 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Makes the state that of a snapshot file: at start, and when the leader has sent one. The file is read into databases
-/// of its own, on a thread of its own; the application keeps answering INFO and its kin and only swaps them.
+/// Loads an RDB file, at startup or when the leader has sent one. A background thread reads it into a second set of
+/// databases, so the apply loop keeps answering INFO and similar commands, and only swaps the databases at the end.
 /// </summary>
 internal sealed class SnapshotLoading(CommandContext context, Application application, ServerOptions options,
     ILogger logger) : IDisposable
@@ -17,27 +17,28 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
 
     private readonly CancellationTokenSource _stop = new();
     private readonly IInitialData[] _initialData =
-        [.. options.Modules.Select(module => module.CreateInitialData(options, context, logger)).OfType<IInitialData>()];
+        [.. options.Modules.Select(module => module.CreateInitialData(options, context, logger))
+            .OfType<IInitialData>()];
 
-    /// <summary>The loading in progress, or the last one.</summary>
+    /// <summary>The progress of the current load, or of the last one.</summary>
     public LoadingProgress Progress { get; private set; } = LoadingProgress.None;
 
-    /// <summary>Whether there is anything to begin a cluster with.</summary>
+    /// <summary>Whether the directory has data that a new cluster can import.</summary>
     public bool HasData(SnapshotStore store) => store.Exists || _initialData.Any(data => data.Exists);
 
     /// <summary>
-    /// Loads the store's file, or what a Redis has written since; the state before is let go of first. Not on the
-    /// application's turn.
+    /// Replaces the state by the store's file, or by the files of a Redis. The old state is freed first, so that memory
+    /// never holds both. Must not be called on the apply thread.
     /// </summary>
-    /// <param name="store">Where the file is.</param>
-    /// <param name="clusterId">Whose snapshot it has to be.</param>
-    /// <param name="movesIn">Whether it may also be a Redis's, or another cluster's, to begin this cluster
-    /// with.</param>
-    /// <returns>What Raft must know of it, or null when it is not of this cluster: data without a place in the
-    /// log.</returns>
-    /// <exception cref="StorageException">The file is damaged, another cluster's, or holds what this server does not
-    /// have.</exception>
-    /// <exception cref="OperationCanceledException">The node stops.</exception>
+    /// <param name="store">Holds the file.</param>
+    /// <param name="clusterId">The cluster that the snapshot must belong to.</param>
+    /// <param name="movesIn">
+    /// Whether the data of a Redis or of another cluster is accepted too, to bootstrap a cluster with.
+    /// </param>
+    /// <returns>The snapshot's metadata; null for imported data, which has no position in the log.</returns>
+    /// <exception cref="StorageException">
+    /// The file is damaged, belongs to another cluster, or holds an unsupported type.
+    /// </exception>
     public RaftSnapshot? Load(SnapshotStore store, string clusterId, bool movesIn = false)
     {
         if (movesIn && TryLoadInitialData(store))
@@ -71,10 +72,10 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
     public static bool IsIntact(Stream file, SnapshotId id) =>
         file.Length == id.Size && ComputeChecksum(file) == id.Checksum;
 
-    /// <summary>Ends a loading in progress.</summary>
+    /// <summary>Cancels a load in progress.</summary>
     public void Dispose() => _stop.Cancel();
 
-    /// <summary>Loads an RDB file. Answers how many bytes it has: an append-only file goes on behind them.</summary>
+    /// <summary>Loads an RDB file, and returns its length. In an append-only file, commands follow it.</summary>
     private long Load(Stream file, string path, SnapshotFields? fields)
     {
         RdbReader reader = new(file, context.Options)
@@ -171,8 +172,8 @@ internal sealed class SnapshotLoading(CommandContext context, Application applic
     }
 
     /// <summary>
-    /// Whether a file that cannot be loaded is nevertheless as it was written: its checksum decides. What a reader
-    /// found there does so only for a file without one (rdbchecksum no).
+    /// Whether a file that cannot be loaded is undamaged, so that it comes from a newer version. The checksum decides.
+    /// For a file without one (rdbchecksum no), the kind of error does.
     /// </summary>
     private static bool IsWhole(SnapshotStore store, Exception found)
     {

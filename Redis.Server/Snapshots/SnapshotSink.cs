@@ -4,8 +4,8 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Hands a snapshot's bytes from the thread that serialises to the one that writes them: a queue of pooled buffers. The
-/// checksum is computed on the writing side, which ends the file with it.
+/// A queue of pooled buffers from the thread that serializes a snapshot to the one that writes it. The writer computes
+/// the checksum, which keeps that work off the apply thread.
 /// </summary>
 internal sealed class SnapshotSink : ISnapshotSink
 {
@@ -16,11 +16,10 @@ internal sealed class SnapshotSink : ISnapshotSink
     private bool _isComplete;
     private bool _isAborted;
 
-    /// <param name="capacity">Bytes waiting from which on <see cref="IsFull"/> asks the serialising side to
-    /// pause.</param>
+    /// <param name="capacity">The queued bytes from which <see cref="IsFull"/> asks the serializer to pause.</param>
     public SnapshotSink(long capacity = 8 << 20) => _capacity = capacity;
 
-    /// <summary>Whether so much is waiting that only what cannot wait should be added.</summary>
+    /// <summary>Whether the serializer should pause. It may still add values that are about to change.</summary>
     public bool IsFull
     {
         get
@@ -30,7 +29,7 @@ internal sealed class SnapshotSink : ISnapshotSink
         }
     }
 
-    /// <summary>Whether either side gave up.</summary>
+    /// <summary>Whether either side has abandoned the snapshot.</summary>
     public bool IsAborted
     {
         get
@@ -56,7 +55,7 @@ internal sealed class SnapshotSink : ISnapshotSink
         BufferPool.Return(chunk);
     }
 
-    /// <summary>All has been added but the checksum.</summary>
+    /// <summary>Marks the end of the content.</summary>
     public void Complete()
     {
         lock (_gate)
@@ -66,9 +65,7 @@ internal sealed class SnapshotSink : ISnapshotSink
         }
     }
 
-    /// <summary>
-    /// There will be no snapshot: drops what waits and wakes the other side. From either side, at any time.
-    /// </summary>
+    /// <summary>Abandons the snapshot: drops the queue and wakes the writer. Either side may call it.</summary>
     public void Abort()
     {
         lock (_gate)
@@ -82,10 +79,10 @@ internal sealed class SnapshotSink : ISnapshotSink
     }
 
     /// <summary>
-    /// Writes everything to <paramref name="destination"/>, waiting for more until <see cref="Complete"/>; then the
-    /// checksum. On a thread of its own. Answers the checksum, or null when the snapshot was aborted. A failure of the
-    /// stream aborts the snapshot and is thrown on.
+    /// Writes the content as it arrives, until <see cref="Complete"/>, and then the checksum. An exception of the
+    /// stream aborts the snapshot.
     /// </summary>
+    /// <returns>The checksum; null if the snapshot was aborted.</returns>
     public ulong? WriteTo(Stream destination)
     {
         try

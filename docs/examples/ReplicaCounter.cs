@@ -47,7 +47,8 @@ public sealed class ReplicaCounter
         return counter;
     }
 
-    public Task<long> AddAsync(long amount) => Request(waiter => _replica.TryPropose(BitConverter.GetBytes(amount), waiter));
+    public Task<long> AddAsync(long amount) =>
+        Request(waiter => _replica.TryPropose(BitConverter.GetBytes(amount), waiter));
 
     public Task<long> ReadAsync() => Request(waiter => _replica.TryRead(waiter));
 
@@ -121,5 +122,6 @@ public sealed class ReplicaCounter
     }
 
     /// <summary>A committed entry, a confirmed read, or an action of the replica.</summary>
-    public readonly record struct Work(LogEntry? Entry, ProposalId Id, TaskCompletionSource<long>? Waiter, Action? Action);
+    public readonly record struct Work(
+        LogEntry? Entry, ProposalId Id, TaskCompletionSource<long>? Waiter, Action? Action);
 }

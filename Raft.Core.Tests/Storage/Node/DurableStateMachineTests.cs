@@ -129,7 +129,8 @@ public sealed class DurableStateMachineTests
             await AddAsync(earlier[0], 3);
 
         await Assert.ThatAsync(
-            () => StartAsync(1), Throws.InstanceOf<StorageException>().With.Message.Contains("needs an empty database"));
+            () => StartAsync(1),
+            Throws.InstanceOf<StorageException>().With.Message.Contains("needs an empty database"));
     }
 
     [Test]
@@ -162,7 +163,8 @@ public sealed class DurableStateMachineTests
         await AddAsync(cluster[0], 1);
         _machines[0].CannotSave = true;
 
-        Assert.That(await cluster[0].Member.Replica.Snapshots.TakeAsync(keepsTail: false), Does.Contain("disk is full"));
+        string? failure = await cluster[0].Member.Replica.Snapshots.TakeAsync(keepsTail: false);
+        Assert.That(failure, Does.Contain("disk is full"));
         Assert.That(await cluster[0].ProposeAsync(Entry("1")), Is.EqualTo(2));
     }
 

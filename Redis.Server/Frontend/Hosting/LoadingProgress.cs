@@ -2,10 +2,10 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>How far the loading of a snapshot is. Any thread may ask.</summary>
+/// <summary>The progress of loading a snapshot. Readable from any thread.</summary>
 internal sealed class LoadingProgress(RdbReader reader, long totalBytes)
 {
-    /// <summary>Before the first loading.</summary>
+    /// <summary>The value before the first load.</summary>
     public static LoadingProgress None { get; } = new(new RdbReader(Stream.Null, new DataOptions()), 0);
 
     /// <summary>Unix time in milliseconds.</summary>
@@ -15,14 +15,14 @@ internal sealed class LoadingProgress(RdbReader reader, long totalBytes)
 
     public long LoadedBytes => reader.Offset;
 
-    /// <summary>What the writer of the file used in memory, 0 when it does not say so.</summary>
+    /// <summary>The memory that the file's writer used; 0 if the file does not record it.</summary>
     public long UsedMemory => reader.UsedMemory;
 
     public long LoadedKeys => reader.KeysRead;
 
     public double Percent => totalBytes == 0 ? 0 : 100.0 * LoadedBytes / totalBytes;
 
-    /// <summary>Seconds that the rest will take at the speed so far; 1 or more.</summary>
+    /// <summary>The estimated seconds until the end, at the speed so far; at least 1.</summary>
     public long SecondsLeft => LoadedBytes == 0
         ? 1 : Math.Max(1, (Platform.UnixMilliseconds - StartedAt) * (totalBytes - LoadedBytes) / LoadedBytes / 1000);
 }
