@@ -3,16 +3,15 @@ using System.Diagnostics;
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>
-/// An application at work: every few milliseconds it is given something to do, whatever became of the last. Each thing
-/// is acknowledged,
-/// as a queue takes a job, and done, as a worker runs it.
+/// An application under load. It is given a work item every few milliseconds, whatever the outcome of the previous one.
+/// An item is first acknowledged (a queue accepts the job) and then done (a worker runs it).
 /// </summary>
 internal sealed class Application(string name) : IDisposable
 {
     private static readonly TimeSpan Pace = TimeSpan.FromMilliseconds(200);
 
-    // Queues do the oldest first: one that has fallen behind by so much gets less, or it would be long until it comes to
-    // what is new.
+    // Backlog at which the load is throttled. Queues run the oldest item first, so a larger backlog would delay new
+    // items for too long.
     private const int MostBehind = 25;
     private static readonly TimeSpan PaceBehind = TimeSpan.FromSeconds(1);
 
@@ -39,13 +38,13 @@ internal sealed class Application(string name) : IDisposable
 
     public string Name => name;
 
-    /// <summary>How much it has done again.</summary>
+    /// <summary>The number of items that were done more than once.</summary>
     public int Repeated { get; private set; }
 
-    /// <summary>Goes when the application goes.</summary>
+    /// <summary>Registers a resource that is disposed with the application.</summary>
     public void Owns(IDisposable belonging) => _belongings.Add(belonging);
 
-    /// <summary>Begins to give it things to do, by number.</summary>
+    /// <summary>Starts submitting numbered work items.</summary>
     public void StartGiving(Action<int> give) => _ = Task.Run(async () =>
     {
         while (!_enough.IsCancellationRequested)
@@ -63,7 +62,7 @@ internal sealed class Application(string name) : IDisposable
         }
     });
 
-    /// <summary>The same for code of this process: what returns is acknowledged.</summary>
+    /// <summary>Starts submitting items to in-process code. An item is acknowledged when its call returns.</summary>
     public void Start(Func<int, Task> give) => StartGiving(id => _ = Task.Run(async () =>
     {
         try
@@ -87,7 +86,7 @@ internal sealed class Application(string name) : IDisposable
         Reach(id, Stage.Done, Stage.Acknowledged);
     }
 
-    /// <summary>It may have been done, or may be done yet: nobody counts on it.</summary>
+    /// <summary>The outcome is unknown, so the item does not count as acknowledged.</summary>
     public void Fail(int id, string reason)
     {
         lock (_lock)
@@ -97,7 +96,7 @@ internal sealed class Application(string name) : IDisposable
         }
     }
 
-    /// <summary>It does nothing more, and should.</summary>
+    /// <summary>Records that the application has stopped unexpectedly.</summary>
     public void Break(string reason)
     {
         lock (_lock)
@@ -108,8 +107,7 @@ internal sealed class Application(string name) : IDisposable
     }
 
     /// <summary>
-    /// Waits until something that it is given from now on is acknowledged and done. The longest time since the last
-    /// call in which nothing was.
+    /// Waits until a newly submitted item is acknowledged and done. Returns the longest stall since the previous call.
     /// </summary>
     public async Task<TimeSpan> GoesOnAsync()
     {
@@ -132,8 +130,9 @@ internal sealed class Application(string name) : IDisposable
         return await awaited;
     }
 
-    /// <summary>Gives it nothing more, and waits for what is under way. How much was acknowledged and never
-    /// done.</summary>
+    /// <summary>
+    /// Stops the load and waits for outstanding items. Returns how many were acknowledged but never done.
+    /// </summary>
     public async Task<int> EndAsync()
     {
         await _enough.CancelAsync();

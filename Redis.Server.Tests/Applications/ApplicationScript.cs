@@ -5,13 +5,13 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>
-/// An application in another language. It says "ready", or "missing" and what is. Then it is sent numbers and answers
-/// "+ number" when it is
-/// acknowledged, "- number reason" when it is not, "! number" when it is done.
+/// An application in another language, driven by a line protocol. It prints "ready", or "missing" and the missing
+/// dependency. It then reads item numbers and prints "+ number" when one is acknowledged, "- number reason" when it
+/// fails, and "! number" when it is done.
 /// </summary>
 internal static class ApplicationScript
 {
-    /// <exception cref="MissingException">Something that it needs is not installed.</exception>
+    /// <exception cref="MissingException">A dependency is not installed.</exception>
     public static async Task<Application> StartAsync(string name, string interpreter, string script,
         params string[] arguments)
     {
@@ -49,7 +49,7 @@ internal static class ApplicationScript
             }
             catch (IOException)
             {
-                // It has ended, and says why where it is read.
+                // The script has exited; the reader of its output reports why.
             }
         });
         return application;

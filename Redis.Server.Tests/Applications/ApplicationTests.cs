@@ -3,7 +3,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>
-/// Applications that know one address, or all nodes, work on while the leader is killed: no job that was taken is lost.
+/// Applications configured with one address or with all nodes keep working while the leader is killed, and lose no
+/// acknowledged job.
 /// </summary>
 [TestFixture]
 internal sealed class ApplicationTests() : Failovers(kills: 1, "--raft.follower-proxy", "yes")
@@ -24,9 +25,8 @@ internal sealed class ApplicationTests() : Failovers(kills: 1, "--raft.follower-
         ["DistributedLock"] = (nodes, _) => DotNetApplications.LockAsync(nodes),
     };
 
-    // Celery takes a job off the list before it runs it: at most the one that was on its way is lost. So does kue, and
-    // one more may wait in the queue until the next comes. Messages are missed during an election, but not those behind
-    // it.
+    // Celery pops a job before it runs it, so the job in flight may be lost. So does kue, where one more job may stay
+    // queued until the next arrives. Pub/sub messages are missed during an election, but not after it.
     [TestCase("bull")]
     [TestCase("BullMQ")]
     [TestCase("bee-queue")]
@@ -38,5 +38,5 @@ internal sealed class ApplicationTests() : Failovers(kills: 1, "--raft.follower-
     [TestCase("StackExchange.Redis", int.MaxValue)]
     [TestCase("StackExchange.Redis with the options of 0.2.0", int.MaxValue)]
     [TestCase("DistributedLock")]
-    public Task WorksOn(string application, int mayLose = 0) => CheckAsync(application, mayLose);
+    public Task KeepsWorkingAcrossFailovers(string application, int mayLose = 0) => CheckAsync(application, mayLose);
 }

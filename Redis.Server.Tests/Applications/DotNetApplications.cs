@@ -3,12 +3,12 @@ using StackExchange.Redis;
 
 namespace Redis.Server.Tests.Applications;
 
-/// <summary>What .NET programs do with StackExchange.Redis, by itself and under other libraries.</summary>
+/// <summary>.NET applications that use StackExchange.Redis, directly or through other libraries.</summary>
 internal static class DotNetApplications
 {
     private const string Pair = "return redis.call('GET', KEYS[1]) == redis.call('GET', KEYS[2])";
 
-    /// <summary>Several keys at once, by all the ways there are; and a subscriber.</summary>
+    /// <summary>Every kind of multi-key operation, and a subscriber.</summary>
     public static async Task<Application> WriteAndHearAsync(TestNode[] nodes, string options = "")
     {
         ConnectionMultiplexer redis = await ConnectAsync(nodes, options);
@@ -38,7 +38,7 @@ internal static class DotNetApplications
         return application;
     }
 
-    /// <summary>A lock for readers or one writer, by its Lua scripts.</summary>
+    /// <summary>A reader-writer lock implemented with Lua scripts.</summary>
     public static async Task<Application> LockAsync(TestNode[] nodes)
     {
         ConnectionMultiplexer redis = await ConnectAsync(nodes);

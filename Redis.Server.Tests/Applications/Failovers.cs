@@ -4,9 +4,9 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>
-/// Applications that work at three nodes at the same time, while their leader is killed again and again. Each is a test
-/// of its own: it goes on after every failover, and does all that it took. The target Failovers of build.cake kills more
-/// leaders.
+/// Runs several applications at once on three nodes whose leader is killed repeatedly. Each application is a separate
+/// test: it must resume after every failover and complete every acknowledged item. The Failovers target of build.cake
+/// kills more leaders.
 /// </summary>
 [NonParallelizable]
 internal abstract class Failovers(int kills, params string[] options)
@@ -17,13 +17,14 @@ internal abstract class Failovers(int kills, params string[] options)
     private readonly Dictionary<string, Task<Course>> _courses = [];
 
     /// <summary>
-    /// Starts one: it knows the nodes, or one port, behind which a balancer has a node that runs; at first a follower.
+    /// Starts an application. It gets either all nodes' addresses or the port of a load balancer that forwards to a
+    /// running node, initially a follower.
     /// </summary>
     protected delegate Task<Application> Starter(TestNode[] nodes, int port);
 
     protected abstract IReadOnlyDictionary<string, Starter> Applications { get; }
 
-    /// <summary>Whether the leaders that die are other nodes than the one behind the port.</summary>
+    /// <summary>Whether the node behind the load balancer is never the one that is killed.</summary>
     protected virtual bool SparesTheirNode => false;
 
     [OneTimeSetUp]
@@ -67,13 +68,13 @@ internal abstract class Failovers(int kills, params string[] options)
         }
     }
 
-    /// <summary>A script that is told the port.</summary>
+    /// <summary>Starts a script that is given the load balancer's port.</summary>
     protected static Starter Script(string interpreter, string script, params string[] arguments) => (_, port) =>
         ApplicationScript.StartAsync($"{script} {string.Concat(arguments)}", interpreter, script,
             [.. arguments, port.ToString(CultureInfo.InvariantCulture)]);
 
-    /// <param name="name">Which application.</param>
-    /// <param name="mayLose">How much of what was acknowledged may remain undone for each leader.</param>
+    /// <param name="name">The application's name.</param>
+    /// <param name="mayLose">How many acknowledged items may be lost per killed leader.</param>
     protected async Task CheckAsync(string name, int mayLose)
     {
         if (!IsChosen(name))
@@ -112,7 +113,7 @@ internal abstract class Failovers(int kills, params string[] options)
         return course;
     }
 
-    /// <summary>How it went for one.</summary>
+    /// <summary>The result for one application.</summary>
     private sealed class Course
     {
         public Application? Application { get; set; }

@@ -1,4 +1,4 @@
 namespace Redis.Server.Tests.Applications;
 
-/// <summary>Something is not installed: a reason to skip.</summary>
+/// <summary>A dependency is not installed, so the test is skipped.</summary>
 internal sealed class MissingException(string message) : Exception(message);

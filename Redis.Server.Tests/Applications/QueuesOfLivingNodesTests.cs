@@ -3,8 +3,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>
-/// Job queues whose node lives while one leader after the other dies: no job is lost, none is done twice, and nobody
-/// connects again.
+/// Job queues whose node stays up while leaders are killed: no job is lost or run twice, and no client reconnects.
 /// </summary>
 [TestFixture]
 [Category("Long")]
@@ -30,5 +29,5 @@ internal sealed class QueuesOfLivingNodesTests() : Failovers(kills: 5)
     [TestCase("Celery")]
     [TestCase("huey")]
     [TestCase("Sidekiq")]
-    public Task LosesAndDoublesNothing(string queue) => CheckAsync(queue, mayLose: 0);
+    public Task LosesAndDuplicatesNothing(string queue) => CheckAsync(queue, mayLose: 0);
 }

@@ -20,8 +20,8 @@ internal sealed class SentinelClientTests() : Failovers(kills: 3, "--sentinel-po
         ["RQ"] = WithSentinels("python3", "queue_rq.py"),
     };
 
-    // A message that is published while its subscriber looks for the new leader is missed, as with any Redis. Sidekiq
-    // and RQ take a job off the list before they run it: at most the one that was on its way is lost.
+    // A message published while its subscriber looks for the new leader is missed, as with any Redis. Sidekiq and RQ
+    // pop a job before they run it, so the job in flight may be lost.
     [TestCase("ioredis", int.MaxValue)]
     [TestCase("node-redis", int.MaxValue)]
     [TestCase("redis-py", int.MaxValue)]

@@ -1,6 +1,8 @@
 namespace Redis.Server.Tests.Chaos;
 
-/// <summary>Makes, changes and deletes users and libraries all the time, each time at any group.</summary>
+/// <summary>
+/// Continuously creates, changes and deletes users and function libraries, each time on a random group.
+/// </summary>
 internal sealed class Administrator(ChaosGroups groups, Random random, Journal journal)
 {
     private const int Names = 3;
@@ -22,7 +24,7 @@ internal sealed class Administrator(ChaosGroups groups, Random random, Journal j
         }
     }
 
-    /// <summary>Waits until all groups have the same users and libraries, and answers them.</summary>
+    /// <summary>Waits until all groups have the same users and libraries, and returns them.</summary>
     public static async Task<string> AgreedAsync(ChaosGroups groups) => await groups.AgreedAsync(async leader =>
     {
         List<string> said = [];

@@ -1,16 +1,13 @@
 namespace Redis.Server.Tests.Chaos;
 
-/// <summary>
-/// What became of the requests that a client sent together: their replies, or none where the connection ended or took
-/// too long.
-/// </summary>
+/// <summary>The outcome of a batch of requests: their replies, or none if the connection closed or timed out.</summary>
 internal sealed record Answer(Fate Fate, Reply[] Replies)
 {
-    /// <summary>Errors that promise that nothing happened.</summary>
+    /// <summary>Errors that guarantee that the request had no effect.</summary>
     private static readonly string[] Refusals = ["MOVED ", "ASK ", "CLUSTERDOWN ", "NOTLEADER ", "LOADING ",
         "NOCLUSTER ", "TRYAGAIN", "EXECABORT ", "MISCONF "];
 
-    /// <summary>Errors that promise nothing.</summary>
+    /// <summary>Errors that leave the outcome unknown.</summary>
     private static readonly string[] Doubts = ["TIMEOUT ", "UNBLOCKED "];
 
     public static Answer NotSent { get; } = new(Fate.Failed, []);
@@ -35,5 +32,5 @@ internal sealed record Answer(Fate Fate, Reply[] Replies)
     }
 }
 
-/// <summary>An error reply that the workload could not get whatever goes wrong around it.</summary>
+/// <summary>An error reply that no injected fault can explain.</summary>
 internal sealed class UnexpectedErrorException(string text) : Exception(text);

@@ -3,13 +3,13 @@ using System.Net.Sockets;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// A client that goes on whatever happens: it turns to any node, follows MOVED and ASK, gives up what takes too long,
-/// and moves on now and then. Some of its connections are for reads from followers.
+/// A client that survives any fault: it connects to any node, follows MOVED and ASK, abandons requests that time out,
+/// and occasionally switches nodes. Some of its connections read from followers.
 /// </summary>
-/// <param name="groups">Of the nodes.</param>
-/// <param name="random">Decides for it.</param>
-/// <param name="number">Where it begins, so that there are clients at every node.</param>
-/// <param name="refused">Hears what a node refused, and at which port.</param>
+/// <param name="groups">The groups to connect to.</param>
+/// <param name="random">The source of its random choices.</param>
+/// <param name="number">Selects the first node, so that every node has clients.</param>
+/// <param name="refused">Called with each rejection and the port of the node that sent it.</param>
 internal sealed class ChaosClient(ChaosGroups groups, Random random, int number, Action<int, string> refused)
     : IDisposable
 {
@@ -29,7 +29,9 @@ internal sealed class ChaosClient(ChaosGroups groups, Random random, int number,
     /// <summary>Whether followers answer this connection's reads.</summary>
     public bool IsReadOnly { get; private set; }
 
-    /// <summary>Sends requests at once and waits for all replies; the fate is that of the last.</summary>
+    /// <summary>
+    /// Sends requests as a pipeline and waits for all replies. The outcome is that of the last request.
+    /// </summary>
     public async Task<Answer> AskAsync(params Request[] requests)
     {
         if (--_requestsLeft < 0)
@@ -61,10 +63,10 @@ internal sealed class ChaosClient(ChaosGroups groups, Random random, int number,
 
     public Task<Answer> AskAsync(params string[] words) => AskAsync(new Request(words));
 
-    /// <summary>The next request goes over the same connection as the last one, which was answered.</summary>
+    /// <summary>Sends the next request on the same connection as the last one, which was answered.</summary>
     public void Stay() => _requestsLeft = Math.Max(_requestsLeft, 1);
 
-    /// <summary>The next request goes over another connection.</summary>
+    /// <summary>Sends the next request on another connection.</summary>
     public void Leave() => Disconnect();
 
     public void Dispose() => Disconnect();
@@ -73,7 +75,7 @@ internal sealed class ChaosClient(ChaosGroups groups, Random random, int number,
     {
         IReadOnlyList<ChaosNode> members = groups.Members;
         _port = _nextPort != 0 ? _nextPort : members[_turn % members.Count].Proxy.Port;
-        // Not the next one: clients that have waited at the same node would go on together, and ask no other.
+        // Do not simply take the next node: clients that waited at the same node would all move together.
         _turn = random.Next();
         _nextPort = 0;
         try
@@ -104,7 +106,7 @@ internal sealed class ChaosClient(ChaosGroups groups, Random random, int number,
     private static int PortIn(string redirection) =>
         int.Parse(redirection.Split(':')[^1], System.Globalization.CultureInfo.InvariantCulture);
 
-    /// <summary>This once, the group that takes the slot over is asked.</summary>
+    /// <summary>ASK redirects only this request to the group that imports the slot.</summary>
     private static async Task<Answer> AskThereAsync(int port, Request[] requests)
     {
         using TestClient there = await TestClient.ConnectAsync(port).WaitAsync(Patience);

@@ -5,12 +5,15 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Chaos;
 
-/// <summary>Real processes, all of whose traffic goes through proxies. Members come and go.</summary>
+/// <summary>
+/// A cluster of server processes whose traffic all passes through fault proxies. Members are added and removed during a
+/// run.
+/// </summary>
 internal sealed class ChaosCluster : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
 
-    // For every node: CHAOS_OPTIONS="--raft.quorum-reads no" shows that stale reads are seen.
+    // Extra options for every node. CHAOS_OPTIONS="--raft.quorum-reads no" shows that stale reads are detected.
     private static readonly string[] MoreOptions =
         (Environment.GetEnvironmentVariable("CHAOS_OPTIONS") ?? "").Split(' ', StringSplitOptions.RemoveEmptyEntries);
 
@@ -25,7 +28,7 @@ internal sealed class ChaosCluster : IDisposable
 
     public FaultyNetwork Network { get; } = new();
 
-    /// <summary>All nodes there are, members or not.</summary>
+    /// <summary>All nodes, whether or not they are members.</summary>
     public IReadOnlyList<ChaosNode> Nodes
     {
         get
@@ -39,19 +42,19 @@ internal sealed class ChaosCluster : IDisposable
 
     public IEnumerable<int> Numbers => Nodes.Select(node => node.Number);
 
-    /// <summary>Nodes that have been removed for good.</summary>
+    /// <summary>Nodes that have been removed permanently.</summary>
     public int Removed { get; private set; }
 
-    /// <summary>When the last of them went, by <see cref="Journal.Now"/>.</summary>
+    /// <summary>When the last node was removed, by <see cref="Journal.Now"/>.</summary>
     public long LastRemoval { get; private set; }
 
-    /// <param name="nodes">How many.</param>
-    /// <param name="hasDisks">Whether each gets a small file system of its own, where that is possible.</param>
-    /// <param name="options">Of every node.</param>
+    /// <param name="nodes">The number of nodes.</param>
+    /// <param name="hasDisks">Whether each node gets its own small file system, where possible.</param>
+    /// <param name="options">Options for every node.</param>
     public static Task<ChaosCluster> FormAsync(int nodes, bool hasDisks = false, params string[] options) =>
         FormAsync(nodes, hasDisks, options, firstNumber: 1);
 
-    /// <summary>The same with numbers from another one on.</summary>
+    /// <summary>Starts a cluster whose node numbers begin at a given value.</summary>
     public static async Task<ChaosCluster> FormAsync(int nodes, bool hasDisks, string[] options, int firstNumber)
     {
         ChaosCluster cluster = new(hasDisks, options, firstNumber);
@@ -68,10 +71,12 @@ internal sealed class ChaosCluster : IDisposable
         }
     }
 
-    /// <summary>Where the nodes' logs go: a node that is restarted or replaced keeps none of its own.</summary>
+    /// <summary>Receives the nodes' logs, which would otherwise be lost when a node is restarted or replaced.</summary>
     public Journal? Journal { get; set; }
 
-    /// <summary>All machines are lost. As many new ones begin with a snapshot, at other addresses.</summary>
+    /// <summary>
+    /// Replaces all machines with the same number of new ones, at other addresses, started from a snapshot.
+    /// </summary>
     public Task BeginAgainAsync(byte[] snapshot)
     {
         int nodes = Members.Count;
@@ -82,14 +87,14 @@ internal sealed class ChaosCluster : IDisposable
         return FormAsync(nodes, snapshot);
     }
 
-    /// <summary>A node that runs nowhere yet.</summary>
+    /// <summary>Creates a node without starting it.</summary>
     public ChaosNode NewNode(params string[] options)
     {
         lock (_all)
         {
             int number = _all.Count == 0 ? _firstNumber : _all.Max(node => node.Number) + 1;
-            // Clients are at every node. Some that come later send them to the leader; where there are several groups,
-            // every second one does.
+            // Clients connect to every node. Some of the later nodes redirect them to the leader; with several groups,
+            // every second node does.
             bool answers = number % (_options.Contains("--raft.sharding") ? 2 : 4) != 0;
             ChaosNode node = new(number, Network, _root, _hasDisks,
                 ["--raft.follower-proxy", answers ? "yes" : "no", "--enable-debug-command", "local",
@@ -100,7 +105,7 @@ internal sealed class ChaosCluster : IDisposable
         }
     }
 
-    /// <summary>Asks a running node into the cluster until it is in, whatever goes wrong meanwhile.</summary>
+    /// <summary>Joins a running node to the cluster, retrying through any faults.</summary>
     public async Task JoinAsync(ChaosNode node)
     {
         await Eventually.TrueAsync($"node {node.Number} to join", async () =>
@@ -110,13 +115,13 @@ internal sealed class ChaosCluster : IDisposable
             string[] members = [.. Members.Select(member => member.Proxy.Address)];
             return await node.TryAskAsync(Patience, ["RAFT.CLUSTER", "JOIN", .. members]) == "+OK";
         });
-        // As an operator has to: while a new member catches up, the loss of an old one may be that of the majority.
+        // An operator must wait too: while a new member catches up, losing an old one may cost the majority.
         await Eventually.TrueAsync($"node {node.Number} to vote",
             async () => await node.TryInfoAsync() is { IsVoting: true });
         node.IsMember = true;
     }
 
-    /// <summary>Removes a member until it is out; it has to end by itself.</summary>
+    /// <summary>Removes a member, retrying until it succeeds. Its process must exit by itself.</summary>
     public async Task RemoveAsync(ChaosNode node)
     {
         RaftInfo info = await Eventually.GetAsync($"node {node.Number} to say its id", node.TryInfoAsync);
@@ -145,9 +150,7 @@ internal sealed class ChaosCluster : IDisposable
         return answer is "+OK" or "-ERR node id does not exist";
     });
 
-    /// <summary>
-    /// The node that says it leads in the latest term; null when none does. It may be on its way out.
-    /// </summary>
+    /// <summary>The node that claims leadership in the highest term, or null. It may already be deposed.</summary>
     public async Task<ChaosNode?> FindLeaderAsync()
     {
         IReadOnlyList<ChaosNode> nodes = Nodes;
@@ -156,24 +159,24 @@ internal sealed class ChaosCluster : IDisposable
             .OrderByDescending(pair => pair.Second!.Term).FirstOrDefault().First;
     }
 
-    /// <summary>The node that leads and answers.</summary>
+    /// <summary>The leader, once it responds.</summary>
     public Task<ChaosNode> LeaderAsync() => Eventually.GetAsync("a leader", async () =>
         await FindLeaderAsync() is { } leader && await leader.TryAskAsync(Patience, "DBSIZE") is [':', ..]
             ? leader : null);
 
-    /// <summary>Whether a member can do its work: it runs, and hears a majority that does, too.</summary>
+    /// <summary>Whether a member is healthy: it is running and can reach a majority that is also running.</summary>
     public bool IsWell(ChaosNode node)
     {
         IReadOnlyList<ChaosNode> members = Members;
         return Runs(node) && members.Count(other => other == node || (Runs(other)
             && Network[node.Number, other.Number].IsOpen && Network[other.Number, node.Number].IsOpen)) > members.Count / 2;
 
-        // In this order: one that may be down may have no process.
+        // The order matters: a node that may be down may have no process.
         static bool Runs(ChaosNode member) => member.IsMember && !member.MayBeDown && member.IsLoaded;
     }
 
     /// <summary>
-    /// Waits until all members vote under one leader and have applied all that was in its log when it was first seen.
+    /// Waits until all members are voters under one leader and have applied the log that it had when first seen.
     /// </summary>
     public async Task SettledAsync()
     {
@@ -194,14 +197,14 @@ internal sealed class ChaosCluster : IDisposable
         });
     }
 
-    /// <summary>Members that the cluster knows and nobody runs: a join that was cut off half way leaves one.</summary>
+    /// <summary>Members without a running process, which an interrupted join leaves behind.</summary>
     public async Task RemoveStraysAsync()
     {
         ChaosNode leader = await LeaderAsync();
         if (await leader.TryInfoAsync() is not { } info)
             return;
 
-        // One that is slow to answer is no stray.
+        // A member that is only slow to respond is not a stray.
         RaftInfo[] infos = await Task.WhenAll(
             Members.Select(node => Eventually.GetAsync($"node {node.Number} to say who it is", node.TryInfoAsync)));
         foreach (RaftMember stray in info.Members.Where(member => !infos.Any(known => $"{known.NodeId}" == member.Id)))

@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Chaos;
 /// <summary>One cluster, or several that share the slots. Each has a network of its own.</summary>
 internal sealed class ChaosGroups(params IReadOnlyList<ChaosCluster> groups) : IDisposable
 {
-    // Nodes of the second group have numbers from 101 on.
+    // The second group's node numbers start at 101.
     private const int NumbersOfAGroup = 100;
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
@@ -16,9 +16,9 @@ internal sealed class ChaosGroups(params IReadOnlyList<ChaosCluster> groups) : I
 
     public IReadOnlyList<ChaosNode> Members => [.. groups.SelectMany(group => group.Members)];
 
-    /// <param name="groups">How many; each begins with as many slots.</param>
-    /// <param name="nodes">Of each.</param>
-    /// <param name="options">Of every node.</param>
+    /// <param name="groups">The number of groups; the slots are divided evenly.</param>
+    /// <param name="nodes">The number of nodes per group.</param>
+    /// <param name="options">Options for every node.</param>
     public static async Task<ChaosGroups> FormAsync(int groups, int nodes, params string[] options)
     {
         if (groups == 1)
@@ -34,11 +34,11 @@ internal sealed class ChaosGroups(params IReadOnlyList<ChaosCluster> groups) : I
         return formed;
     }
 
-    /// <summary>The group that serves a key, once everything is quiet.</summary>
+    /// <summary>The group that serves a key, once no slot is migrating.</summary>
     public async Task<ChaosCluster> OwnerAsync(string key) => groups.Count == 1 ? groups[0]
         : groups[(await OwnersAsync())[KeySlot.Of(System.Text.Encoding.ASCII.GetBytes(key))]];
 
-    /// <summary>The group of each slot, once all groups say the same, and each slot has one.</summary>
+    /// <summary>The owner of each slot, once all groups agree and every slot has an owner.</summary>
     public async Task<int[]> OwnersAsync()
     {
         string agreed = await AgreedAsync(async leader =>
@@ -59,7 +59,7 @@ internal sealed class ChaosGroups(params IReadOnlyList<ChaosCluster> groups) : I
             : throw new InvalidOperationException($"Not every slot has one group: {agreed}");
     }
 
-    /// <summary>Asks the leaders of all groups until they say the same; null is no answer.</summary>
+    /// <summary>Polls the leaders of all groups until they give the same non-null answer.</summary>
     public async Task<string> AgreedAsync(Func<ChaosNode, Task<string?>> ask)
     {
         string?[] said = [];

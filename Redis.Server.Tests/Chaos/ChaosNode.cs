@@ -4,7 +4,8 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// A node behind a proxy. Whoever takes it down holds its <see cref="Life"/> until it is up again or gone for good.
+/// A node behind a proxy. A fault that stops it holds its <see cref="Life"/> until it is restarted or permanently
+/// removed.
 /// </summary>
 internal sealed class ChaosNode : IDisposable
 {
@@ -29,7 +30,7 @@ internal sealed class ChaosNode : IDisposable
         };
     }
 
-    /// <summary>On the network; not the id that the cluster gives it.</summary>
+    /// <summary>The node's number in the test network, which is not its Raft node id.</summary>
     public int Number { get; }
 
     public TestNode Server { get; }
@@ -40,27 +41,27 @@ internal sealed class ChaosNode : IDisposable
 
     public string? DiskPath => _disk?.Path;
 
-    /// <summary>Whether its clients get their answers from it, whoever leads (raft.follower-proxy).</summary>
+    /// <summary>Whether it proxies client requests to the leader (raft.follower-proxy).</summary>
     public bool AnswersClients { get; init; }
 
-    /// <summary>Hears the log of each of its processes.</summary>
+    /// <summary>Receives the log lines of each of its processes.</summary>
     public Action<string>? Printed { get; init; }
 
-    /// <summary>Whether it was asked into the cluster, and not out again.</summary>
+    /// <summary>Whether it was added to the cluster and has not been removed.</summary>
     public bool IsMember { get; set; }
 
-    /// <summary>Whether it may be down now: a fault has ended it, or the cluster has removed it.</summary>
+    /// <summary>Whether it may be down now, because a fault stopped it or the cluster removed it.</summary>
     public bool MayBeDown { get; set; }
 
     public bool IsUp => Server.IsRunning && !_isPaused;
 
-    /// <summary>Whether it has its data, too. A busy machine takes seconds until then.</summary>
+    /// <summary>Whether it has also loaded its data, which takes seconds on a busy machine.</summary>
     public bool IsLoaded => IsUp && !_isStarting;
 
-    /// <summary>Since when it can do its work, by <see cref="Journal.Now"/>; 0 while it cannot.</summary>
+    /// <summary>Since when it has been healthy, by <see cref="Journal.Now"/>; 0 while it is not.</summary>
     public long WellSince { get; set; }
 
-    /// <summary>Ended without anybody's doing.</summary>
+    /// <summary>Whether the process exited unexpectedly.</summary>
     public bool HasFailed => IsMember && !MayBeDown && !Server.IsRunning;
 
     public async Task StartAsync()
@@ -102,7 +103,7 @@ internal sealed class ChaosNode : IDisposable
         _isPaused = false;
     }
 
-    /// <summary>INFO raft, past the network; null when it does not answer.</summary>
+    /// <summary>INFO raft, bypassing the proxy; null if the node does not reply.</summary>
     public async Task<RaftInfo?> TryInfoAsync()
     {
         try
@@ -116,7 +117,7 @@ internal sealed class ChaosNode : IDisposable
         }
     }
 
-    /// <summary>A command past the network; an error text when it is not answered.</summary>
+    /// <summary>Sends a command, bypassing the proxy. Returns an error text if there is no reply.</summary>
     public async Task<string> TryAskAsync(TimeSpan patience, params string[] words)
     {
         try

@@ -7,21 +7,21 @@ using Redis.Server.Tests.Chaos.Workloads;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// Clients at work while things go wrong; then everything is well again, the clients have stopped, and it is checked
-/// whether they were treated well, nothing is missing, and all nodes have the same.
+/// One round of a chaos test. Clients run while faults are injected. Then the faults are healed, the clients stop, and
+/// the round checks their histories, that no data is lost, and that all nodes have the same data.
 /// </summary>
 internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tally tally, bool clocksAgree)
 {
     private const int Clients = 8;
     private const int TriesToBeEqual = 60;
 
-    // What a node may need to find a leader once it reaches a majority again.
+    // Time allowed for a node to find a leader once it reaches a majority again.
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
 
-    // For longer than this a cluster whose majority is well leaves nobody without an answer.
+    // The longest that a cluster with a healthy majority may leave a request unanswered.
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(3);
 
-    // Who leads, which the client wanted to know, and full disks, which another leader would not help.
+    // Expected rejections: redirects that the client asked for, and full disks, which another leader would not fix.
     private static readonly string[] Rightful = ["MOVED ", "MISCONF "];
 
     private readonly Journal _journal = new(Journal.Now);
@@ -31,22 +31,22 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
 
     public Journal Journal => _journal;
 
-    /// <summary>Whether clients empty groups, so that only a workload which expects that can run.</summary>
+    /// <summary>Whether clients flush groups, in which case only a workload that expects this can run.</summary>
     public bool Flushes { get; init; }
 
-    /// <summary>What takes groups back to the beginning of the round once it is checked; null: nothing does.</summary>
+    /// <summary>Restores the groups to the start of the round after the checks; null for no restore.</summary>
     public Disasters? Disasters { get; init; }
 
-    /// <summary>Where the history of a round that failed was written.</summary>
+    /// <summary>The file that holds the history of a failed round.</summary>
     public string? SavedAs { get; private set; }
 
     /// <summary>How often slots have moved.</summary>
     public int Moves { get; private set; }
 
-    /// <summary>What was wrong; saves the history when anything was.</summary>
+    /// <summary>Returns the anomalies found, and saves the history if there are any.</summary>
     public async Task<IReadOnlyList<Anomaly>> RunAsync(Func<Task> goWrong)
     {
-        // Each workload has a slot of its own: what it does together belongs together.
+        // Each workload has its own slot, so that its multi-key operations stay in one group.
         string[] prefixes = [.. Enumerable.Range(0, 7).Select(number => $"{{{name}.{number}}}:")];
         Workload[] workloads = Flushes ? [.. prefixes[..3].Select(one => new FlushWorkload(one, _journal, tally))] :
         [
@@ -54,7 +54,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
             new ListAppendWorkload(prefixes[2], _journal, tally), new PipelineWorkload(prefixes[3], _journal, tally),
             new ConsumerGroupWorkload(prefixes[4], _journal, tally),
             .. groups.Groups.Count > 1 ? (Workload[])[new LargeValueWorkload(prefixes[5], _journal, tally)] : [],
-            // last, and it stays where it is: each group has a time of its own
+            // last, and its slot never moves, because each group has its own clock
             new TimeWorkload(prefixes[6], _journal, tally, clocksAgree),
         ];
         SlotMover mover = new(groups, [.. prefixes[..^1].Select(prefix => KeySlot.Of(Encoding.ASCII.GetBytes(prefix)))],
@@ -137,8 +137,9 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
     }
 
     /// <summary>
-    /// A node has ended a client's connection: only one that goes, or can do nothing, may. With several groups a request may
-    /// be on its way through a node of another one, and through a second one while its slot moves, and end with either.
+    /// Called when a node closes a client's connection, which only a stopping or unhealthy node may do. With several
+    /// groups, a request may pass through a node of another group, and through a second one while its slot moves; the
+    /// failure of either can close the connection.
     /// </summary>
     private void NoteDropped(ChaosCluster group, int number)
     {
@@ -149,16 +150,16 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
             _endings.Enqueue(new Anomaly("connection ended", $"node {number} lives, reaches a majority and has ended a client's connection {_journal.Age:0.0000} s after the round began"));
     }
 
-    /// <summary>Whether a node can do its work, and could for long enough to have found a leader.</summary>
+    /// <summary>Whether a node has been healthy for long enough to have found a leader.</summary>
     private static bool HasBeenWell(ChaosCluster group, ChaosNode node) =>
         group.IsWell(node) && node.WellSince > 0 && Stopwatch.GetElapsedTime(node.WellSince) > Recovery;
 
-    /// <summary>Whether no node of a group was lost or cut off lately, nor a connection to it from another group.</summary>
+    /// <summary>Whether no node of a group, and no connection to it from another group, has recently failed.</summary>
     private static bool HasBeenWhole(ChaosCluster group) => group.Nodes.All(node => HasBeenWell(group, node))
         && Math.Max(group.LastRemoval, group.Network.LastResetOfClients) is var loss
         && (loss == 0 || Stopwatch.GetElapsedTime(loss) > Recovery);
 
-    /// <summary>A node that answers clients itself refuses nothing for the sake of an election.</summary>
+    /// <summary>A node that proxies requests must not reject any because of an election.</summary>
     private void NoteRefused(int port, string refusal)
     {
         if (refusal.Contains("MISCONF ", StringComparison.Ordinal))
@@ -172,7 +173,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
         }
     }
 
-    /// <summary>Processes that end without anybody's doing, and which nodes are well.</summary>
+    /// <summary>Detects processes that exit unexpectedly, and tracks which nodes are healthy.</summary>
     private async Task WatchAsync(CancellationToken stop)
     {
         while (!stop.IsCancellationRequested)
@@ -196,7 +197,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
         }
     }
 
-    /// <summary>Writes were acknowledged until now, or there is a reason why not.</summary>
+    /// <summary>Checks that writes are still being acknowledged, unless a fault explains the stall.</summary>
     private void LookForSilence()
     {
         if (groups.Groups is not [var group])
@@ -226,7 +227,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
     }
 
     /// <summary>
-    /// Keys still expire, by entries that reach one node before the other: in the end all nodes are equal and stay so.
+    /// Keys still expire, through entries that nodes apply at different times, so wait until the nodes converge.
     /// </summary>
     private static async Task<IReadOnlyList<Anomaly>> CompareNodesAsync(ChaosCluster cluster)
     {

@@ -4,7 +4,7 @@ using Redis.Server.Tests.Chaos.Workloads;
 
 namespace Redis.Server.Tests.Chaos;
 
-/// <summary>What a run did and found, for a person.</summary>
+/// <summary>A human-readable summary of a run.</summary>
 internal static class ChaosSummary
 {
     public static string Text(int seed, TimeSpan time, int rounds, int moves, Tally tally,

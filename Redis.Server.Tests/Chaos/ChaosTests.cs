@@ -6,8 +6,8 @@ using Redis.Server.Tests.Chaos.Workloads;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// Everything goes wrong while clients work, on one group, and on several between which slots move all the time, and
-/// which are emptied and restored. Short by default; the target Chaos of build.cake goes on for hours.
+/// Injects every kind of fault while clients run: on one group, and on several groups that continuously migrate slots
+/// and are flushed and restored. Short by default; the Chaos target of build.cake runs for hours.
 /// </summary>
 [Category("Long")]
 [TestFixture]
@@ -35,7 +35,7 @@ internal sealed class ChaosTests
     }
 
     [TestCaseSource(nameof(Groups))]
-    public async Task WhateverGoesWrong_ClientsAreTreatedWell(int groups)
+    public async Task UnderRandomFaults_ClientsSeeNoAnomalies(int groups)
     {
         _groups = await ChaosGroups.FormAsync(groups, Nodes, "--raft.log-max-file-size", "400000",
             "--raft.log-max-cache-size", "100000", "--raft.snapshot-req-max-size", "16384");

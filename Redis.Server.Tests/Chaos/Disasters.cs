@@ -7,8 +7,8 @@ using Redis.Server.Modules.Sharding;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// Takes groups back to what they were before a round, in which slots, members, users and libraries have changed: all
-/// of them from a backup, or one that has lost all its machines from its last snapshot.
+/// Restores groups to their state before a round that changed slots, members, users and libraries: either all groups
+/// from a backup, or one group that has lost all its machines from its last snapshot.
 /// </summary>
 internal sealed class Disasters(ChaosGroups groups, Random random) : IDisposable
 {
@@ -24,7 +24,7 @@ internal sealed class Disasters(ChaosGroups groups, Random random) : IDisposable
 
     private string Address => groups.Groups[(_doomed + 1) % groups.Groups.Count].Members[0].Proxy.Address;
 
-    /// <summary>Saves what there is. All is well.</summary>
+    /// <summary>Saves the current state. No fault may be active.</summary>
     public async Task SaveAsync()
     {
         _saved = await WriteAsync($"saved{Count}");
@@ -36,7 +36,9 @@ internal sealed class Disasters(ChaosGroups groups, Random random) : IDisposable
         _snapshot = await File.ReadAllBytesAsync(Path.Combine(leader.Server.Directory, "dump.rdb"));
     }
 
-    /// <summary>Goes back to that, in both ways in turn, and answers what is wrong then. All is well.</summary>
+    /// <summary>
+    /// Restores the saved state, alternating between both methods, and returns the anomalies. No fault may be active.
+    /// </summary>
     public async Task<IReadOnlyList<Anomaly>> RestoreAsync()
     {
         State later = await WriteAsync("later");
@@ -60,7 +62,9 @@ internal sealed class Disasters(ChaosGroups groups, Random random) : IDisposable
         return saved;
     }
 
-    /// <summary>It has the slots of today, with the keys that it had then. Nothing else has changed.</summary>
+    /// <summary>
+    /// The restored group has its current slots, with the keys that it had when saved. Nothing else has changed.
+    /// </summary>
     private async Task<State> LoseOneAsync(State saved, State later)
     {
         ChaosCluster lost = groups.Groups[_doomed];

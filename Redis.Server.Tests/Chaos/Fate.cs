@@ -1,14 +1,14 @@
 namespace Redis.Server.Tests.Chaos;
 
-/// <summary>What became of a request, as far as its client knows.</summary>
+/// <summary>The outcome of a request, as far as its client knows.</summary>
 internal enum Fate
 {
-    /// <summary>Answered: it took effect.</summary>
+    /// <summary>The request took effect.</summary>
     Done,
 
-    /// <summary>Answered: it took no effect, and never will.</summary>
+    /// <summary>The request was rejected and will never take effect.</summary>
     Failed,
 
-    /// <summary>Not answered, or with an error that says so: it may have taken effect, now or later, or not.</summary>
+    /// <summary>There was no reply, or an ambiguous error: the request may take effect now, later or never.</summary>
     Unknown,
 }

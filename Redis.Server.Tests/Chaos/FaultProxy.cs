@@ -6,8 +6,8 @@ using Redis.Server.Frontend;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// The address of a node, as clients and the other nodes know it. Everything to and from that node comes through here;
-/// who calls is known by the first command of a connection, in which nodes say their own address.
+/// A proxy at the address that a node advertises to clients and peers, so all its traffic passes through here. The
+/// caller is identified by the first command of a connection, in which nodes send their own address.
 /// </summary>
 internal sealed class FaultProxy : IDisposable
 {
@@ -49,7 +49,7 @@ internal sealed class FaultProxy : IDisposable
         catch (Exception exception) when (exception is OperationCanceledException or SocketException
             or ObjectDisposedException)
         {
-            // The end of the test.
+            // The test has ended.
         }
     }
 
@@ -77,11 +77,11 @@ internal sealed class FaultProxy : IDisposable
         catch (Exception exception) when (exception is OperationCanceledException or SocketException
             or ObjectDisposedException)
         {
-            // Nobody is there, or the test is over: the caller sees its connection end.
+            // The node is down or the test has ended: the caller sees its connection close.
         }
     }
 
-    /// <summary>The first bytes, which hold the whole first command, and who sent them.</summary>
+    /// <summary>Reads the first bytes, which contain the whole first command, and identifies the sender.</summary>
     private async Task<(byte[] First, int From)> IntroductionAsync(Socket caller)
     {
         byte[] buffer = new byte[LongestIntroduction];

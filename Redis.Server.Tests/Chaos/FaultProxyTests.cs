@@ -4,7 +4,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Chaos;
 
-/// <summary>The proxy itself: what passes it, and what does not.</summary>
+/// <summary>Tests of the fault proxy itself.</summary>
 [TestFixture]
 internal sealed class FaultProxyTests
 {
@@ -30,7 +30,7 @@ internal sealed class FaultProxyTests
     public void Heal() => _network.Heal();
 
     [Test]
-    public async Task WhatIsSent_Passes()
+    public async Task SentData_IsForwarded()
     {
         using TestClient client = await TestClient.ConnectAsync(_proxy.Port);
         string large = new('x', 1_000_000);
@@ -40,7 +40,7 @@ internal sealed class FaultProxyTests
 
     [TestCase(FaultyNetwork.Clients, 1, TestName = "A request that is held arrives when the link is released")]
     [TestCase(1, FaultyNetwork.Clients, TestName = "A reply that is held arrives when the link is released")]
-    public async Task WhatIsHeld_ArrivesLater(int from, int to)
+    public async Task HeldData_ArrivesAfterRelease(int from, int to)
     {
         using TestClient client = await TestClient.ConnectAsync(_proxy.Port);
         Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
@@ -55,7 +55,7 @@ internal sealed class FaultProxyTests
     }
 
     [Test]
-    public async Task TheEndOfAConnection_IsNotHeardOverALinkThatIsHeld()
+    public async Task AClose_IsNotDeliveredOverAHeldLink()
     {
         TestClient client = await TestClient.ConnectAsync(_proxy.Port);
         Assert.That(await client.AskAsync("CLIENT", "SETNAME", "gone"), Is.EqualTo("+OK"));
@@ -85,7 +85,7 @@ internal sealed class FaultProxyTests
     }
 
     [Test]
-    public async Task ANodeThatEndsAConnection_IsNamed_AndNobodyElse()
+    public async Task OnlyANodeThatClosesAConnection_IsReported()
     {
         ConcurrentQueue<int> dropped = [];
         _network.ClientDropped = dropped.Enqueue;
@@ -105,7 +105,7 @@ internal sealed class FaultProxyTests
     }
 
     [Test]
-    public async Task ASlowLink_TakesItsTime()
+    public async Task ASlowLink_DelaysData()
     {
         using TestClient client = await TestClient.ConnectAsync(_proxy.Port);
         Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));

@@ -15,8 +15,8 @@ internal sealed class FaultyConnection(FaultyNetwork network, int from, int to, 
 
     public int To => to;
 
-    /// <summary>Passes on what comes until both directions have ended.</summary>
-    /// <param name="first">What was received already.</param>
+    /// <summary>Forwards data until both directions have closed.</summary>
+    /// <param name="first">The bytes already received.</param>
     public async Task RunAsync(ReadOnlyMemory<byte> first)
     {
         network.Opened(this);
@@ -56,8 +56,8 @@ internal sealed class FaultyConnection(FaultyNetwork network, int from, int to, 
     }
 
     /// <summary>
-    /// One direction. What happens at one end becomes known at the other by the link that leads there, so not while
-    /// that is held.
+    /// Forwards one direction. A close or reset also travels over the link, so it is not delivered while the link is
+    /// held.
     /// </summary>
     private async Task PassAsync(Socket source, Socket sink, Link link, Link back, ReadOnlyMemory<byte> first)
     {
@@ -107,7 +107,7 @@ internal sealed class FaultyConnection(FaultyNetwork network, int from, int to, 
             network.ClientDropped?.Invoke(to);
     }
 
-    /// <summary>0 at the end, less than that after a failure.</summary>
+    /// <summary>Returns 0 at the end of the stream, and a negative number after a failure.</summary>
     private async Task<int> ReceiveAsync(Socket source, byte[] buffer)
     {
         try

@@ -3,24 +3,27 @@ using System.Collections.Concurrent;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// All links between nodes (1, 2, …) and their clients (<see cref="Clients"/>), and the ways in which a network fails.
+/// The links between nodes (1, 2, …) and their clients (<see cref="Clients"/>), with operations that inject network
+/// faults.
 /// </summary>
 internal sealed class FaultyNetwork
 {
-    /// <summary>The end at which all clients are.</summary>
+    /// <summary>The endpoint number shared by all clients.</summary>
     public const int Clients = 0;
 
     private readonly ConcurrentDictionary<(int From, int To), Link> _links = [];
     private readonly ConcurrentDictionary<string, int> _nodes = [];
     private readonly ConcurrentDictionary<FaultyConnection, bool> _connections = [];
 
-    /// <summary>Hears which node has ended a client's connection by itself. Any thread.</summary>
+    /// <summary>Called, on any thread, with the number of a node that has closed a client's connection.</summary>
     public Action<int>? ClientDropped { get; set; }
 
-    /// <summary>Bytes that came through.</summary>
+    /// <summary>The number of bytes forwarded.</summary>
     public long BytesPassed => _bytesPassed;
 
-    /// <summary>When connections of clients were last reset; other groups' nodes are among them. 0: never.</summary>
+    /// <summary>
+    /// When client connections, which include those from other groups' nodes, were last reset; 0 if never.
+    /// </summary>
     public long LastResetOfClients => Volatile.Read(ref _lastResetOfClients);
 
     private long _bytesPassed;
@@ -28,10 +31,10 @@ internal sealed class FaultyNetwork
 
     public Link this[int from, int to] => _links.GetOrAdd((from, to), static _ => new Link());
 
-    /// <summary>Makes a node known by the address that it tells others.</summary>
+    /// <summary>Registers a node under its advertised address.</summary>
     public void Name(string address, int node) => _nodes[address] = node;
 
-    /// <summary>Who gave this address as his own.</summary>
+    /// <summary>The node that advertises this address.</summary>
     public int NodeAt(string address) => _nodes.GetValueOrDefault(address, Clients);
 
     public void Opened(FaultyConnection connection) => _connections[connection] = true;
@@ -40,11 +43,11 @@ internal sealed class FaultyNetwork
 
     public void Passed(int bytes) => Interlocked.Add(ref _bytesPassed, bytes);
 
-    /// <summary>Nothing comes through from one to the other; the way back is as it was.</summary>
+    /// <summary>Blocks traffic in one direction only.</summary>
     public void Hold(int from, int to) => this[from, to].Hold();
 
     /// <summary>
-    /// Ends all connections between two with a reset, and lets none begin until <see cref="Heal()"/>.
+    /// Resets all connections between two endpoints, and refuses new ones until <see cref="Heal()"/>.
     /// </summary>
     public void Cut(int a, int b)
     {
@@ -52,7 +55,7 @@ internal sealed class FaultyNetwork
         Reset(a, b);
     }
 
-    /// <summary>Ends all connections between two with a reset; new ones may be made at once.</summary>
+    /// <summary>Resets all connections between two endpoints; new ones are allowed at once.</summary>
     public void Reset(int a, int b)
     {
         if (a == Clients || b == Clients)
@@ -65,7 +68,7 @@ internal sealed class FaultyNetwork
         }
     }
 
-    /// <summary>Two groups do not hear each other.</summary>
+    /// <summary>Partitions two sets of nodes from each other.</summary>
     public void Split(IEnumerable<int> some, IEnumerable<int> others)
     {
         int[] far = [.. others];

@@ -23,7 +23,7 @@ internal sealed class Journal(long start)
     public void Request(long invoked, string client, Fate fate, string text) =>
         _lines.Enqueue((invoked, $"{Text(invoked)} {Text(Now)} {client} {fate,-7} {text}"));
 
-    /// <summary>Adds a failing round's history to the artifacts; answers the file's path.</summary>
+    /// <summary>Saves a failed round's history to the artifacts and returns the file's path.</summary>
     public string Save(string name, IEnumerable<string> heading)
     {
         string directory = Environment.GetEnvironmentVariable("CHAOS_OUTPUT")

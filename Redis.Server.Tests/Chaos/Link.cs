@@ -1,21 +1,21 @@
 namespace Redis.Server.Tests.Chaos;
 
-/// <summary>One direction between two ends of the network, and what is wrong with it at the moment.</summary>
+/// <summary>One direction between two endpoints of the network, and its current faults.</summary>
 internal sealed class Link
 {
     private readonly Lock _lock = new();
     private TaskCompletionSource _open = Opened();
 
-    /// <summary>What everything on the way takes longer.</summary>
+    /// <summary>The added latency.</summary>
     public TimeSpan Delay { get; set; }
 
-    /// <summary>0: as fast as it goes.</summary>
+    /// <summary>The bandwidth limit; 0 for none.</summary>
     public int BytesPerSecond { get; set; }
 
-    /// <summary>Whether new connections are refused; those that there are go on.</summary>
+    /// <summary>Whether new connections are refused. Existing ones are not affected.</summary>
     public bool Refuses { get; set; }
 
-    /// <summary>Whether everything comes through, be it late.</summary>
+    /// <summary>Whether all data is delivered, possibly late.</summary>
     public bool IsOpen
     {
         get
@@ -26,8 +26,8 @@ internal sealed class Link
     }
 
     /// <summary>
-    /// From now on nothing comes through and nobody is told, not even of the end of a connection. What was sent waits,
-    /// as TCP would try again, until <see cref="Release"/>.
+    /// Silently stops delivering anything, including the close of a connection. Data waits until <see cref="Release"/>,
+    /// as if TCP were retransmitting it.
     /// </summary>
     public void Hold()
     {
@@ -44,14 +44,14 @@ internal sealed class Link
             _open.TrySetResult();
     }
 
-    /// <summary>As good as new.</summary>
+    /// <summary>Clears all faults.</summary>
     public void Heal()
     {
         (Delay, BytesPerSecond, Refuses) = (TimeSpan.Zero, 0, false);
         Release();
     }
 
-    /// <summary>Ends when so many bytes have come through.</summary>
+    /// <summary>Completes when the given number of bytes would have crossed the link.</summary>
     public async Task PassAsync(int bytes, CancellationToken stop)
     {
         TimeSpan delay = Delay;

@@ -5,14 +5,14 @@ using Redis.Server.Tests.Chaos.Workloads;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// Lets one thing after the other go wrong, and sometimes two at once. Every fault has its turn before one comes again.
+/// Injects faults one after another, sometimes two at once. Every fault occurs once before any is repeated.
 /// </summary>
 internal sealed class Nemesis(ChaosCluster cluster, Random random, Tally tally)
 {
     private readonly Queue<Fault> _next = [];
     private readonly SortedDictionary<string, int> _counts = new(StringComparer.Ordinal);
 
-    /// <summary>How often what went wrong.</summary>
+    /// <summary>How often each fault was injected.</summary>
     public IReadOnlyDictionary<string, int> Counts => _counts;
 
     public async Task RunAsync(Journal journal, TimeSpan time)

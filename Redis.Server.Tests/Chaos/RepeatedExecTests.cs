@@ -2,7 +2,9 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Chaos;
 
-/// <summary>A node proposes a client's EXEC once more: WATCH still decides, and the reply says what has happened.</summary>
+/// <summary>
+/// When a node proposes a client's EXEC again, WATCH still applies and the reply matches the actual outcome.
+/// </summary>
 [Category("Long")]
 internal sealed class RepeatedExecTests
 {
@@ -30,7 +32,7 @@ internal sealed class RepeatedExecTests
 
     [TestCase("key", "(nil)", "$theirs")]
     [TestCase("another", "[+OK]", "$mine")]
-    public async Task WhatADeposedLeaderHadAppended_DependsOnWhatItsSuccessorHasWritten(
+    public async Task AnExecAppendedByADeposedLeader_SeesWritesOfItsSuccessor(
         string written, string reply, string value)
     {
         using TestClient client = await _leader.Server.ConnectAsync();
@@ -41,7 +43,7 @@ internal sealed class RepeatedExecTests
             await _cluster.FindLeaderAsync() is { } next && next != _leader
                 && await next.Server.AskAsync("SET", written, "theirs") == "+OK");
 
-        // What it had sent must not arrive late, and be committed after all.
+        // Messages that it has already sent must not arrive late and commit the entry after all.
         Array.ForEach(_others, node => _cluster.Network.Reset(_leader.Number, node.Number));
         _cluster.Network.Heal();
         Assert.That(ReplyText.Of((await executing)[^1]), Is.EqualTo(reply));

@@ -7,9 +7,9 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// Every class of fault that Jepsen reported for RedisRaft (Kingsbury, 2020) by its name, and what else a cluster has
-/// to survive. Clients work all the time, and their histories are checked at the end of each. The scenarios share a
-/// cluster, which each leaves as it was; after a failure the next one gets a new one.
+/// Every class of fault that Jepsen reported for RedisRaft (Kingsbury, 2020), under its name there, and other failures
+/// that a cluster must survive. Clients run throughout, and their histories are checked after each scenario. The
+/// scenarios share a cluster and restore it; after a failure the next one gets a new cluster.
 /// </summary>
 [Category("Long")]
 internal sealed class ScenarioTests
@@ -75,7 +75,7 @@ internal sealed class ScenarioTests
         old.Pause();
         ChaosNode successor = await SuccessorAsync(old);
         Assert.That(await successor.TryAskAsync(Patience, "SET", "probe", "after"), Is.EqualTo("+OK"));
-        // after that was acknowledged, and there before the node hears anything else when it wakes
+        // sent after that was acknowledged, and received before any other message when the node resumes
         await client.SendAsync("GET probe\r\n");
         old.Resume();
         Assert.That(ReplyText.Of(await client.ReadAsync()), Is.Not.EqualTo("$before"),
@@ -87,11 +87,11 @@ internal sealed class ScenarioTests
     public Task AbortedReads() => PlayAsync(async site =>
     {
         ChaosNode old = await Cluster.LeaderAsync();
-        // or it would propose the transaction again, for a client that still waits
+        // otherwise it would propose the transaction again for a client that is still waiting
         Assert.That(await old.TryAskAsync(Patience, "CONFIG", "SET", "raft.follower-proxy", "no"), Is.EqualTo("+OK"));
         using TestClient lost = await old.Server.ConnectAsync();
         site.Network.Split([old.Number], OthersThan(old));
-        // in the log of a leader whom nobody follows any more
+        // in the log of a leader that has no followers any more
         await lost.SendAsync("MULTI\r\nRPUSH aborted lost\r\nEXEC\r\n");
         ChaosNode successor = await SuccessorAsync(old);
         using TestClient first = await successor.Server.ConnectAsync();
@@ -120,7 +120,7 @@ internal sealed class ScenarioTests
         int[] others = OthersThan(old);
         RaftInfo? victim = await Cluster.Members.First(node => node.Number == others[0]).TryInfoAsync();
         site.Network.Split([old.Number], others);
-        // so that it would be half of what it knows
+        // so that it would be half of the configuration that it knows
         Task<string> removal = old.TryAskAsync(Patience, "RAFT.NODE", "REMOVE", $"{victim!.NodeId}");
         await SuccessorAsync(old);
         ChaosNode added = await JoinAsync();
@@ -217,7 +217,7 @@ internal sealed class ScenarioTests
     });
 
     [Test]
-    public Task LinksThatWorkOneWay() => PlayAsync(async site =>
+    public Task OneWayLinks() => PlayAsync(async site =>
     {
         ChaosNode mute = await Cluster.LeaderAsync();
         Array.ForEach(OthersThan(mute), other => site.Network.Hold(mute.Number, other));
@@ -232,7 +232,7 @@ internal sealed class ScenarioTests
     });
 
     [Test]
-    public Task ClocksThatAreSet() => PlayAsync(
+    public Task ClockJumps() => PlayAsync(
         async site =>
         {
             ChaosNode fast = await Cluster.LeaderAsync();
@@ -284,7 +284,7 @@ internal sealed class ScenarioTests
         TestContext.Out.WriteLine($"{_tally.Of(Fate.Done)} operations done, {_tally.Of(Fate.Failed)} refused, {_tally.Of(Fate.Unknown)} of unknown fate");
     }
 
-    /// <summary>Waits until clients have got so much more done.</summary>
+    /// <summary>Waits until clients have completed the given number of further operations.</summary>
     private Task ProgressAsync(int operations)
     {
         long goal = _tally.Of(Fate.Done) + operations;
@@ -302,7 +302,7 @@ internal sealed class ScenarioTests
         return leader;
     }
 
-    /// <summary>The next leader, once it takes requests.</summary>
+    /// <summary>The next leader, once it accepts requests.</summary>
     private Task<ChaosNode> SuccessorAsync(ChaosNode old) =>
         Eventually.GetAsync($"a successor of node {old.Number}", async () =>
         await Cluster.FindLeaderAsync() is { } leader && leader != old

@@ -5,14 +5,14 @@ using Redis.Server.Modules.Sharding;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// An operator who gives slots from group to group all the time, with the program's own reshard: he stops it in the middle
-/// and goes on later, or takes back what is on its way.
+/// An operator that continuously migrates slots between groups with the reshard subcommand. It interrupts migrations,
+/// and later resumes or reverts them.
 /// </summary>
 internal sealed class SlotMover(ChaosGroups groups, IReadOnlyList<int> slots, Random random, Journal journal)
 {
     private const int OtherSlots = 20;
 
-    /// <summary>How often it has ended well.</summary>
+    /// <summary>The number of successful runs.</summary>
     public int Moves { get; private set; }
 
     public async Task RunAsync(CancellationToken end)
@@ -27,7 +27,7 @@ internal sealed class SlotMover(ChaosGroups groups, IReadOnlyList<int> slots, Ra
         }
     }
 
-    /// <summary>All is well again: every slot gets a group that serves it.</summary>
+    /// <summary>After the faults have ended, gives every slot a group that serves it.</summary>
     public Task FinishAsync() =>
         Eventually.TrueAsync("all slots to be somewhere", () => MoveAsync(Some(), CancellationToken.None));
 

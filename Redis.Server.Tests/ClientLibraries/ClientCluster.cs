@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.ClientLibraries;
 
-/// <summary>Three nodes for a client library, which comes in plainly or over TLS as a user of the ACL.</summary>
+/// <summary>Three nodes for a client library, which connects in plain text or over TLS as an ACL user.</summary>
 internal abstract class ClientCluster : SharedCluster
 {
     protected ClientCluster(bool isSecure)

@@ -1,8 +1,8 @@
 namespace Redis.Server.Tests.ClientLibraries;
 
 /// <summary>
-/// How clients of a library come in: plainly, or over TLS as a user of the ACL, at nodes that have no plain port and a
-/// password for everybody else.
+/// How a library's clients connect: in plain text, or over TLS as an ACL user to nodes that have no plain-text port and
+/// require a password from everybody else.
 /// </summary>
 internal sealed class ClientEntrance : IDisposable
 {
@@ -27,21 +27,19 @@ internal sealed class ClientEntrance : IDisposable
         ];
     }
 
-    /// <summary>Whom clients have to trust; null: no TLS.</summary>
+    /// <summary>The certificate authority that clients trust; null without TLS.</summary>
     public TestAuthority? Authority { get; }
 
-    /// <summary>The test's own way in.</summary>
+    /// <summary>The settings for the test's own connections.</summary>
     public TestDoor Door { get; } = TestDoor.Plain;
 
-    /// <summary>What nodes need for it.</summary>
+    /// <summary>The server options that this mode needs.</summary>
     public string[] ServerOptions { get; } = [];
 
-    /// <summary>
-    /// What the scripts of other languages get: the authority's certificate, the user and the password.
-    /// </summary>
+    /// <summary>The arguments for scripts in other languages: the CA certificate, the user and the password.</summary>
     public string[] ScriptArguments => Authority is null ? [] : [Authority.CaFile, User, Password];
 
-    /// <summary>What redis-cli needs.</summary>
+    /// <summary>The arguments for redis-cli.</summary>
     public string[] CliArguments => Authority is null
         ? [] : ["--tls", "--cacert", Authority.CaFile, "--user", User, "--pass", Password, "--no-auth-warning"];
 

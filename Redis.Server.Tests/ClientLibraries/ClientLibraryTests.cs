@@ -3,8 +3,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.ClientLibraries;
 
 /// <summary>
-/// Clients that people use, each with a short script against a live cluster, plainly and over TLS as a user of the ACL.
-/// Skips, and says so, where one is not installed.
+/// Popular client libraries, each running a short script against a live cluster, in plain text and over TLS as an ACL
+/// user. Skipped with a message if the library is not installed.
 /// </summary>
 [TestFixture(false, TestName = "ClientLibraryTests")]
 [TestFixture(true, TestName = "ClientLibraryTests over TLS")]

@@ -4,8 +4,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.ClientLibraries;
 
 /// <summary>
-/// Programs that live on streams, lists and scripts, on three nodes whose leader is killed in the middle: what they
-/// took on is done, and what failed is tried again. Skips, and says so, where one is not installed.
+/// Programs built on streams, lists and scripts, on three nodes whose leader is killed midway: accepted jobs are
+/// completed and failed ones retried. Skipped with a message if the program is not installed.
 /// </summary>
 [Category("Long")]
 [TestFixture]
@@ -28,7 +28,7 @@ internal sealed class JobQueueTests() : SharedCluster(3)
         await WorkAsync("node", "jobs-socketio.js", "XLEN", "socket.io");
     }
 
-    /// <summary>It has no cluster mode, so the nodes pass its requests on.</summary>
+    /// <summary>RQ has no cluster mode, so the nodes proxy its requests.</summary>
     [Test]
     public async Task RQ()
     {

@@ -6,8 +6,8 @@ using StackExchange.Redis;
 namespace Redis.Server.Tests.ClientLibraries;
 
 /// <summary>
-/// Clients of several libraries, each in its cluster mode, that write until the key moving:stop exists. Each of their
-/// keys has one writer, who finds there what was acknowledged last.
+/// Clients of several libraries, each in cluster mode, that write until the key moving:stop exists. Each key has one
+/// writer, which checks that it holds the last acknowledged value.
 /// </summary>
 internal sealed class MovingClients
 {
@@ -35,14 +35,14 @@ internal sealed class MovingClients
         return clients;
     }
 
-    /// <summary>None of them has given up so far.</summary>
+    /// <summary>Asserts that no client has exited so far.</summary>
     public async Task CheckAsync()
     {
         foreach ((string library, Task<int> writes) in _running.Where(one => one.Writes.IsCompleted))
             Assert.Fail($"{library} has ended after {await writes} writes");
     }
 
-    /// <summary>Waits for them to notice that they are to stop.</summary>
+    /// <summary>Waits for the clients to see the stop key and exit.</summary>
     public async Task EndAsync()
     {
         foreach ((string library, Task<int> writes) in _running)
@@ -103,7 +103,7 @@ internal sealed class MovingClients
                 }
                 catch (RedisException) when (Stopwatch.GetElapsedTime(start) < Patience)
                 {
-                    // Its own patience is too short for a machine that is busy with other things.
+                    // The library's default timeout is too short for a busy machine.
                 }
             }
         }

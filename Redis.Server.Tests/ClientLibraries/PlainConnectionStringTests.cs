@@ -132,7 +132,7 @@ internal sealed class PlainConnectionStringTests() : SharedCluster(3)
     private static Task<ConnectionMultiplexer> ConnectAsync(string connection) =>
         ConnectionMultiplexer.ConnectAsync($"{connection},{Timeouts}");
 
-    /// <summary>What fails on a replica, in cluster mode, or over two connections.</summary>
+    /// <summary>Runs operations that would fail on a replica, in cluster mode, or over two connections.</summary>
     private static async Task UseAsync(ConnectionMultiplexer redis)
     {
         IDatabase database = redis.GetDatabase();

@@ -6,8 +6,8 @@ using Redis.Server.Engine;
 namespace Redis.Server.Tests.ClientLibraries;
 
 /// <summary>
-/// What redis-cli does besides sending commands, against a live cluster, plainly and over TLS as a user of the ACL.
-/// Skips, and says so, where it is not installed.
+/// The special modes of redis-cli against a live cluster, in plain text and over TLS as an ACL user. Skipped with a
+/// message if redis-cli is not installed.
 /// </summary>
 [TestFixture(false, TestName = "RedisCliTests")]
 [TestFixture(true, TestName = "RedisCliTests over TLS")]
@@ -70,7 +70,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task MemKeys_finds_the_heaviest()
+    public async Task MemKeys_finds_the_key_with_most_memory()
     {
         (int code, string output) = await RunAsync("--memkeys");
         Assert.That(code, Is.Zero);
@@ -87,9 +87,9 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Stat_prints_a_line_an_interval()
+    public async Task Stat_prints_one_line_per_interval()
     {
-        // Its output is buffered when nobody looks at it: it must be asked for often enough to fill a buffer.
+        // Redirected output is buffered, so the interval must be short enough to fill a buffer.
         using Process process = Start("--stat", "-i", "0.001");
         string? line = null;
         using CancellationTokenSource limit = new(Limit);
@@ -162,7 +162,7 @@ internal sealed class RedisCliTests(bool isSecure)
 
     [TestCase("--latency-history", " seconds range")]
     [TestCase("--latency-dist", "from 1 to 9     milliseconds")]
-    public async Task Latency_is_shown_over_time_and_by_spread(string option, string sign)
+    public async Task Latency_history_and_distribution_are_shown(string option, string sign)
     {
         using Process process = Start(option, "--no-raw", "-i", "0.1");
         using CancellationTokenSource limit = new(Limit);
@@ -173,7 +173,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Hotkeys_says_what_it_lacks()
+    public async Task Hotkeys_reports_its_missing_prerequisite()
     {
         (int code, string output) = await RunAsync("--hotkeys");
         Assert.That(code, Is.Not.Zero);
@@ -194,7 +194,7 @@ internal sealed class RedisCliTests(bool isSecure)
     [TestCase("--json", "[\"1\",\"2\",\"3\"]")]
     [TestCase("--no-raw", "1) \"1\"\n2) \"2\"\n3) \"3\"")]
     [TestCase("--raw", "1\n2\n3")]
-    public async Task Replies_are_written_as_asked(string format, string expected) =>
+    public async Task Replies_use_the_requested_output_format(string format, string expected) =>
         Assert.That(await RunAsync(format, "LRANGE", "list", "0", "-1"), Is.EqualTo((0, expected + "\n")));
 
     [Test]
@@ -209,7 +209,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Subscribers_and_monitors_are_shown_what_comes()
+    public async Task Subscribe_and_monitor_print_incoming_messages()
     {
         using Process subscriber = Start("--csv", "SUBSCRIBE", "cli:news");
         using Process monitor = Start("MONITOR");

@@ -104,7 +104,7 @@ internal sealed class RetryTests() : SharedCluster(3)
         return (0, string.Join(' ', answers.Select(one => one.Count)));
     });
 
-    /// <summary>Disturbs the client, and compares what it was told with what the cluster has.</summary>
+    /// <summary>Injects faults while the client runs, and compares its replies with the cluster's data.</summary>
     private async Task CountAsync(Func<Task<(int Code, string Output)>> run)
     {
         using (TestClient setup = await (await Cluster.LeaderAsync()).ConnectAsync())

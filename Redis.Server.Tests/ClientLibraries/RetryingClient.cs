@@ -2,7 +2,7 @@ using StackExchange.Redis;
 
 namespace Redis.Server.Tests.ClientLibraries;
 
-/// <summary>Finds the leader. Whatever is sent takes effect once, however often that takes.</summary>
+/// <summary>A client that finds the leader and retries requests idempotently, so that each takes effect once.</summary>
 internal sealed class RetryingClient(IConnectionMultiplexer redis)
 {
     private static readonly string[] Again = ["MOVED", "CLUSTERDOWN", "LOADING", "NOCLUSTER", "NOTLEADER", "TIMEOUT", "TRYAGAIN", "UNBLOCKED"];
@@ -11,7 +11,7 @@ internal sealed class RetryingClient(IConnectionMultiplexer redis)
     public Task<RedisResult> CallAsync(string command, params object[] arguments) =>
         RepeatAsync((database, token) => database.ExecuteAsync("RAFT.ONCE", [token, command, .. arguments]));
 
-    /// <summary>All that is queued takes place, or nothing of it.</summary>
+    /// <summary>Runs the queued commands atomically.</summary>
     public Task<T> TransactAsync<T>(Func<ITransaction, Task<T>> queue) => RepeatAsync(async (database, token) =>
     {
         ITransaction transaction = database.CreateTransaction();

@@ -36,7 +36,7 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
     }
 
     [Test]
-    public async Task Hears_what_is_stale()
+    public async Task Receives_invalidation_messages()
     {
         ConfigurationOptions options = Options;
         options.Protocol = RedisProtocol.Resp2; // two connections: one that reads, one that is told
@@ -59,7 +59,7 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
     }
 
     [Test]
-    public async Task Works_and_goes_on_after_a_failover()
+    public async Task Keeps_working_after_a_failover()
     {
         await using ConnectionMultiplexer connection = await ConnectionMultiplexer.ConnectAsync(Options);
         IDatabase database = connection.GetDatabase();
@@ -88,7 +88,7 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
         Assert.That((string?)await database.StringGetAsync("se:s"), Is.EqualTo("v"));
         Assert.That((string?)await database.StringGetAsync("se:after"), Is.EqualTo("failover"));
 
-        // It subscribes anew by itself, some time after it has found the new leader.
+        // The library resubscribes by itself, some time after it has found the new leader.
         await Eventually.TrueAsync("a message of the new leader", async () =>
         {
             try

@@ -14,7 +14,7 @@ internal sealed class CommandLineTests
     public void DeleteDirectory() => Directory.Delete(_directory, recursive: true);
 
     [Test]
-    public void RedisRaftsReadmeLine_IsUnderstood()
+    public void RedisRaftsReadmeCommandLine_IsAccepted()
     {
         ServerOptions options = Parse(
             "--port", "5001", "--dir", _directory, "--dbfilename", "raft1.rdb", "--loadmodule", "redisraft.so",
@@ -32,7 +32,7 @@ internal sealed class CommandLineTests
     }
 
     [Test]
-    public void Defaults_AreThoseOfRedisRaft_ButThatEveryNodeAnswers()
+    public void Defaults_AreThoseOfRedisRaft_ExceptFollowerProxy()
     {
         RaftSection raft = Parse().Raft;
         Assert.Multiple(() =>
@@ -106,7 +106,7 @@ internal sealed class CommandLineTests
         Assert.That(Refusal("--include", "more.conf"), Does.Contain("can't open the config file"));
     }
 
-    /// <summary>The forms that set-ups of RedisRaft have had over the years.</summary>
+    /// <summary>The forms that RedisRaft configurations have used over the years.</summary>
     [TestCase("raft.addr=localhost:5001 raft.follower-proxy=yes")]
     [TestCase("addr=localhost:5001 follower-proxy=yes")]
     [TestCase("raft-addr=localhost:5001 raft-follower-proxy=yes")]
@@ -142,7 +142,7 @@ internal sealed class CommandLineTests
     }
 
     [Test]
-    public void DirectivesThatAreNoOptions_AreKept()
+    public void DirectivesThatAreNotOptions_AreKept()
     {
         string file = Write("redis.conf", "user alice on >secret ~* +@all\nrename-command FLUSHALL \"\"\n");
         ServerOptions options = Parse(file);
@@ -151,9 +151,11 @@ internal sealed class CommandLineTests
         Assert.That(options.Security.RenamedCommands.Single().Arguments, Is.EqualTo(new[] { "FLUSHALL", "" }));
     }
 
-    /// <summary>What redis-server 7.0 makes of the same arguments: compose files and manifests have them all.</summary>
+    /// <summary>
+    /// Expected values are those of redis-server 7.0. All these forms occur in compose files and manifests.
+    /// </summary>
     [Test]
-    public void FormsOfRedisServer_AreTaken()
+    public void ArgumentFormsOfRedisServer_AreAccepted()
     {
         string more = Write("more.conf", "timeout 7\n");
         ServerOptions options = Parse(
@@ -177,13 +179,13 @@ internal sealed class CommandLineTests
     [TestCase("list-max-ziplist-entries 512")]
     [TestCase("list-max-ziplist-value 64")]
     [TestCase("lua-replicate-commands yes")]
-    public void DirectivesOfOldFiles_WithoutMeaningInRedis7_ArePassedOver(string line)
+    public void DirectivesObsoleteInRedis7_AreIgnored(string line)
     {
         Assert.That(() => Parse(Write("redis.conf", line)), Throws.Nothing);
         Assert.That(Refusal(Write("redis.conf", line + " more")), Does.Contain("wrong number of arguments"));
     }
 
-    /// <summary>A password may stand behind whatever was mistyped.</summary>
+    /// <summary>A password may follow any mistyped word.</summary>
     [TestCase("requirepas secret", "requirepas (hidden)", "Bad directive or wrong number of arguments")]
     [TestCase("raft.cluster-pasword secret", "raft.cluster-pasword (hidden)",
         "Bad directive or wrong number of arguments")]
@@ -200,7 +202,9 @@ internal sealed class CommandLineTests
             Does.Contain($">>> '{shown}'\n{reason}").And.Not.Contain("secret"));
     }
 
-    /// <summary>With --check-config and at the start: neither the option table nor the parser can know.</summary>
+    /// <summary>
+    /// Checked by --check-config and at startup, because neither the option table nor the parser can detect these.
+    /// </summary>
     [TestCase("rename-command FOO bar", "at line 2\n>>> 'rename-command FOO bar'\nNo such command in rename-command")]
     [TestCase("rename-command GET x\nrename-command SET x", "at line 3\n>>> 'rename-command SET x'\nTarget command")]
     [TestCase("rename-command GET x\nrename-command GET y", "at line 3\n>>> 'rename-command GET y'\nNo such command")]
@@ -212,7 +216,7 @@ internal sealed class CommandLineTests
     [TestCase("aclfile no.acl", ">>> 'aclfile no.acl'\nAborting Redis startup because of ACL errors: ")]
     [TestCase("tls-port 7001\ntls-cert-file no.pem", "Failed to configure TLS: ")]
     [TestCase("port 0", "there is no way in: set port, tls-port or unixsocket")]
-    public void WhatANodeWouldRefuse_IsNoValidConfiguration(string lines, string report)
+    public void SettingsThatANodeWouldRefuse_FailValidation(string lines, string report)
     {
         ServerOptions options = Parse(Write("redis.conf", $"port 7000\n{lines}\n"), "--dir", _directory);
         ConfigurationException refusal = Assert.Throws<ConfigurationException>(() => Node.Check(options))!;
@@ -226,7 +230,7 @@ internal sealed class CommandLineTests
     [TestCase("--save 3600 1", "must be \"\": the Raft log decides when a snapshot is due")]
     [TestCase("--save abc", "Invalid save parameters")]
     [TestCase("--replicaof localhost 6379", "must be \"\": nodes join with RAFT.CLUSTER JOIN")]
-    public void WhatCannotBeInACluster_IsRefusedByName(string arguments, string reason)
+    public void OptionsUnsupportedInACluster_AreRefusedByName(string arguments, string reason)
     {
         string report = Refusal(arguments.Split(' '));
         Assert.That(report, Does.Contain($">>> '{arguments[2..]}'").And.Contain(reason));
@@ -234,7 +238,7 @@ internal sealed class CommandLineTests
 
     /// <summary>Debian's unit overrides "daemonize yes" of its file in this way.</summary>
     [Test]
-    public void WhatCannotBeInACluster_MayBeOverridden()
+    public void OptionsUnsupportedInACluster_MayBeOverridden()
     {
         string file = Write("redis.conf", "save 900 1\nsave 300 10\nappendonly yes\nreplicaof localhost 6379\n");
         string[] others = [file, "--appendonly", "no", "--replicaof", "NO", "one"];
@@ -246,7 +250,7 @@ internal sealed class CommandLineTests
     }
 
     [Test]
-    public void AllThatIsWrong_IsSaidAtOnce()
+    public void AllErrors_AreReportedTogether()
     {
         string report = Refusal(Write("redis.conf",
             "maxmemroy 1gb\nport 7000\ntimeout x\nappendonly yes\n"));
@@ -255,7 +259,7 @@ internal sealed class CommandLineTests
     }
 
     [Test]
-    public void AComment_MayStandBehindTheValue()
+    public void AComment_MayFollowTheValue()
     {
         string hash = new('a', 64);
         ServerOptions options = Parse(Write("redis.conf",
@@ -270,7 +274,7 @@ internal sealed class CommandLineTests
     [TestCase("tls_prot 5", "tls-port")]
     [TestCase("rename-comand GET x", "rename-command")]
     [TestCase("nonsense 5", "")]
-    public void AMistypedName_IsGuessed(string line, string meant)
+    public void AMistypedName_GetsASuggestion(string line, string meant)
     {
         string report = Refusal(Write("redis.conf", line));
         Assert.That(report, meant.Length > 0 ? Does.EndWith($"Did you mean {meant}?") : Does.EndWith("arguments"));
@@ -280,7 +284,7 @@ internal sealed class CommandLineTests
     [TestCase("tls-port 6379", "port and tls-port cannot both be 6379")]
     [TestCase("dbfilename a.db\nraft.log-filename a.db", "raft.log-filename and dbfilename name the same file")]
     [TestCase("tls-cluster yes", "tls-cluster needs a tls-port")]
-    public void ValuesThatCannotWorkTogether_AreRefusedWithBothNames(string lines, string reason) =>
+    public void ConflictingValues_AreRefusedWithBothNames(string lines, string reason) =>
         Assert.That(Refusal(Write("redis.conf", lines)), Does.Contain($">>> '{lines.Split('\n')[^1]}'\n{reason}"));
 
     [Test]
@@ -294,7 +298,7 @@ internal sealed class CommandLineTests
     [TestCase("--appendonly", "no")]
     [TestCase("--maxmemory-policy", "noeviction")]
     [TestCase("--replicaof", "")]
-    public void WhatMeansTheSame_IsTaken(string name, string value) =>
+    public void EquivalentSettings_AreAccepted(string name, string value) =>
         Assert.That(() => Parse(name, value), Throws.Nothing);
 
     [TestCase("--databases 0", "argument must be between 1 and 2147483647 inclusive")]
@@ -308,7 +312,7 @@ internal sealed class CommandLineTests
     [TestCase("--raft.slot-config 5:2", "Not a valid slot config")]
     [TestCase("--dbfilename a/b", "dbfilename can't be a path, just a filename")]
     [TestCase("--dir /does/not/exist", "No such file or directory")]
-    public void WhatIsUnknownOrWrong_IsRefusedByName(string arguments, string reason) =>
+    public void UnknownOrInvalidOptions_AreRefusedByName(string arguments, string reason) =>
         Assert.That(Refusal(arguments.Split(' ')), Does.Contain($">>> '{arguments[2..]}'\n{reason}"));
 
     [Test]

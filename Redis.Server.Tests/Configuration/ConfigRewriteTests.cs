@@ -20,7 +20,7 @@ internal sealed class ConfigRewriteTests
     [Test]
     public void Rewrite_KeepsEveryValueOnItsLine()
     {
-        // What CONFIG SET takes as it is, in one word or in several.
+        // Values that CONFIG SET accepts verbatim, in one word or several.
         string[] names =
             [.. new ServerOptions(ModuleList.All).Table.All.Where(o => o is TextOption or WordsOption
                 && !o.Has(OptionFlags.Immutable | OptionFlags.Protected)).Select(o => o.Name)];
@@ -40,7 +40,7 @@ internal sealed class ConfigRewriteTests
 
     /// <summary>A file under version control shows what was changed and nothing else.</summary>
     [Test]
-    public void Rewrite_LeavesALineAlone_ThatSaysThePresentValue()
+    public void Rewrite_KeepsALineThatHasTheCurrentValue()
     {
         const string Others = """
             appendfilename "appendonly.aof"
@@ -115,7 +115,7 @@ internal sealed class ConfigRewriteTests
     }
 
     [Test]
-    public void Write_WithoutAFile_SaysSo() =>
+    public void Write_WithoutAFile_ReportsAnError() =>
         Assert.That(ConfigRewrite.Write(new ServerOptions(ModuleList.All)),
             Is.EqualTo("ERR The server is running without a config file"));
 }

@@ -5,7 +5,7 @@ using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Configuration;
 
-/// <summary>A file of the user's that the server writes anew stays the file it was.</summary>
+/// <summary>When the server rewrites a user's file, the file keeps its permissions, owner and links.</summary>
 [Platform(Exclude = "Win")]
 [UnsupportedOSPlatform("windows")]
 internal sealed class FileReplacementTests
@@ -24,7 +24,7 @@ internal sealed class FileReplacementTests
     [TearDown]
     public void Delete() => Directory.Delete(_directory, recursive: true);
 
-    /// <summary>CONFIG REWRITE and ACL SAVE bring back what was deleted, as in Redis.</summary>
+    /// <summary>CONFIG REWRITE and ACL SAVE recreate a deleted file, as in Redis.</summary>
     [Test]
     public void AMissingFile_IsCreated()
     {
@@ -36,7 +36,7 @@ internal sealed class FileReplacementTests
     [TestCase(UnixFileMode.UserRead | UnixFileMode.UserWrite)]
     [TestCase(UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite |
         UnixFileMode.OtherRead | UnixFileMode.OtherWrite)]
-    public void Permissions_Stay(UnixFileMode mode)
+    public void Permissions_ArePreserved(UnixFileMode mode)
     {
         File.SetUnixFileMode(_file, mode);
         FileReplacement.Write(_file, "new"u8);
@@ -46,7 +46,7 @@ internal sealed class FileReplacementTests
     }
 
     [Test]
-    public void ALink_GoesOnPointingToTheFile()
+    public void ALink_StillPointsToTheFile()
     {
         string elsewhere = Directory.CreateDirectory(Path.Combine(_directory, "elsewhere")).FullName;
         string link = Path.Combine(elsewhere, "link"), second = Path.Combine(elsewhere, "second");
@@ -60,7 +60,7 @@ internal sealed class FileReplacementTests
 
     [Test]
     [Platform("Linux")]
-    public async Task OwnerAndGroup_Stay()
+    public async Task OwnerAndGroup_ArePreserved()
     {
         if (!Environment.IsPrivilegedProcess)
             Assert.Ignore("only root may give files away");

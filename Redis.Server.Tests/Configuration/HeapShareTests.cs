@@ -3,7 +3,7 @@ using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Configuration;
 
-/// <summary>A process that may not use all memory, as in a container, leaves itself room.</summary>
+/// <summary>A process with a memory limit, as in a container, sets maxmemory low enough to leave headroom.</summary>
 [TestFixture]
 internal sealed class HeapShareTests
 {
@@ -21,7 +21,7 @@ internal sealed class HeapShareTests
 
     [TestCase("0", 0)]
     [TestCase("5gb", 5L << 30)]
-    public void WhatIsSaid_Holds(string text, long bytes)
+    public void AnExplicitSetting_TakesPrecedence(string text, long bytes)
     {
         ServerOptions options = Started("--maxmemory", text);
         Assert.That(options.Data.MaxMemory, Is.EqualTo(bytes));

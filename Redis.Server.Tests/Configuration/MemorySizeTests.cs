@@ -27,7 +27,7 @@ internal sealed class MemorySizeTests
     [TestCase("2.5gb")]
     [TestCase("mb")]
     [TestCase("1 gb")]
-    public void TryParse_RefusesWhatIsNoSize(string text) => Assert.That(MemorySize.TryParse(text, out _), Is.False);
+    public void TryParse_RefusesInvalidSizes(string text) => Assert.That(MemorySize.TryParse(text, out _), Is.False);
 
     [TestCase(1L << 30, "1gb")]
     [TestCase(3L << 20, "3mb")]

@@ -5,13 +5,14 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Configuration;
 
 /// <summary>
-/// CONFIG SET port and bind: the node moves, its clients stay, and what cannot be listened on is refused.
+/// CONFIG SET port and bind: the node changes its listeners and keeps its clients. An address that cannot be bound is
+/// refused.
 /// </summary>
 [TestFixture]
 internal sealed class MovingDoorTests : SingleNode
 {
     [Test]
-    public async Task ANodeMoves_AndMovesBack()
+    public async Task TheListenAddress_CanBeChangedAndChangedBack()
     {
         using TestClient client = await ConnectAsync();
         int other = LoopbackPorts.Next();
@@ -30,7 +31,7 @@ internal sealed class MovingDoorTests : SingleNode
     }
 
     [Test]
-    public async Task WhatCannotBeListenedOn_IsRefused_AndNothingChanges()
+    public async Task AnAddressThatCannotBeBound_IsRefused_AndNothingChanges()
     {
         using TestClient client = await ConnectAsync();
         using Socket busy = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);

@@ -68,11 +68,11 @@ internal sealed class OptionTableTests
     [TestCase("dir", "/tmp", "ERR CONFIG SET failed (possibly related to argument 'dir') - can't set protected config")]
     [TestCase("save", "3600 1",
         "ERR CONFIG SET failed (possibly related to argument 'save') - must be \"\": the Raft log decides when a snapshot is due")]
-    public void Set_RefusesInRedisWords(string name, string value, string error) =>
+    public void Set_RefusesWithRedisErrorTexts(string name, string value, string error) =>
         Assert.That(Set(name, value), Is.EqualTo(error));
 
     [Test]
-    public void Set_RefusesTheSameNameTwice_ButNotTheOtherNameBesideIt()
+    public void Set_RefusesTheSameNameTwice_ButAllowsItsAlias()
     {
         Assert.That(Set("hash-max-listpack-entries", "1", "HASH-MAX-LISTPACK-ENTRIES", "2"),
             Does.EndWith("duplicate parameter"));
@@ -84,7 +84,7 @@ internal sealed class OptionTableTests
     [TestCase("raft.id", "5", "6")]
     [TestCase("raft.addr", "localhost:1", "localhost:2")]
     [TestCase("raft.log-filename", "other.db", "another.db")]
-    public void Set_RefusesWhatIsFixed_OnceTheNodeIsAMember(string name, string value, string other)
+    public void Set_RefusesImmutableOptions_OnceTheNodeIsAMember(string name, string value, string other)
     {
         Assert.That(Set(name, value), Is.Null);
         _options.Table.IsMember = true;
@@ -103,7 +103,7 @@ internal sealed class OptionTableTests
     }
 
     [Test]
-    public void AnApplierThatRefuses_BringsTheOldValuesBack()
+    public void AnApplierThatRefuses_RestoresTheOldValues()
     {
         List<string> seen = [];
         _options.Table.OnApply(option => option.Name == "tls-cert-file", _ =>
@@ -139,7 +139,7 @@ internal sealed class OptionTableTests
     [TestCase("raft.periodic-interval", "2000", "raft.election-timeout")]
     [TestCase("port", "7001", "tls-port")]
     [TestCase("tls-cluster", "yes", "tls-port", "0")]
-    public void Set_RefusesValuesThatCannotWorkTogether(string name, string value, string other, string? its = null)
+    public void Set_RefusesConflictingValues(string name, string value, string other, string? its = null)
     {
         Set("tls-port", "7001");
         string? refusal = its is null ? Set(name, value) : Set("timeout", "5", name, value, other, its);
@@ -150,7 +150,7 @@ internal sealed class OptionTableTests
     }
 
     [Test]
-    public void EveryEffectiveOption_SaysWhatItIs()
+    public void EveryEffectiveOption_HasADescription()
     {
         foreach (Option option in _options.Table.All.Where(o => !o.Has(OptionFlags.NoEffect)))
         {
@@ -160,7 +160,7 @@ internal sealed class OptionTableTests
     }
 
     [Test]
-    public void EveryOption_TakesBackItsOwnValue()
+    public void EveryOption_AcceptsItsOwnValue()
     {
         foreach (Option option in _options.Table.All)
         {

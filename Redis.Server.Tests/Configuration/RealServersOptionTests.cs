@@ -19,7 +19,7 @@ internal sealed partial class RealServersOptionTests
     [TestCase(RealRedis.Redis8)]
     [TestCase(RealRedis.Valkey)]
     [Category("Long")]
-    public async Task EveryOption_IsTakenWithEveryValueThatTheServerNames(string program)
+    public async Task EveryOption_AcceptsEveryValueThatTheServerLists(string program)
     {
         using RealRedis real = await RealRedis.StartAsync(program, TestDoor.Plain);
         using TestClient client = await real.ConnectAsync();
@@ -49,7 +49,7 @@ internal sealed partial class RealServersOptionTests
     }
 
     [Test]
-    public void TheShippedFileOfRedis_IsTaken()
+    public void TheShippedFileOfRedis_IsAccepted()
     {
         string server = Environment.GetEnvironmentVariable(RealRedis.Redis8) ?? "";
         string file = Path.Combine(Path.GetDirectoryName(Path.GetDirectoryName(server)) ?? "", "etc", "redis.conf");
@@ -77,7 +77,7 @@ internal sealed partial class RealServersOptionTests
     [TestCase("tls-auth-clients-user", "CN", "give its user a password")]
     [TestCase("rdma-port", "6380", "over TCP")]
     [TestCase("maxmemory-policy", "allkeys-lrm", "evict nothing")]
-    public void WhatCannotBeIgnored_IsRefusedWithAReason(string name, string value, string reason) =>
+    public void OptionsThatCannotBeIgnored_AreRefusedWithAReason(string name, string value, string reason) =>
         Assert.That(new ServerOptions(ModuleList.All).Table.Set([(name, value)]), Does.Contain(reason));
 
     [Test]
@@ -88,7 +88,9 @@ internal sealed partial class RealServersOptionTests
         Assert.That(ConfigRewrite.Rewrite("", options.Table), Does.Contain("AnocKES"));
     }
 
-    /// <summary>Hidden options are shown only by name, and their names stand in the executable.</summary>
+    /// <summary>
+    /// Hidden options are listed only when asked for by name, so their names are read from the executable.
+    /// </summary>
     private static IEnumerable<string> WordsOfExecutable(string program)
     {
         string path = InstalledProgram.Find(Environment.GetEnvironmentVariable(program) ?? program)!;
@@ -100,7 +102,7 @@ internal sealed partial class RealServersOptionTests
         (await client.CallAsync(["CONFIG", "GET", .. patterns])).Elements.Chunk(2)
             .ToDictionary(pair => pair[0].AsString, pair => pair[1].AsString);
 
-    /// <summary>The choices, or the bounds, that the server's refusals name.</summary>
+    /// <summary>The choices or bounds listed in the server's error messages.</summary>
     private static async Task<string[]> ProbeAsync(TestClient client, string name)
     {
         string before = (await OptionsAsync(client, [name]))[name];
@@ -119,7 +121,7 @@ internal sealed partial class RealServersOptionTests
     [GeneratedRegex("one of the following: (.*)")]
     private static partial Regex Choices();
 
-    // Sizes are unsigned in Redis; the upper bound that it names for them is no value that anybody sets.
+    // Sizes are unsigned in Redis, and the upper bound that it reports for them is not a realistic value.
     [GeneratedRegex(@"between (-?\d+) and (\d{1,10}) inclusive|between (?<1>(?<2>-?\d+)) and \d+ inclusive")]
     private static partial Regex Bounds();
 }

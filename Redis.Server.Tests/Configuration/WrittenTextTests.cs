@@ -5,7 +5,7 @@ using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Configuration;
 
-/// <summary>However an editor saves a file, it says the same.</summary>
+/// <summary>A file means the same whatever encoding and line endings an editor saves it with.</summary>
 internal sealed class WrittenTextTests
 {
     private const string Options = "# my node\ntimeout 7\n\nrequirepass \"Schlüssel 1\"\nmasteruser é\n";
@@ -35,7 +35,7 @@ internal sealed class WrittenTextTests
     public void Delete() => File.Delete(_file);
 
     [TestCaseSource(nameof(Forms))]
-    public void AConfigurationFile_SaysTheSame(Func<string, byte[]> save)
+    public void AConfigurationFile_IsParsedTheSame(Func<string, byte[]> save)
     {
         File.WriteAllBytes(_file, save(Options));
         ServerOptions options = CommandLine.Parse(ModuleList.All, [_file], TextReader.Null);
@@ -48,7 +48,7 @@ internal sealed class WrittenTextTests
     }
 
     [TestCaseSource(nameof(Forms))]
-    public void AnAclFile_SaysTheSame(Func<string, byte[]> save)
+    public void AnAclFile_IsParsedTheSame(Func<string, byte[]> save)
     {
         File.WriteAllBytes(_file, save(Users));
         ServerOptions options = CommandLine.Parse(ModuleList.All, ["--aclfile", _file], TextReader.Null);
@@ -74,7 +74,7 @@ internal sealed class WrittenTextTests
     }
 
     [Test]
-    public void LinesThatAreNoUtf8_AreNamed()
+    public void LinesWithInvalidUtf8_AreReported()
     {
         File.WriteAllBytes(_file,
             Encoding.Latin1.GetBytes("# für mich\nrequirepass \"\\xe4 meant\"\nmasterauth Schlüssel\n"));

@@ -5,15 +5,15 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Crashes;
 
 /// <summary>
-/// A disk that fills up: the log makes room, and then data is refused. One that is read-only or gone: the node stops and
-/// says why. One that stalls: its node does not lead. Nothing acknowledged is lost.
+/// When the disk fills up, the log is compacted and then writes are refused. When it is read-only or gone, the node
+/// stops with a message. When it stalls, the node gives up leadership. No acknowledged write is lost.
 /// </summary>
 [Category("Long")]
 internal sealed class DiskFailureTests
 {
     private const int SmallMegabytes = 24;
 
-    // Nothing that a snapshot could compress.
+    // Incompressible data, so that snapshots do not shrink it.
     private static readonly string Value = Convert.ToBase64String(RandomBytes(75_000));
 
     private SmallDisk? _disk;
@@ -40,14 +40,14 @@ internal sealed class DiskFailureTests
         using TestClient client = await node.ConnectAsync();
         for (int i = 0; i < 4 * SmallMegabytes * 10; i++)
         {
-            // Faster than a busy machine saves snapshots, one is refused until there is the next.
+            // If writes outpace snapshots on a busy machine, a write is refused until the next snapshot.
             await Eventually.TrueAsync($"write {i}",
                 async () => await client.AskAsync("SET", $"key:{i % 8}", Value) == "+OK");
         }
     }
 
     [Test]
-    public async Task AFullDisk_RefusesData_AndTakesItAgainWhenThereIsRoom()
+    public async Task AFullDisk_RefusesWrites_UntilSpaceIsFreed()
     {
         TestNode node = await FoundOnSmallDiskAsync();
         string[] counted = ["RAFT.ONCE", "counted", "INCR", "counter"];
@@ -76,9 +76,11 @@ internal sealed class DiskFailureTests
         Assert.That(await client.AskAsync(counted), Is.EqualTo(":1"));
     }
 
-    /// <summary>Something else has filled the disk while the node was away: what the log can do without is given back.</summary>
+    /// <summary>
+    /// Something else filled the disk while the node was down, so the log releases the space that it does not need.
+    /// </summary>
     [Test]
-    public async Task ANode_StartsOnAFullDisk_AndMakesRoom()
+    public async Task ANode_StartsOnAFullDisk_AndFreesSpace()
     {
         TestNode node = await FoundOnSmallDiskAsync();
         using (TestClient client = await node.ConnectAsync())
@@ -96,9 +98,11 @@ internal sealed class DiskFailureTests
         await AssertHeldAsync(node, 2);
     }
 
-    /// <summary>A supervisor starts it again after this code, and not after that of a directory in use.</summary>
+    /// <summary>
+    /// A supervisor restarts the node after this exit code, but not after the one for a directory in use.
+    /// </summary>
     [Test]
-    public async Task ADiskThatIsReadOnlyAtTheStart_IsNotInUse()
+    public async Task AReadOnlyDiskAtStartup_IsNotReportedAsInUse()
     {
         TestNode node = await StartOnSmallDiskAsync();
         Assert.That(await node.TerminateAsync(), Is.Zero);
@@ -112,7 +116,7 @@ internal sealed class DiskFailureTests
     }
 
     [Test]
-    public async Task ALeaderWhoseDiskIsFull_HandsOver()
+    public async Task ALeaderWhoseDiskIsFull_TransfersLeadership()
     {
         _others = await TestCluster.FormAsync(2);
         TestNode leader = await StartOnSmallDiskAsync();
@@ -120,7 +124,7 @@ internal sealed class DiskFailureTests
         int acknowledged = await WriteUntilItFailsAsync(leader);
         await AssertOthersGoOnAsync(_others, acknowledged);
 
-        // What they go on writing does not fit here.
+        // The others' further writes do not fit on this disk.
         acknowledged = await WriteAsync(await _others.LeaderAsync(), acknowledged, () => leader.IsRunning);
         Assert.That(await leader.Process.ExitAsync(), Is.EqualTo(ExitCode.DirectoryUnusable), leader.Output);
         Assert.That(leader.Output, Does.Contain("No space left on device"));
@@ -198,7 +202,7 @@ internal sealed class DiskFailureTests
 
     private static Task<int> WriteUntilItFailsAsync(TestNode node) => WriteAsync(node, 0, () => true);
 
-    /// <summary>Writes one key after another, and answers how many there are then.</summary>
+    /// <summary>Writes keys one at a time, and returns the resulting number of keys.</summary>
     private static async Task<int> WriteAsync(TestNode node, int acknowledged, Func<bool> goesOn)
     {
         const int manyRefusals = 20; // after the first ones a snapshot may make room
@@ -221,7 +225,7 @@ internal sealed class DiskFailureTests
         }
         catch (Exception exception) when (exception is IOException or System.Net.Sockets.SocketException)
         {
-            // It stopped while this write was under way, whose fate is not known.
+            // The node stopped during this write, so its outcome is unknown.
         }
 
         return acknowledged;
@@ -243,7 +247,7 @@ internal sealed class DiskFailureTests
             && info.Number("raft_last_applied_index") >= ahead.Number("raft_current_index"));
     }
 
-    /// <summary>Lets a node join two others and lead them.</summary>
+    /// <summary>Joins a node to two others and makes it the leader.</summary>
     private static async Task JoinAndLeadAsync(TestNode node, TestCluster others)
     {
         Assert.That(await node.AskAsync("RAFT.CLUSTER", "JOIN", others.Nodes[0].Address), Is.EqualTo("+OK"));
@@ -259,7 +263,9 @@ internal sealed class DiskFailureTests
         });
     }
 
-    /// <summary>One of the others leads, both have all that was acknowledged, and more can be written.</summary>
+    /// <summary>
+    /// Asserts that one of the other nodes leads, both have all acknowledged writes, and new writes succeed.
+    /// </summary>
     private static async Task AssertOthersGoOnAsync(TestCluster others, int acknowledged)
     {
         await Eventually.TrueAsync("the others to have it all", async () =>

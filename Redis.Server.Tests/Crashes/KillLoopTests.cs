@@ -3,9 +3,9 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Crashes;
 
 /// <summary>
-/// kill -9 of one node after the other, under load, while all of them take snapshots and some come back only through
-/// one. A witness that is never killed and never compacts has the whole log at the end: started anew from it alone it
-/// must arrive at the same data. The target KillLoop of build.cake does more rounds.
+/// Kills one node after another with kill -9 under load, while all take snapshots and some can catch up only through
+/// one. A witness node that is never killed and never compacts keeps the whole log; restarted from that log alone, it
+/// must reach the same data. The KillLoop target of build.cake runs more rounds.
 /// </summary>
 [Category("Long")]
 [TestFixture]
@@ -14,7 +14,7 @@ internal sealed class KillLoopTests
     private const int WritesARound = 200;
     private const int BurstKeys = 250;
 
-    // What stays in the log behind a snapshot is a quarter: enough for the witness, less than a burst.
+    // A quarter of this stays in the log after a snapshot: enough for the witness, but less than a burst.
     private const int LogMaxFileSize = 4_000_000;
 
     private static readonly int Rounds = int.Parse(Environment.GetEnvironmentVariable("KILL_ROUNDS") ?? "10", null);
@@ -42,7 +42,7 @@ internal sealed class KillLoopTests
     }
 
     [Test]
-    public async Task NothingIsLost_AndAReplayOfTheWholeLogComesToTheSameData()
+    public async Task NothingIsLost_AndReplayingTheWholeLogGivesTheSameData()
     {
         Random random = new(20_26);
         long received = 0;
@@ -83,7 +83,7 @@ internal sealed class KillLoopTests
         Assert.That(await _cluster.AssertAlikeAsync(), Is.EqualTo(digest), "a replay from the first entry on");
     }
 
-    /// <summary>What the cluster writes now is more than its log keeps behind the next snapshot.</summary>
+    /// <summary>The cluster now writes more than its log retains after the next snapshot.</summary>
     private async Task FallBehindAsync()
     {
         TestNode leader = await CompactingLeaderAsync();
@@ -107,7 +107,7 @@ internal sealed class KillLoopTests
         }
     }
 
-    /// <summary>The witness, which keeps the whole log, does not lead: it would send nobody a snapshot.</summary>
+    /// <summary>The witness must not lead: it keeps the whole log, so it would never send a snapshot.</summary>
     private Task<TestNode> CompactingLeaderAsync() => Eventually.GetAsync("a leader that compacts its log", async () =>
     {
         TestNode leader = await _cluster.LeaderAsync();

@@ -4,7 +4,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Crashes;
 
 /// <summary>
-/// What an operator does without knowing that data is at stake: each is noticed and told, and no data is lost.
+/// Operator mistakes that silently endanger data. Each is detected and reported, and no data is lost.
 /// </summary>
 [Category("Long")]
 internal sealed class SilentDangerTests
@@ -22,7 +22,7 @@ internal sealed class SilentDangerTests
     }
 
     [Test]
-    public async Task A_leader_whose_clock_is_an_hour_ahead_deletes_no_lock_and_hands_over()
+    public async Task A_leader_whose_clock_is_an_hour_ahead_deletes_no_lock_and_steps_down()
     {
         TestNode wrong = await _cluster.LeaderAsync();
         Assert.That(await wrong.AskAsync("SET", "lock", "mine", "PX", "1800000"), Is.EqualTo("+OK"));
@@ -41,7 +41,7 @@ internal sealed class SilentDangerTests
     }
 
     [Test]
-    public async Task Older_data_that_is_put_back_is_noticed_and_made_whole()
+    public async Task A_rolled_back_data_directory_is_detected_and_repaired()
     {
         TestNode leader = await _cluster.LeaderAsync();
         TestNode follower = await _cluster.FollowerAsync();

@@ -6,14 +6,14 @@ using Redis.Server.Frontend;
 namespace Redis.Server.Tests.Crashes;
 
 /// <summary>
-/// What a node makes of the files it finds: each thing that is wrong with them stops it, by name, and changes nothing.
+/// Validation of a node's files at startup: each defect stops the node with a specific message and changes nothing.
 /// </summary>
 [Category("Long")]
 internal sealed class StartUpTests() : FreshCluster(0)
 {
     private readonly TestCluster _made = new();
 
-    /// <summary>A cluster of one whose data is in a snapshot, and whose log begins behind it; stopped.</summary>
+    /// <summary>A stopped single-node cluster whose data is in a snapshot and whose log starts after it.</summary>
     [OneTimeSetUp]
     public async Task MakeAsync()
     {
@@ -105,7 +105,7 @@ internal sealed class StartUpTests() : FreshCluster(0)
         string path = Directory.GetFiles(node.Directory, name + "*").Max()!;
         byte[] bytes = File.ReadAllBytes(path);
         Span<byte> header = bytes.AsSpan(offset, length);
-        // the version, behind eight bytes that say what the file is; the checksum of the header is its end
+        // the version follows the eight magic bytes; the header ends with its checksum
         header[8] = 42;
         BinaryPrimitives.WriteUInt32LittleEndian(header[^4..], Crc32C.Of(header[..^4]));
         File.WriteAllBytes(path, bytes);
@@ -142,7 +142,7 @@ internal sealed class StartUpTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task ASnapshotAlone_BeginsANewCluster()
+    public async Task ASnapshotAlone_SeedsANewCluster()
     {
         TestNode node = StoppedWithSnapshot();
         TestNode restored = new(Path.Combine(node.Directory, "restored"));
@@ -185,7 +185,7 @@ internal sealed class StartUpTests() : FreshCluster(0)
         }
     }
 
-    /// <summary>A copy of the one that was made for all tests.</summary>
+    /// <summary>Copies the data directory that was prepared for all tests.</summary>
     private TestNode StoppedWithSnapshot()
     {
         TestNode made = _made.Nodes[0];

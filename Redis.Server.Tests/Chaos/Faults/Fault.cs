@@ -1,6 +1,6 @@
 namespace Redis.Server.Tests.Chaos.Faults;
 
-/// <summary>Faults of one kind do not happen at once; those of different kinds may.</summary>
+/// <summary>Faults of the same kind never overlap; faults of different kinds may.</summary>
 internal enum FaultKind
 {
     Process,
@@ -9,7 +9,7 @@ internal enum FaultKind
     Machine,
 }
 
-/// <summary>Something that goes wrong, or that an operator does, and that is over when its task is.</summary>
+/// <summary>A failure or an operator action, which lasts until its task completes.</summary>
 internal sealed record Fault(string Name, FaultKind Kind, Func<FaultSite, Task> RunAsync)
 {
     public static IReadOnlyList<Fault> All { get; } = [.. ProcessFaults.Rows, .. NetworkFaults.Rows,
@@ -25,12 +25,12 @@ internal sealed class FaultSite(ChaosCluster cluster, Random random, Journal jou
 
     public Random Random => random;
 
-    /// <summary>Until the fault is to end.</summary>
+    /// <summary>Waits until the fault is due to end.</summary>
     public Task LastAsync() => Task.Delay(duration);
 
     public void Note(string text) => journal.Note(text);
 
-    /// <summary>A member; every second time it is the leader.</summary>
+    /// <summary>Picks a member, which is the leader half of the time.</summary>
     public async Task<ChaosNode> TargetAsync()
     {
         ChaosNode? leader = random.Next(2) == 0 ? await cluster.FindLeaderAsync() : null;
@@ -44,7 +44,7 @@ internal sealed class FaultSite(ChaosCluster cluster, Random random, Journal jou
     }
 
     /// <summary>
-    /// Does something to a member's process while nobody else does; nothing when it has left meanwhile.
+    /// Acts on a member's process with exclusive access. Does nothing if the member has left meanwhile.
     /// </summary>
     public static async Task AloneAsync(ChaosNode node, Func<Task> act)
     {

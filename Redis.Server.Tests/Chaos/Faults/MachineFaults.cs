@@ -2,7 +2,7 @@ using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Chaos.Faults;
 
-/// <summary>Clocks that are set, disks that are full.</summary>
+/// <summary>Clock changes and full disks.</summary>
 internal static class MachineFaults
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
@@ -14,7 +14,7 @@ internal static class MachineFaults
         new("full disk", FaultKind.Machine, async site => await FillDiskAsync(site, await site.TargetAsync())),
     ];
 
-    /// <summary>Some clocks are set, and half of the times set right again.</summary>
+    /// <summary>Changes some clocks, and corrects them again half of the time.</summary>
     private static async Task SetClocksAsync(FaultSite site)
     {
         foreach (ChaosNode node in site.Cluster.Members.Where(_ => site.Random.Next(2) == 0))
@@ -27,7 +27,9 @@ internal static class MachineFaults
     public static async Task SetClockAsync(FaultSite site, ChaosNode node, int milliseconds) =>
         site.Note($"clock of node {node.Number} is {milliseconds} ms ahead: {await node.TryAskAsync(Patience, "CONFIG", "SET", "raft.clock-offset", $"{milliseconds}")}");
 
-    /// <summary>Something else takes the whole disk. The node may stop, and starts again once there is room.</summary>
+    /// <summary>
+    /// Fills the disk with another file. The node may stop, and is restarted once there is free space.
+    /// </summary>
     public static Task FillDiskAsync(FaultSite site, ChaosNode node) => FaultSite.AloneAsync(node, async () =>
     {
         if (node.DiskPath is not { } disk)
@@ -70,7 +72,7 @@ internal static class MachineFaults
         }
         catch (IOException)
         {
-            // Full, as was wanted.
+            // The disk is full, as intended.
         }
     }
 }

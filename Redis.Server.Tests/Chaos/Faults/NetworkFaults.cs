@@ -1,6 +1,6 @@
 namespace Redis.Server.Tests.Chaos.Faults;
 
-/// <summary>Links lose, hold, delay and break what they carry.</summary>
+/// <summary>Links drop, hold or delay data, and connections break.</summary>
 internal static class NetworkFaults
 {
     private const int Resets = 20;

@@ -1,6 +1,6 @@
 namespace Redis.Server.Tests.Chaos.Faults;
 
-/// <summary>What people do to a cluster in operation: none of it is a fault, all of it has to be survived.</summary>
+/// <summary>Routine operator actions. They are not failures, but the cluster must survive them too.</summary>
 internal static class OperatorFaults
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
@@ -49,7 +49,7 @@ internal static class OperatorFaults
         await RemoveAsync(site, await site.TargetAsync());
     }
 
-    /// <summary>A machine is gone with its disk.</summary>
+    /// <summary>Replaces a machine that is lost together with its disk.</summary>
     private static async Task ReplaceDeadAsync(FaultSite site)
     {
         ChaosNode node = await site.TargetAsync();

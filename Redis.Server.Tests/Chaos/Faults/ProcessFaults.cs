@@ -1,6 +1,6 @@
 namespace Redis.Server.Tests.Chaos.Faults;
 
-/// <summary>Processes die and stand still.</summary>
+/// <summary>Processes are killed or paused.</summary>
 internal static class ProcessFaults
 {
     public static IEnumerable<Fault> Rows =>

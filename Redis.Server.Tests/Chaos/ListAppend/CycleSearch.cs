@@ -1,9 +1,8 @@
 namespace Redis.Server.Tests.Chaos.ListAppend;
 
 /// <summary>
-/// Finds transactions that must come before themselves. Which dependencies such a cycle needs says how bad it is (Adya
-/// 1999); the least that makes one gives it its name, and a name with -realtime needs the order in which clients were
-/// answered.
+/// Finds cycles in the dependency graph. A cycle is classified by the weakest set of dependency types that forms it
+/// (Adya 1999). A name ending in -realtime means that the cycle needs real-time edges.
 /// </summary>
 internal sealed class CycleSearch(DependencyGraph graph)
 {
@@ -39,12 +38,14 @@ internal sealed class CycleSearch(DependencyGraph graph)
         throw new InvalidOperationException("A component without a cycle.");
     }
 
-    /// <summary>Two transactions of which one saw a part of the other.</summary>
+    /// <summary>Finds two transactions of which one saw only part of the other.</summary>
     private bool IsFractured(List<int> cycle, bool oneAntiDependency) => oneAntiDependency && cycle.Count == 2
         && graph.From(cycle[0])[cycle[1]].HasFlag(Dependency.ReadWrite)
         && graph.From(cycle[1])[cycle[0]].HasFlag(Dependency.WriteRead);
 
-    /// <summary>A shortest cycle, as the numbers on it; with one anti-dependency, that is its first step.</summary>
+    /// <summary>
+    /// A shortest cycle, as transaction numbers. If it has one anti-dependency, that is its first edge.
+    /// </summary>
     private List<int>? FindCycle(HashSet<int> component, Dependency allowed, bool oneAntiDependency)
     {
         Dependency first = oneAntiDependency ? Dependency.ReadWrite : allowed;
@@ -68,7 +69,7 @@ internal sealed class CycleSearch(DependencyGraph graph)
         graph.From(from).Where(edge => (edge.Value & allowed) != 0 && component.Contains(edge.Key))
             .Select(edge => edge.Key);
 
-    /// <summary>A shortest way, both ends included.</summary>
+    /// <summary>A shortest path, including both ends.</summary>
     private List<int>? Path(int from, int to, HashSet<int> component, Dependency allowed)
     {
         Dictionary<int, int> cameFrom = new() { [from] = -1 };
@@ -104,7 +105,7 @@ internal sealed class CycleSearch(DependencyGraph graph)
         return string.Concat(lines);
     }
 
-    /// <summary>Sets of transactions that all come before each other (Tarjan 1972, without recursion).</summary>
+    /// <summary>The strongly connected components (Tarjan 1972, without recursion).</summary>
     private List<HashSet<int>> Components()
     {
         int count = graph.Transactions.Count;

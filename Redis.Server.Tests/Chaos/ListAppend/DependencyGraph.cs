@@ -27,7 +27,7 @@ internal sealed class DependencyGraph
     private readonly Dictionary<ListTransaction, int> _numbers = new(ReferenceEqualityComparer.Instance);
     private readonly List<Dictionary<int, Dependency>> _edges = [];
 
-    /// <summary>The transactions that took effect; edges go between their numbers.</summary>
+    /// <summary>The committed transactions. Edges refer to them by index.</summary>
     public List<ListTransaction> Transactions { get; } = [];
 
     public IReadOnlyDictionary<int, Dependency> From(int number) => _edges[number];
@@ -65,7 +65,7 @@ internal sealed class DependencyGraph
     }
 
     /// <summary>
-    /// The first read of a list in a transaction says what others had appended before; later ones add nothing.
+    /// A transaction's first read of a list shows what others appended before it; later reads add no information.
     /// </summary>
     private void AddRead(ListTransaction reader, IEnumerable<ListStep> steps, ListVersions list, ListWriters writers)
     {
@@ -96,8 +96,8 @@ internal sealed class DependencyGraph
     }
 
     /// <summary>
-    /// Only between neighbours: once a transaction that was sent after another's answer is answered itself, the earlier
-    /// one comes before all that follow by way of it.
+    /// Add only the transitive reduction: once a transaction that was sent after another's reply has completed, it
+    /// orders the earlier one before all that follow.
     /// </summary>
     private void AddTime()
     {

@@ -1,6 +1,6 @@
 namespace Redis.Server.Tests.Chaos.ListAppend;
 
-/// <summary>What single answers show to be wrong, whatever the order of transactions was.</summary>
+/// <summary>Finds anomalies that single replies prove, regardless of the order of transactions.</summary>
 internal sealed class ListAnswers
 {
     private readonly IReadOnlyList<ListTransaction> _history;
@@ -39,7 +39,7 @@ internal sealed class ListAnswers
     }
 
     /// <summary>
-    /// A transaction is alone while it runs: it sees its own appends, and between two of its reads nobody else's.
+    /// A transaction is isolated: it sees its own appends, and no other appends between two of its reads.
     /// </summary>
     private void CheckWithin(ListTransaction transaction)
     {
@@ -86,7 +86,7 @@ internal sealed class ListAnswers
         }
     }
 
-    /// <summary>The length that an append answered says where its value stands.</summary>
+    /// <summary>The length returned by an append gives the position of its value.</summary>
     private void CheckPlace(ListTransaction writer, ListStep step)
     {
         ListVersions versions = _versions[step.Key];
@@ -95,11 +95,11 @@ internal sealed class ListAnswers
             Found("lost update", $"{writer} was told that {step} made {step.Length} values, and the list became [{string.Join(' ', versions.Values)}]");
     }
 
-    /// <summary>Whoever asks after an append was acknowledged sees it.</summary>
+    /// <summary>A read sent after an append was acknowledged must see it.</summary>
     private void CheckTime(ListVersions versions)
     {
         string key = versions.Key;
-        // the earliest answer to an append at this place or behind it
+        // the earliest reply to an append at this position or a later one
         long[] acknowledged = new long[versions.Values.Length + 1];
         acknowledged[^1] = _writers.Unseen(versions).Select(writer => writer.Returned).DefaultIfEmpty(long.MaxValue)
             .Min();

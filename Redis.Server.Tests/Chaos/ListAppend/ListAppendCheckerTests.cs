@@ -5,19 +5,19 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Chaos.ListAppend;
 
-/// <summary>The checker itself: histories known to be right and wrong.</summary>
+/// <summary>Tests the checker itself with histories known to be valid or invalid.</summary>
 [TestFixture]
 internal sealed class ListAppendCheckerTests
 {
     private int _id;
 
     [Test]
-    public void WhatOneListDoes_IsRight() => AssertRight(
+    public void ASequentialHistory_IsValid() => AssertRight(
         T(0, 10, "a+1"), T(5, 15, "a+2"), T(20, 30, "a=2,1"), T(25, 35, "a+3", "a=2,1,3"),
         T(40, 50, "a=2,1,3", "b=", "a+4"), T(60, 70, "a=2,1,3,4"));
 
     [Test]
-    public void WhatIsUnderWay_MayBeSeenOrNot()
+    public void AConcurrentAppend_MayBeSeenOrNot()
     {
         AssertRight(T(0, 100, "a+1"), T(10, 20, "a="), T(30, 40, "a=1"));
         AssertRight(Unknown(0, "a+1"), T(10, 20, "a="), T(30, 40, "a=1"));
@@ -34,7 +34,7 @@ internal sealed class ListAppendCheckerTests
     }
 
     [Test]
-    public void TimeThatGoesBack_IsFound() =>
+    public void ANonMonotonicRead_IsFound() =>
         AssertFound("G-single-realtime", T(0, 100, "a+1"), T(10, 20, "a=1"), T(30, 40, "a="));
 
     [Test]
@@ -56,7 +56,7 @@ internal sealed class ListAppendCheckerTests
     }
 
     [Test]
-    public void AnUpdateThatCameTwice_IsFound() => AssertFound("duplicate", T(0, 10, "a+1"), T(20, 30, "a=1,1"));
+    public void ADuplicateUpdate_IsFound() => AssertFound("duplicate", T(0, 10, "a+1"), T(20, 30, "a=1,1"));
 
     [Test]
     public void AnAbortedRead_IsFound() =>
@@ -104,11 +104,11 @@ internal sealed class ListAppendCheckerTests
         "G2-realtime", T(0, 100, "a=", "b=1"), T(0, 10, "a+1"), T(20, 30, "b="), T(0, 100, "b+1"));
 
     /// <summary>
-    /// Whatever is done one after the other, at some moment between call and answer, is right; with one answer turned
-    /// wrong it is not.
+    /// A history in which each operation takes effect between its call and its reply is valid. With one reply corrupted
+    /// it is not.
     /// </summary>
     [Test]
-    public void OneAfterTheOther_IsRight_AndADroppedValueIsNot()
+    public void ASerialHistory_IsValid_UnlessAValueIsDropped()
     {
         Property property = Prop.ForAll(Arb.From(Gen.Choose(0, int.MaxValue)), seed =>
         {

@@ -1,8 +1,8 @@
 namespace Redis.Server.Tests.Chaos.ListAppend;
 
 /// <summary>
-/// The one order in which values came into one list, as the longest answer shows it: since values are only ever
-/// appended, every answer that was right begins that one.
+/// The order in which values were appended to one list, taken from the longest read. Values are only appended, so every
+/// valid read is a prefix of it.
 /// </summary>
 internal sealed class ListVersions
 {
@@ -19,7 +19,7 @@ internal sealed class ListVersions
 
     public int[] Values { get; }
 
-    /// <summary>Where a value stands; -1 when nobody saw it.</summary>
+    /// <summary>The position of a value, or -1 if no read saw it.</summary>
     public int PlaceOf(int value) => _places.GetValueOrDefault(value, -1);
 
     public static Dictionary<string, ListVersions> Of(IEnumerable<ListTransaction> transactions) => transactions

@@ -1,6 +1,6 @@
 namespace Redis.Server.Tests.Chaos.ListAppend;
 
-/// <summary>Who appended what.</summary>
+/// <summary>Maps each appended value to its transaction.</summary>
 internal sealed class ListWriters
 {
     private readonly Dictionary<(string Key, int Value), ListTransaction> _writers = [];
@@ -27,7 +27,7 @@ internal sealed class ListWriters
     public static int LastOf(ListTransaction transaction, string key) =>
         transaction.Steps.Last(step => step.IsAppend && step.Key == key).Append;
 
-    /// <summary>Transactions that certainly appended to the list, of which no answer shows it.</summary>
+    /// <summary>Transactions that certainly appended to the list, but whose value no read shows.</summary>
     public IEnumerable<ListTransaction> Unseen(ListVersions versions) => _byKey.GetValueOrDefault(versions.Key, [])
         .Where(writer => writer.Fate == Fate.Done
             && writer.Steps.Any(step => step.IsAppend && step.Key == versions.Key

@@ -3,8 +3,8 @@ namespace Redis.Server.Tests.Chaos.ListAppend;
 /// <summary>One step of a transaction: appends a value to a list, or reads the whole list.</summary>
 /// <param name="Key">The list.</param>
 /// <param name="Append">The value, never appended twice to the same list; 0 for a read.</param>
-/// <param name="Read">What a read answered; null for an append, and where no answer came.</param>
-/// <param name="Length">What an append answered; 0 where no answer came.</param>
+/// <param name="Read">The result of a read; null for an append, or if there was no reply.</param>
+/// <param name="Length">The result of an append; 0 if there was no reply.</param>
 internal sealed record ListStep(string Key, int Append, int[]? Read = null, long Length = 0)
 {
     public bool IsAppend => Append != 0;

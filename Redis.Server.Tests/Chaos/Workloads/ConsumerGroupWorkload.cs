@@ -3,8 +3,8 @@ using System.Globalization;
 namespace Redis.Server.Tests.Chaos.Workloads;
 
 /// <summary>
-/// Jobs in a stream that consumers of a group share. No job that was taken in is lost or comes twice; none is delivered
-/// to two consumers unless one claimed it from the other; and each is done once.
+/// Jobs in a stream shared by a consumer group. No accepted job is lost or duplicated, none is delivered to two
+/// consumers unless one claimed it from the other, and each is completed once.
 /// </summary>
 internal sealed class ConsumerGroupWorkload(string prefix, Journal journal, Tally tally)
     : Workload("consumer groups", prefix, journal, tally)

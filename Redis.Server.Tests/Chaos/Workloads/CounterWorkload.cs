@@ -3,7 +3,7 @@ using Raft.Core.Tests.Harness.Linearizability;
 
 namespace Redis.Server.Tests.Chaos.Workloads;
 
-/// <summary>Counters: each linearizable, and one that all clients count on from beginning to end.</summary>
+/// <summary>Counters that must be linearizable, including one that all clients increment throughout the run.</summary>
 internal sealed class CounterWorkload(string prefix, Journal journal, Tally tally)
     : Workload("counters", prefix, journal, tally)
 {

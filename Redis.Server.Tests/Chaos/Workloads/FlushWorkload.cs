@@ -1,8 +1,8 @@
 namespace Redis.Server.Tests.Chaos.Workloads;
 
 /// <summary>
-/// A large hash that goes from group to group while clients count in it, and empty groups with FLUSHALL. It is whole or
-/// gone, and no copy of it that was on its way comes back to life.
+/// A large hash that migrates between groups while clients increment its fields and run FLUSHALL. It must be complete
+/// or absent, and a copy in transit must never reappear after a flush.
 /// </summary>
 internal sealed class FlushWorkload(string prefix, Journal journal, Tally tally)
     : Workload("FLUSHALL", prefix, journal, tally)
@@ -34,7 +34,7 @@ internal sealed class FlushWorkload(string prefix, Journal journal, Tally tally)
         if (answer.Fate != Fate.Done)
             return;
 
-        // The last: it was made anew over the rest of an earlier one.
+        // The last case: the hash was recreated on top of the remains of an earlier one.
         if (answer.Last.Elements is not [var birth, var count, { AsString: Whole }, { AsString: "false" }])
         {
             Saw("part of a value", $"{_key} answers {answer.Text}");
@@ -50,7 +50,7 @@ internal sealed class FlushWorkload(string prefix, Journal journal, Tally tally)
         foreach (var same in _counts.CountBy(one => (one.Birth, one.Count)).Where(same => same.Value > 1))
             yield return new Anomaly("lost update", $"{_key} has answered {same.Key} {same.Value} times");
 
-        // Each lived at least from its first answer to its last request, and no other was there meanwhile.
+        // Each generation existed at least from its first reply to its last request, and no other may overlap it.
         (string Birth, long From, long To)[] lives = [.. _counts.GroupBy(one => one.Birth)
             .Select(life => (life.Key, life.Min(one => one.Answered), life.Max(one => one.Invoked)))];
         foreach ((string birth, long from, long to) in lives)

@@ -1,8 +1,8 @@
 namespace Redis.Server.Tests.Chaos.Workloads;
 
 /// <summary>
-/// The few keys that clients meet on at the moment. Each is used so often and then replaced: one with many operations,
-/// or many of unknown fate, would take the checker too long.
+/// The few keys on which clients currently contend. Each is replaced after a number of uses, because a key with many
+/// operations, or many with unknown outcomes, would take the checker too long.
 /// </summary>
 internal sealed class KeyPool(string prefix, int size, int uses, int losses = int.MaxValue)
 {
@@ -10,7 +10,7 @@ internal sealed class KeyPool(string prefix, int size, int uses, int losses = in
     private readonly (string Key, int Uses, int Losses)[] _keys = new (string, int, int)[size];
     private readonly List<string> _all = [];
 
-    /// <summary>All keys there ever were.</summary>
+    /// <summary>All keys used so far.</summary>
     public IReadOnlyList<string> All
     {
         get
@@ -36,7 +36,7 @@ internal sealed class KeyPool(string prefix, int size, int uses, int losses = in
         }
     }
 
-    /// <summary>An operation on a key was lost.</summary>
+    /// <summary>Records that an operation on a key has an unknown outcome.</summary>
     public void Lose(string key)
     {
         lock (_lock)

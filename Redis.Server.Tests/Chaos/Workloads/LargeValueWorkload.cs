@@ -1,8 +1,8 @@
 namespace Redis.Server.Tests.Chaos.Workloads;
 
 /// <summary>
-/// A hash of a third of a megabyte in which all clients count: it takes long to go to another group, and is changed all
-/// the while.
+/// A hash of a third of a megabyte whose fields all clients increment. It takes long to migrate, and changes throughout
+/// the migration.
 /// </summary>
 internal sealed class LargeValueWorkload(string prefix, Journal journal, Tally tally)
     : Workload("large values", prefix, journal, tally)

@@ -11,7 +11,7 @@ internal sealed class ListAppendWorkload(string prefix, Journal journal, Tally t
 {
     private const int MostSteps = 4;
 
-    /// <summary>An argument a key: empty to read the list, else what to append.</summary>
+    /// <summary>One argument per key: empty to read the list, otherwise the value to append.</summary>
     private const string Script =
         "local out = {} for i, key in ipairs(KEYS) do if ARGV[i] == '' then out[i] = redis.call('LRANGE', key, 0, -1) else out[i] = redis.call('RPUSH', key, ARGV[i]) end end return out";
 

@@ -3,8 +3,8 @@ using System.Collections.Concurrent;
 namespace Redis.Server.Tests.Chaos.Workloads;
 
 /// <summary>
-/// Pipelines of requests whose right answers are known: every reply has to be that of its request. Every key is written
-/// once; what was acknowledged is on every node in the end, and what was refused is on none.
+/// Pipelines of requests with known replies: every reply must match its request. Each key is written once. In the end,
+/// acknowledged writes are on every node and rejected writes on none.
 /// </summary>
 internal sealed class PipelineWorkload(string prefix, Journal journal, Tally tally)
     : Workload("pipelines", prefix, journal, tally)

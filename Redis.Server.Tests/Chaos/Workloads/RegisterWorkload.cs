@@ -3,7 +3,7 @@ using Raft.Core.Tests.Harness.Linearizability;
 namespace Redis.Server.Tests.Chaos.Workloads;
 
 /// <summary>
-/// Values are read, set and exchanged: by plain commands, by a script, and by WATCH with MULTI. Every key is
+/// Reads, writes and compare-and-swap, by plain commands, by a script, and by WATCH with MULTI. Every key must be
 /// linearizable.
 /// </summary>
 internal sealed class RegisterWorkload(string prefix, Journal journal, Tally tally)
@@ -75,7 +75,7 @@ internal sealed class RegisterWorkload(string prefix, Journal journal, Tally tal
         }
     }
 
-    /// <summary>EXEC succeeds only while the value is the one that was read behind WATCH.</summary>
+    /// <summary>EXEC succeeds only if the value is still the one that was read after WATCH.</summary>
     private async Task ExchangeWatchedAsync(ChaosClient client, string key, string value)
     {
         Answer watched = await AskAsync(client, false, new Request("WATCH", key), new Request("GET", key));

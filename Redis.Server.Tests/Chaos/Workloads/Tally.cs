@@ -2,7 +2,7 @@ using System.Diagnostics;
 
 namespace Redis.Server.Tests.Chaos.Workloads;
 
-/// <summary>Counts what clients got, and how long nobody got anything. Any thread.</summary>
+/// <summary>Counts the clients' outcomes and measures stalls. Thread-safe.</summary>
 internal sealed class Tally
 {
     private readonly Lock _lock = new();
@@ -27,7 +27,7 @@ internal sealed class Tally
         }
     }
 
-    /// <summary>What goes wrong at the moment.</summary>
+    /// <summary>The currently active fault.</summary>
     public string Fault { get; set; } = "";
 
     public IReadOnlyDictionary<string, long> ByWorkload => _byWorkload;
@@ -38,7 +38,7 @@ internal sealed class Tally
             return _byFate.GetValueOrDefault(fate);
     }
 
-    /// <summary>Clients begin now.</summary>
+    /// <summary>Marks the start of the load.</summary>
     public void Begin()
     {
         lock (_lock)

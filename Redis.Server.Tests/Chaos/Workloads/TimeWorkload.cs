@@ -100,7 +100,7 @@ internal sealed class TimeWorkload(string prefix, Journal journal, Tally tally, 
 
         public long SetAt => setAt;
 
-        /// <summary>When somebody saw that it had expired; 0 before.</summary>
+        /// <summary>When a client first saw that it had expired; 0 until then.</summary>
         public long GoneAt { get; set; }
     }
 }

@@ -1,8 +1,8 @@
 namespace Redis.Server.Tests.Chaos.Workloads;
 
 /// <summary>
-/// What clients do to keys of their own, and how to tell that they were treated well. Steps run on many clients at
-/// once.
+/// Operations that clients run on the workload's own keys, and the checks of their results. Steps run on many clients
+/// concurrently.
 /// </summary>
 internal abstract class Workload(string name, string prefix, Journal journal, Tally tally)
 {
@@ -11,16 +11,16 @@ internal abstract class Workload(string name, string prefix, Journal journal, Ta
 
     public string Name => name;
 
-    /// <summary>What the names of all its keys begin with.</summary>
+    /// <summary>The prefix of all its keys.</summary>
     public string Prefix => prefix;
 
     /// <summary>One operation of one client.</summary>
     public abstract Task StepAsync(ChaosClient client);
 
-    /// <summary>The faults are over and the clients have stopped: reads what is there in the end.</summary>
+    /// <summary>Reads the final state, after the faults have ended and the clients have stopped.</summary>
     public virtual Task FinishAsync(ChaosCluster cluster) => Task.CompletedTask;
 
-    /// <summary>Everything that was wrong.</summary>
+    /// <summary>Returns all anomalies found.</summary>
     public IEnumerable<Anomaly> Check()
     {
         lock (_lock)
@@ -35,7 +35,7 @@ internal abstract class Workload(string name, string prefix, Journal journal, Ta
             _seen.Add(new Anomaly(anomaly, explanation));
     }
 
-    /// <summary>Sends requests and notes what became of them.</summary>
+    /// <summary>Sends requests and records their outcome.</summary>
     protected async Task<Answer> AskAsync(ChaosClient client, bool isWrite, params Request[] requests)
     {
         long invoked = Journal.Now;
@@ -56,7 +56,7 @@ internal abstract class Workload(string name, string prefix, Journal journal, Ta
         return answer;
     }
 
-    /// <summary>The same for a transaction without WATCH, which nothing can abort.</summary>
+    /// <summary>Sends a transaction without WATCH, which therefore cannot abort, and records its outcome.</summary>
     protected async Task<Answer> AskUnwatchedAsync(ChaosClient client, bool isWrite, params Request[] requests)
     {
         Answer answer = await AskAsync(client, isWrite, requests);
@@ -69,7 +69,7 @@ internal abstract class Workload(string name, string prefix, Journal journal, Ta
     protected Task<Answer> AskAsync(ChaosClient client, bool isWrite, params string[] words) =>
         AskAsync(client, isWrite, new Request(words));
 
-    /// <summary>A command of the check at the end, until it is answered.</summary>
+    /// <summary>Sends a command of the final check, retrying until it is answered.</summary>
     protected static async Task<Reply> AskLeaderAsync(ChaosCluster cluster, params string[] words) =>
         await Eventually.GetAsync($"an answer to {string.Join(' ', words.Take(4))}", async () =>
         {

@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>The cluster's time goes on whatever calendars say.</summary>
+/// <summary>Cluster time keeps advancing whatever the wall clocks show.</summary>
 [TestFixture]
 internal sealed class ClusterClockTests
 {
@@ -18,7 +18,7 @@ internal sealed class ClusterClockTests
     }
 
     [Test]
-    public void ItIsTheCalendar()
+    public void ClusterTime_FollowsTheWallClock()
     {
         _clock.Reached(900_000);
         Assert.That(_clock.Now, Is.EqualTo(1_000_000));
@@ -27,7 +27,7 @@ internal sealed class ClusterClockTests
     }
 
     [Test]
-    public void BehindALeaderWhoseCalendarWasAhead_TimeGoesOnAtHalfSpeed_UntilTheCalendarHasCaughtUp()
+    public void AfterALeaderWhoseClockWasAhead_TimeRunsAtHalfSpeed_UntilTheWallClockCatchesUp()
     {
         _clock.Reached(1_003_000);
         Assert.That(_clock.Now, Is.EqualTo(1_003_000));
@@ -41,7 +41,7 @@ internal sealed class ClusterClockTests
     }
 
     [Test]
-    public void ACalendarThatIsSetBackAndRightAgain_DoesNotMakeTimeLeap()
+    public void AWallClockSetBackAndCorrected_DoesNotMakeTimeJump()
     {
         _clock.Reached(1_000_000);
         _calendar -= 3_600_000;
@@ -53,7 +53,7 @@ internal sealed class ClusterClockTests
     }
 
     [Test]
-    public void ALeaderThatLeadsAgain_GoesOnFromTheLastEntry_NotFromWhereItsTimeWouldBe()
+    public void AReelectedLeader_ResumesFromTheLastEntrysTime_NotFromItsOwnEarlierClock()
     {
         _clock.Reached(1_010_000);
         _clock.Follow();

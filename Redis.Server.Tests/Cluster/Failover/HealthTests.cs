@@ -33,7 +33,7 @@ internal sealed class HealthTests
     }
 
     [Test]
-    public async Task BehindAnotherRequest_ItWaitsForItsTurn()
+    public async Task InAPipeline_ItWaitsForEarlierRequests()
     {
         using TestCluster cluster = await TestCluster.FormAsync(1);
         using TestClient client = await cluster.Nodes[0].ConnectAsync();

@@ -3,9 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>
-/// The promise: what was acknowledged survives kill -9 of the leader, again and again, and of all nodes at once.
-/// </summary>
+/// <summary>Acknowledged writes survive repeated kill -9 of the leader, and kill -9 of all nodes at once.</summary>
 [Category("Long")]
 [TestFixture]
 [NonParallelizable]

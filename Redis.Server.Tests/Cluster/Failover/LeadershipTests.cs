@@ -4,9 +4,7 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>
-/// Who leads, how it is handed over, and what the others answer meanwhile that send clients to the leader.
-/// </summary>
+/// <summary>Leadership, its transfer, and the replies of nodes that redirect clients to the leader.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-proxy", "no")
@@ -14,7 +12,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
     private const string Silent = "-ERR the node is no voter or does not answer";
 
     [Test]
-    public async Task AFollower_PointsToTheLeader()
+    public async Task AFollower_RedirectsToTheLeader()
     {
         TestNode leader = await Cluster.LeaderAsync();
         using TestClient follower = await (await Cluster.FollowerAsync()).ConnectAsync();
@@ -32,7 +30,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
     }
 
     [Test]
-    public async Task WhoWasToldARole_HasToLookAgainWhenItChanges()
+    public async Task AClientThatQueriedTheRole_MustQueryAgainWhenItChanges()
     {
         TestNode before = await Cluster.LeaderAsync();
         TestNode next = await Cluster.FollowerAsync();
@@ -56,7 +54,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
     }
 
     [Test]
-    public async Task WhatAClientSends_WhileTooMuchOfItIsUnderWay_IsAnsweredThoughNothingFollows()
+    public async Task RequestsSentUnderBackpressure_AreAnswered_WithoutFurtherInput()
     {
         TestNode leader = await Cluster.LeaderAsync();
         TestNode[] others = [.. Cluster.Nodes.Where(node => node != leader)];
@@ -106,7 +104,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
     }
 
     [Test]
-    public async Task Transfer_SaysWhatIsWrong()
+    public async Task Transfer_ReportsErrors()
     {
         TestNode leader = await Cluster.LeaderAsync();
         using TestClient client = await leader.ConnectAsync();
@@ -126,7 +124,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
         long id = (await dead.InfoAsync()).NodeId;
         dead.Process.Kill();
 
-        // As long as the leader has not missed the node, it tries.
+        // The leader attempts the transfer until it has noticed that the node is down.
         string[] answers = await Task.WhenAll(leader.AskAsync("RAFT.TRANSFER_LEADER", $"{id}"),
             leader.AskAsync("RAFT.TRANSFER_LEADER", $"{id}"));
         Assert.That(answers,
@@ -148,7 +146,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
     }
 
     [Test]
-    public async Task WithoutAMajority_NobodyLeads_AndWritesAreUnknownOrRefused()
+    public async Task WithoutAMajority_ThereIsNoLeader_AndWritesAreUnknownOrRefused()
     {
         TestNode leader = await Cluster.LeaderAsync();
         TestNode[] others = [.. Cluster.Nodes.Where(node => node != leader)];
@@ -166,7 +164,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
     }
 
     [Test]
-    public async Task Terminate_HandsLeadershipOverFirst()
+    public async Task Terminate_TransfersLeadershipFirst()
     {
         TestNode leader = await Cluster.LeaderAsync();
         RaftInfo before = await leader.InfoAsync();
@@ -177,7 +175,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
         Assert.That(others.Select(info => info.Term), Is.All.EqualTo(before.Term + 1));
     }
 
-    /// <summary>Who stops after the others has nobody to hand over to, and does not wait for anybody.</summary>
+    /// <summary>The last node to stop has no transfer target, and must not wait for one.</summary>
     [Test]
     public async Task AWholeClusterIsStopped_AtOnce()
     {

@@ -4,8 +4,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>
-/// Leaders die, hang and hand over while clients work at all nodes. Who is connected to a node that lives sees a pause:
-/// no error, no closed connection, and everything takes effect once.
+/// Leaders die, hang and transfer leadership while clients use all nodes. A client of a surviving node sees only a
+/// pause: no error, no closed connection, and every request takes effect once.
 /// </summary>
 [Category("Long")]
 [NonParallelizable]
@@ -25,7 +25,7 @@ internal sealed class UnnoticedDeathTests
     }
 
     [Test]
-    public async Task ClientsOfLivingNodes_SeeNothingButAPause()
+    public async Task ClientsOfSurvivingNodes_SeeOnlyAPause()
     {
         int faults = int.Parse(TestContext.Parameters.Get("faults", "9"), System.Globalization.CultureInfo.InvariantCulture);
         using CancellationTokenSource stop = new();
@@ -72,11 +72,13 @@ internal sealed class UnnoticedDeathTests
         TestContext.Out.WriteLine($"{counted.Sum()} steps, {made} jobs, {taken.Count} taken, {left.Count} left");
         Assert.That(counted, Is.All.GreaterThan(0));
         Assert.That(taken.Concat(left), Is.Unique);
-        // A job that was on its way to a worker of the node that died is its client's business.
+        // A job in flight to a worker on the killed node is that client's responsibility.
         Assert.That(made - taken.Count - left.Count, Is.InRange(0, faults));
     }
 
-    /// <summary>Changes a key that nobody else does: each reply tells whether all before it took effect once.</summary>
+    /// <summary>
+    /// Changes a key with no other writer, so each reply shows whether all earlier requests took effect once.
+    /// </summary>
     private async Task<int> CountAsync(int number, CancellationToken stop)
     {
         int steps = 0;
@@ -140,7 +142,7 @@ internal sealed class UnnoticedDeathTests
         return taken;
     }
 
-    /// <summary>At a node that never dies while it is connected, or it begins again with the next job.</summary>
+    /// <summary>If its node dies while it is connected, it starts again with the next job.</summary>
     private async Task<int> ProduceAsync(CancellationToken stop)
     {
         int made = 0;
@@ -152,7 +154,8 @@ internal sealed class UnnoticedDeathTests
                 using TestClient client = await node.ConnectAsync();
                 while (!stop.IsCancellationRequested)
                 {
-                    // Whether the last one before a death was made is not known: it is made if it is not there.
+                    // The outcome of the last request before a node died is unknown, so it is repeated if it had no
+                    // effect.
                     await ExpectAsync(client, "EVAL",
                         "if redis.call('INCRBY', 'made', 0) < tonumber(ARGV[1]) then redis.call('INCR', 'made') redis.call('RPUSH', 'jobs', ARGV[1]) end return 1",
                         "2", "made", "jobs", $"{made + 1}");

@@ -5,7 +5,7 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>
-/// The options that slow down or break parts of a node on purpose, and commands past or through the log.
+/// The options that deliberately slow down or break parts of a node, and commands that bypass or go through the log.
 /// </summary>
 [TestFixture]
 [Category("Long")]
@@ -47,7 +47,7 @@ internal sealed class FailureOptionTests() : SharedCluster(1)
     }
 
     [Test]
-    public async Task Snapshots_AreDisabledAndFailAsToldTo()
+    public async Task Snapshots_CanBeDisabledOrMadeToFail()
     {
         TestNode node = Cluster.Nodes[0];
         using TestClient client = await node.ConnectAsync();
@@ -101,7 +101,7 @@ internal sealed class FailureOptionTests() : SharedCluster(1)
     }
 
     [Test]
-    public async Task IgnoredCommands_RunHere_AndRaftGoesThroughTheLog()
+    public async Task IgnoredCommands_RunLocally_AndRaftGoesThroughTheLog()
     {
         TestNode node = Cluster.Nodes[0];
         using TestClient client = await node.ConnectAsync();

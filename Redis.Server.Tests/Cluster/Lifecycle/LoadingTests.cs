@@ -5,7 +5,7 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>What a node answers while it loads its snapshot, which key-load-delay draws out.</summary>
+/// <summary>A node's replies while it loads its snapshot, slowed down by key-load-delay.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class LoadingTests
@@ -25,7 +25,7 @@ internal sealed class LoadingTests
     }
 
     [Test]
-    public async Task ANodeThatLoads_SaysHowFarItIs()
+    public async Task ALoadingNode_ReportsItsProgress()
     {
         TestNode node = _cluster.Nodes[0];
         Assert.That(await node.AskAsync("RAFT.DEBUG", "EXEC", "DEBUG", "POPULATE", $"{Keys}"), Is.EqualTo("+OK"));

@@ -23,7 +23,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task ADirectory_HasOneProcess()
+    public async Task ADataDirectory_IsLockedByOneProcess()
     {
         TestNode node = await Cluster.AddAsync();
         using ServerProcess second = ServerProcess.Start("--port", $"{LoopbackPorts.Next()}", "--bind", "127.0.0.1",
@@ -33,7 +33,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task APortInUse_IsSaid()
+    public async Task APortInUse_IsReported()
     {
         TestNode node = await Cluster.AddAsync();
         string other = Directory.CreateDirectory($"{node.Directory}-other").FullName;
@@ -97,7 +97,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task ShutdownSave_SavesWhatWasWrittenBeforeIt_AlsoBehindAnotherSnapshot()
+    public async Task ShutdownSave_SavesAllEarlierWrites_EvenDuringAnotherSnapshot()
     {
         TestNode node = await SingleAsync();
         using TestClient client = await node.ConnectAsync();
@@ -143,7 +143,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task ATornLastRecord_IsCutOff()
+    public async Task ATornLastRecord_IsTruncated()
     {
         TestNode node = await SingleAsync();
         for (int i = 0; i < 10; i++)
@@ -165,7 +165,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
         return node;
     }
 
-    /// <summary>Changes the log's bytes from the place on where something stands.</summary>
+    /// <summary>Modifies the log file, starting where the given content is found.</summary>
     private static void Overwrite(string directory, ReadOnlySpan<byte> at, SpanAction change)
     {
         foreach (string file in Directory.GetFiles(directory, "redisraft.db.*"))

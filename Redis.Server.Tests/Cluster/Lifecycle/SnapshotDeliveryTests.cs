@@ -4,8 +4,8 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>
-/// A new node gets the snapshot over a link that stops halfway. However it goes on, no byte comes twice: what the node
-/// stored in all is the length of the file.
+/// A new node receives the snapshot over a link that stops halfway. However the transfer resumes, no byte is sent
+/// twice: the total that the node stored equals the file's length.
 /// </summary>
 [Category("Long")]
 internal sealed class SnapshotDeliveryTests
@@ -33,7 +33,7 @@ internal sealed class SnapshotDeliveryTests
     }
 
     [Test]
-    public async Task ABrokenLink_IsGoneOnWith_WhereItBroke()
+    public async Task AfterABrokenLink_TheTransferResumesAtItsOffset()
     {
         await FormWithSnapshotsAsync(1);
         TestNode newcomer = await JoinOverRelayAsync();
@@ -45,7 +45,7 @@ internal sealed class SnapshotDeliveryTests
     }
 
     [Test]
-    public async Task ANewLeader_GoesOn_WhereTheOldOneStopped()
+    public async Task ANewLeader_ResumesTheTransferOfTheOldOne()
     {
         await FormWithSnapshotsAsync(3);
         TestNode newcomer = await JoinOverRelayAsync();
@@ -56,7 +56,7 @@ internal sealed class SnapshotDeliveryTests
     }
 
     [Test]
-    public async Task AStateThatWasSavedAgain_AsOtherBytes_IsDelivered()
+    public async Task ASnapshotSavedAgainWithDifferentBytes_IsDelivered()
     {
         await _cluster.AddAsync(3);
         await _cluster.FormAsync();
@@ -83,7 +83,7 @@ internal sealed class SnapshotDeliveryTests
         Assert.That((await newcomer.InfoAsync()).Number("raft_snapshots_received"), Is.EqualTo(1));
     }
 
-    /// <summary>All nodes hold the same snapshot, and a log that begins behind it.</summary>
+    /// <summary>Gives all nodes the same snapshot, and a log that starts after it.</summary>
     private async Task FormWithSnapshotsAsync(int nodes)
     {
         await _cluster.AddAsync(nodes);

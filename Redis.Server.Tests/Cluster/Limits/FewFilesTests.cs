@@ -8,7 +8,9 @@ using Redis.Server.Modules.Monitoring;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>A process that may open few files (ulimit -n): clients get what the node does not need.</summary>
+/// <summary>
+/// A process with a low open-file limit (ulimit -n): clients get only the descriptors that the node does not need.
+/// </summary>
 [TestFixture]
 [Platform(Exclude = "Win")]
 [Category("Long")]
@@ -42,7 +44,7 @@ internal sealed class FewFilesTests
     }
 
     [Test]
-    public async Task MoreClientsThanFiles_LeaveTheNodeWhatItNeeds()
+    public async Task MoreClientsThanDescriptors_DoNotStarveTheNode()
     {
         using TestClient client = await _node.ConnectAsync();
         string most = (await client.CallAsync("CONFIG", "GET", "maxclients")).Elements[1].AsString;
@@ -69,7 +71,7 @@ internal sealed class FewFilesTests
     }
 
     [Test]
-    public async Task TooFewForAnyClient_IsSaidAtTheStart()
+    public async Task ALimitTooLowForAnyClient_IsReportedAtStartup()
     {
         string other = Directory.CreateDirectory($"{_node.Directory}/other").FullName;
         using ServerProcess process = ServerProcess.Start(

@@ -4,7 +4,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>Nodes whose places are all taken by clients (maxclients).</summary>
+/// <summary>Nodes that have reached maxclients.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class FullHouseTests
@@ -12,7 +12,7 @@ internal sealed class FullHouseTests
     private const int Places = 12;
 
     [Test]
-    public async Task ClientsCannotKeepNodesFromEachOther()
+    public async Task ClientsCannotBlockPeerConnections()
     {
         using TestCluster cluster = await TestCluster.FormAsync(2, "--maxclients", $"{Places}");
         TestNode full = cluster.Nodes[0];
@@ -49,7 +49,7 @@ internal sealed class FullHouseTests
 
     [Test]
     [Platform(Exclude = "Win")]
-    public async Task WhoSitsAtTheMachine_StillGetsIn()
+    public async Task ALocalClient_CanStillConnect()
     {
         string path = Path.Combine(Path.GetTempPath(), $"full-house-{Environment.ProcessId}");
         using TestCluster cluster = await TestCluster.FormAsync(1, "--unixsocket", path);

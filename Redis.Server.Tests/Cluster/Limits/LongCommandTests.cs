@@ -4,14 +4,14 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>A command that runs long occupies the data, not the cluster.</summary>
+/// <summary>A long-running command blocks access to the data, but not consensus.</summary>
 [TestFixture]
 [NonParallelizable]
 [Category("Long")]
 internal sealed class LongCommandTests
 {
     [Test]
-    public async Task ALeaderThatRunsALongCommand_GoesOnLeading()
+    public async Task ALeaderThatRunsALongCommand_KeepsLeadership()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3, "--raft.election-timeout", "600");
         TestNode leader = await cluster.LeaderAsync();
@@ -31,7 +31,7 @@ internal sealed class LongCommandTests
         Assert.That((after.Role, after.Term), Is.EqualTo(("leader", before.Term)));
         Assert.That(after.Number("raft_exec_throttled"), Is.GreaterThan(before.Number("raft_exec_throttled")));
 
-        // A script is an entry: it occupies the data of all nodes at the same time.
+        // A script is a log entry, so it blocks the data on all nodes at the same time.
         Assert.That(await writer.AskAsync("EVAL", "for i = 1, 30000000 do end return 'done'", "0"),
             Is.EqualTo("$done"));
         after = await leader.InfoAsync();
@@ -48,7 +48,7 @@ internal sealed class LongCommandTests
         await busy.SendAsync(TestClient.Encode(new Request("RAFT.DEBUG", "EXEC", "DEBUG", "SLEEP", "60")));
         RaftInfo before = await others[1].InfoAsync();
         leader.Process.Kill();
-        // Whoever of the two leads next needs the other one's vote, and then its acknowledgement.
+        // Whichever of the two becomes leader needs the other's vote, and then its acknowledgement.
         await Eventually.TrueAsync("another leader to commit",
             async () => await others[1].InfoAsync() is { LeaderId: > 0 } info
             && info.LeaderId != before.LeaderId

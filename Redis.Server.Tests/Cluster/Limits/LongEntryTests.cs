@@ -3,7 +3,7 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>An entry that takes longer to its follower than the leader may be silent.</summary>
+/// <summary>An entry whose transfer to a follower takes longer than the election timeout.</summary>
 [Category("Long")]
 [TestFixture]
 internal sealed class LongEntryTests
@@ -38,7 +38,7 @@ internal sealed class LongEntryTests
 
     [TestCase(false, TestName = "A long entry holds up no heartbeat, and no read")]
     [TestCase(true, TestName = "A long entry is sent again when its connection ends")]
-    public async Task ALongEntry_CostsNobodyHisOffice(bool isCut)
+    public async Task ALongEntry_DoesNotDeposeTheLeader(bool isCut)
     {
         const int Heartbeats = 15; // 3 seconds of them
         TestNode leader = _cluster.Nodes[0], follower = _cluster.Nodes[1];

@@ -5,8 +5,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>
-/// maxmemory: refuses writes before they are entries, or by what all nodes share. What a node was started with decides
-/// no data.
+/// maxmemory rejects writes either before they enter the log or based on replicated state, so a node's own setting
+/// never makes its data diverge.
 /// </summary>
 [TestFixture]
 [Category("Long")]
@@ -15,7 +15,7 @@ internal sealed class MemoryLimitTests
     private const int Limit = 1_000_000;
 
     [Test]
-    public async Task Nodes_WithDifferentLimits_HoldTheSameData_NearThem()
+    public async Task NodesWithDifferentLimits_HoldTheSameData_NearTheLimits()
     {
         using TestCluster cluster = new("--enable-debug-command", "yes");
         foreach (int limit in new[] { Limit, 0, Limit / 2 })
@@ -72,7 +72,7 @@ internal sealed class MemoryLimitTests
     }
 
     [Test]
-    public async Task WhereTheProcessHasNoMemoryForThem_ALongRequestOrReplyEndsItsClient_AndTheLogSaysWhy()
+    public async Task WhenOutOfMemory_ALongRequestOrReplyDisconnectsItsClient_AndIsLogged()
     {
         const int megabyte = 1024 * 1024;
         using TestCluster cluster = new("--raft.log-fsync", "no");
@@ -99,7 +99,7 @@ internal sealed class MemoryLimitTests
     }
 
     /// <summary>
-    /// Writes that come near any of the limits, alone, in transactions and in scripts; answers how many were refused.
+    /// Writes close to each limit, alone, in transactions and in scripts. Returns how many were rejected.
     /// </summary>
     private static async Task<int> WriteAsync(TestNode leader, Random random)
     {

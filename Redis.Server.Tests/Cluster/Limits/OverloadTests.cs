@@ -4,7 +4,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>What one slow member, or too much work for all, does to the rest: it waits, and memory stays.</summary>
+/// <summary>One slow member, or overload of all members, causes backpressure, and memory stays bounded.</summary>
 [TestFixture]
 [NonParallelizable]
 [Category("Long")]
@@ -13,7 +13,7 @@ internal sealed class OverloadTests
     private const int Megabyte = 1024 * 1024;
 
     [Test]
-    public async Task AFollowerThatStandsStill_GetsNoMoreThanItsWindow_AndHoldsUpNobody()
+    public async Task AStalledFollower_GetsNoMoreThanItsWindow_AndDelaysNoOtherNode()
     {
         int metrics = LoopbackPorts.Next();
         using TestCluster cluster = new("--raft.election-timeout", "20000", "--raft.append-req-max-size", "1mb",
@@ -51,7 +51,7 @@ internal sealed class OverloadTests
 
     [Test]
     [Explicit("Half a gigabyte through the disk; figures stand in docs/operations.md.")]
-    public async Task WithoutAMajority_WritesWait_AndMemoryStays()
+    public async Task WithoutAMajority_WritesWait_AndMemoryStaysBounded()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3, "--raft.election-timeout", "60000",
             "--raft.log-max-cache-size", "8mb");

@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>Where members say that they are, and what others make of it.</summary>
+/// <summary>The addresses that members advertise, and how other nodes use them.</summary>
 [Category("Long")]
 internal sealed class AddressTests
 {
@@ -36,10 +36,10 @@ internal sealed class AddressTests
     [TestCase("::1")]
     [TestCase("[::1]")]
     [TestCase("node1.example")]
-    public void AnAddressWithoutAPort_IsNone(string text) => Assert.That(HostPort.Check(text), Is.Not.Null);
+    public void AnAddressWithoutAPort_IsInvalid(string text) => Assert.That(HostPort.Check(text), Is.Not.Null);
 
     [Test]
-    public async Task AClusterOfIpv6Addresses_PointsToTheLeader_AsClientsReadIt()
+    public async Task AnIpv6Cluster_RedirectsInTheFormatThatClientsParse()
     {
         TestNode leader = Add("::1", "[::1]"), follower = Add("::1", "[::1]");
         await StartAsync(leader);
@@ -54,7 +54,7 @@ internal sealed class AddressTests
     }
 
     [Test]
-    public async Task AMemberThatComesBackElsewhere_TellsTheOthers_LeaderOrNot()
+    public async Task AMemberRestartedAtANewAddress_AnnouncesIt_LeaderOrNot()
     {
         await FormAsync(3);
         for (int i = 0; i < 3; i++)
@@ -70,7 +70,7 @@ internal sealed class AddressTests
     }
 
     [Test]
-    public async Task MembersThatChangedPlaces_FindEachOther()
+    public async Task MembersThatSwappedAddresses_FindEachOther()
     {
         await FormAsync(3);
         await ReplaceAllAsync([_nodes[1].Port, _nodes[2].Port, _nodes[0].Port]);
@@ -79,7 +79,7 @@ internal sealed class AddressTests
     }
 
     [Test]
-    public async Task MembersThatAreAllElsewhere_FindEachOtherByTheirList()
+    public async Task MembersThatAllMoved_FindEachOtherByTheBootstrapList()
     {
         await FormAsync(3);
         int[] ports = [LoopbackPorts.Next(), LoopbackPorts.Next(), LoopbackPorts.Next()];
@@ -88,9 +88,9 @@ internal sealed class AddressTests
         await _nodes[0].PrintedAsync($" to {_nodes[0].Address} and tells the other members");
     }
 
-    /// <summary>It knows no member then, and they know it elsewhere.</summary>
+    /// <summary>The node then knows no member, and the members have its old address.</summary>
     [Test]
-    public async Task AMemberThatMovedBeforeItHeardItsLeader_FindsTheClusterByItsList()
+    public async Task AMemberThatMovedBeforeContactWithItsLeader_UsesTheBootstrapList()
     {
         const int justTheQuestionWhoItIs = 40;
         await FormAsync(1);
@@ -116,7 +116,7 @@ internal sealed class AddressTests
     }
 
     [Test]
-    public async Task ALoneMember_NotesItsOwnMove()
+    public async Task ASingleMember_RecordsItsNewAddress()
     {
         await FormAsync(1);
         await ReplaceAllAsync([LoopbackPorts.Next()]);
@@ -124,7 +124,7 @@ internal sealed class AddressTests
     }
 
     [Test]
-    public void ANodeThatSharedThisOnesMachine_CameAlong()
+    public void APeerOnTheSameMachine_IsAssumedToHaveMovedWithIt()
     {
         Raft.Core.Member[] members = [new(1, true, "10.9.0.5:1"), new(2, true, "10.9.0.5:2"),
             new(3, true, "10.9.0.6:3")];
@@ -142,7 +142,7 @@ internal sealed class AddressTests
     }
 
     [Test]
-    public async Task ANode_JoinsOnlyFromWhereItIsFound()
+    public async Task ANode_JoinsOnlyIfReachableAtItsAdvertisedAddress()
     {
         await FormAsync(1);
         (string Address, string Fault)[] wrong =
@@ -191,7 +191,7 @@ internal sealed class AddressTests
             await node.ReadyAsync();
     }
 
-    /// <summary>Waits until every node names every member's present address.</summary>
+    /// <summary>Waits until every node reports every member's current address.</summary>
     private Task KnownAsync() => Eventually.TrueAsync("all to know where the others are", async () =>
     {
         string[] views = await Task.WhenAll(_nodes.Select(node => node.AskAsync("CLUSTER", "NODES")));
@@ -221,8 +221,8 @@ internal sealed class AddressTests
         await node.ReadyAsync();
     }
 
-    /// <param name="bind">What it listens on besides 127.0.0.1, where this test comes in.</param>
-    /// <param name="host">What it says of itself.</param>
+    /// <param name="bind">The address to listen on besides 127.0.0.1, which this test connects to.</param>
+    /// <param name="host">The advertised host.</param>
     private TestNode Add(string bind, string host)
     {
         int port = LoopbackPorts.Next();

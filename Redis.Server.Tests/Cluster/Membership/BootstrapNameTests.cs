@@ -10,7 +10,7 @@ internal sealed class BootstrapNameTests
     private static readonly BootstrapName Name = BootstrapName.Parse("tasks.server:6379/3")!;
 
     [Test]
-    public void ANameAndANumber_AreOneWord()
+    public void ANameAndACount_AreParsedFromOneArgument()
     {
         Assert.That((Name.Host, Name.Port, Name.Count, $"{Name}"),
             Is.EqualTo(("tasks.server", 6379, 3, "tasks.server:6379/3")));

@@ -4,7 +4,7 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>raft.bootstrap: nodes started alike become one cluster, and never two.</summary>
+/// <summary>raft.bootstrap: identically configured nodes form one cluster, and never two.</summary>
 [Category("Long")]
 internal sealed class BootstrapTests
 {
@@ -34,7 +34,7 @@ internal sealed class BootstrapTests
     }
 
     [Test]
-    public async Task TheLastOneOfTheList_IsWaitedFor_HoweverOftenOthersStartAnew()
+    public async Task Bootstrap_WaitsForTheLastListedNode_HoweverOftenOthersRestart()
     {
         Start(_nodes[1]);
         await SaysAsync(_nodes[1], "bootstraps the cluster once all nodes");
@@ -165,9 +165,9 @@ internal sealed class BootstrapTests
         Assert.That(infos[0].Field("raft_dbid"), Is.Not.EqualTo(infos[1].Field("raft_dbid")), "each keeps its own");
     }
 
-    /// <summary>How data moves in from a redis-server, or comes back from a backup.</summary>
+    /// <summary>This is how data is migrated from a redis-server or restored from a backup.</summary>
     [Test]
-    public async Task ASnapshotInTheFirstDirectory_IsWhatTheClusterBeginsWith()
+    public async Task ASnapshotInTheFirstDirectory_SeedsTheCluster()
     {
         using TestNode old = new(Path.Combine(_root, "old"));
         await StartAsync(old, old.Address);
@@ -187,9 +187,9 @@ internal sealed class BootstrapTests
         }
     }
 
-    /// <summary>What the document advises when a machine of the list is not to be had.</summary>
+    /// <summary>The manual's advice for when a listed machine is unavailable.</summary>
     [Test]
-    public async Task AClusterBegunByHand_IsFoundByThoseWhoWait()
+    public async Task AManuallyInitializedCluster_IsFoundByWaitingNodes()
     {
         await StartAsync(_nodes[1], List);
         _nodes[0].Start();
@@ -203,7 +203,7 @@ internal sealed class BootstrapTests
     }
 
     [Test]
-    public async Task ARemovedNode_StaysAway()
+    public async Task ARemovedNode_DoesNotRejoin()
     {
         await StartAsync(_nodes[0], _nodes[0].Address);
         await LeaderAsync();
@@ -223,7 +223,7 @@ internal sealed class BootstrapTests
 
     /// <summary>The process died between the decision and the first entry of the log.</summary>
     [Test]
-    public async Task AnInterruptedBeginning_IsFinishedAtTheNextStart()
+    public async Task AnInterruptedBootstrap_IsFinishedAtTheNextStart()
     {
         const string cluster = "0123456789abcdef0123456789abcdef";
         using (DataDirectory directory = DataDirectory.Open(_nodes[0].Directory, new PosixDisk()))
@@ -260,7 +260,7 @@ internal sealed class BootstrapTests
         return null;
     });
 
-    /// <summary>All three vote in one cluster; its id.</summary>
+    /// <summary>Waits until all three nodes are voters of one cluster, and returns its id.</summary>
     private Task<string> FormedAsync() => Eventually.GetAsync("one cluster of three voters", async () =>
     {
         RaftInfo?[] infos = await Task.WhenAll(_nodes.Select(node => node.TryInfoAsync()));

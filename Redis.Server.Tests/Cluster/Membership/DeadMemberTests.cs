@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Cluster;
 internal sealed class DeadMemberTests
 {
     [Test]
-    public async Task ADeadMember_IsRemoved_OnceAnotherOneVotesInItsPlace()
+    public async Task ADeadMember_IsRemoved_OnceAReplacementIsAVoter()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3, "--raft.remove-dead-after", "600");
         TestNode dead = await cluster.FollowerAsync();

@@ -12,7 +12,7 @@ internal sealed class FormationTests() : FreshCluster(0)
     private const string ClusterId = "0123456789abcdef0123456789abcdef";
 
     [Test]
-    public async Task BeforeInit_DataIsRefused_AndTheNodeItselfAnswers()
+    public async Task BeforeInit_DataCommandsAreRefused_AndLocalOnesAnswered()
     {
         TestNode node = await Cluster.AddAsync();
         using TestClient client = await node.ConnectAsync();
@@ -38,7 +38,7 @@ internal sealed class FormationTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task TheOptionsThatDecideData_HoldFromTheFirstCommandOn()
+    public async Task OptionsThatAffectData_ApplyFromTheFirstCommand()
     {
         TestNode node = await Cluster.AddAsync("--set-max-intset-entries", "1", "--raft.periodic-interval", "10000",
             "--raft.election-timeout", "20000");
@@ -49,7 +49,7 @@ internal sealed class FormationTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task BeforeInit_InfoRaftShowsAStranger()
+    public async Task BeforeInit_InfoRaftShowsAnUninitializedNode()
     {
         TestNode node = await Cluster.AddAsync();
         RaftInfo info = await node.InfoAsync();
@@ -92,7 +92,7 @@ internal sealed class FormationTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task Init_ChecksWhatItIsGiven()
+    public async Task Init_ValidatesItsArguments()
     {
         TestNode node = await Cluster.AddAsync();
         using TestClient client = await node.ConnectAsync();
@@ -122,7 +122,7 @@ internal sealed class FormationTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task AJoinThatFindsNobody_SaysSo_AndMayBeTriedAgain()
+    public async Task AJoinThatReachesNoNode_Fails_AndMayBeRetried()
     {
         IReadOnlyList<TestNode> nodes = await Cluster.AddAsync(2, "--raft.join-timeout", "300");
         using TestClient client = await nodes[1].ConnectAsync();
@@ -147,9 +147,9 @@ internal sealed class FormationTests() : FreshCluster(0)
         Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK "));
     }
 
-    /// <summary>Such as those of a script that did not wait for the first reply.</summary>
+    /// <summary>For example from a script that did not wait for the first reply.</summary>
     [Test]
-    public async Task OfInitsThatComeAtOnce_OneCounts()
+    public async Task OfConcurrentInits_OnlyOneSucceeds()
     {
         TestNode node = await Cluster.AddAsync();
         TestClient[] clients = await Task.WhenAll(Enumerable.Range(0, 6).Select(_ => node.ConnectAsync()));
@@ -169,7 +169,7 @@ internal sealed class FormationTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task AJoinThatNobodyWaitsForAnyMore_IsOver()
+    public async Task AJoinWhoseClientHasLeft_IsCancelled()
     {
         TestNode node = await Cluster.AddAsync();
         using (TestClient client = await node.ConnectAsync())
@@ -200,7 +200,7 @@ internal sealed class FormationTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task ANodeJoinsThroughAnyMember_AndPastDeadAddresses()
+    public async Task ANodeJoinsThroughAnyMember_AndSkipsDeadAddresses()
     {
         IReadOnlyList<TestNode> nodes = await Cluster.AddAsync(3);
         Assert.That(await nodes[0].AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK "));
@@ -214,7 +214,7 @@ internal sealed class FormationTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task TheLogGrowsByWhatIsDone()
+    public async Task TheLogGrowsWithEachOperation()
     {
         IReadOnlyList<TestNode> nodes = await Cluster.AddAsync(3);
         Assert.That(await nodes[0].AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK "));

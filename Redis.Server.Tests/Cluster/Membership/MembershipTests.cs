@@ -31,11 +31,11 @@ internal sealed class MembershipTests() : FreshCluster(3)
     }
 
     /// <summary>
-    /// The leader may die, or the node, between the change of members and the answer. The node asks again, and must not
-    /// leave a member behind that nobody is.
+    /// The leader or the node may die between the membership change and the reply. The node retries, and must not leave
+    /// an orphaned member behind.
     /// </summary>
     [Test]
-    public async Task ANodeThatNeverHeardOfItsPlace_GetsItWhenItAsksAgain()
+    public async Task ANodeThatMissedTheReplyToItsJoin_GetsTheSameIdOnRetry()
     {
         TestNode leader = await Cluster.LeaderAsync();
         string clusterId = (await leader.InfoAsync()).Field("raft_dbid");
@@ -57,7 +57,7 @@ internal sealed class MembershipTests() : FreshCluster(3)
     }
 
     [Test]
-    public async Task ALearner_TakesThePlaceOfTheLeader()
+    public async Task ALearner_ReplacesTheLeader()
     {
         TestNode leader = await Cluster.LeaderAsync();
         string id = $"{(await leader.InfoAsync()).NodeId}";
@@ -76,7 +76,7 @@ internal sealed class MembershipTests() : FreshCluster(3)
     }
 
     [Test]
-    public async Task WhatIsWrong_IsSaid()
+    public async Task InvalidRequests_AreReported()
     {
         using TestClient leader = await (await Cluster.LeaderAsync()).ConnectAsync();
         Assert.That(await leader.AskAsync("RAFT.NODE", "ADD", "2", "127.0.0.1:1"),
@@ -118,9 +118,9 @@ internal sealed class MembershipTests() : FreshCluster(3)
         Assert.That(await forced, Is.EqualTo("+OK"), "once there is a majority to agree on it");
     }
 
-    /// <summary>Its connections stand still, as those of a machine that lost its power.</summary>
+    /// <summary>Its connections hang, like those of a machine that lost power.</summary>
     [Test]
-    public async Task AMemberThatFellSilentJustNow_IsNotCountedOn()
+    public async Task AMemberThatJustStoppedResponding_DoesNotCountTowardsTheMajority()
     {
         TestNode leader = await Cluster.LeaderAsync();
         TestNode[] others = [.. Cluster.Nodes.Where(node => node != leader)];
@@ -132,7 +132,7 @@ internal sealed class MembershipTests() : FreshCluster(3)
     }
 
     [Test]
-    public async Task AMember_DoesNotLeaveByHearsay()
+    public async Task AMember_DoesNotLeaveOnAnUnconfirmedRemoval()
     {
         TestNode follower = await Cluster.FollowerAsync();
         long id = (await follower.InfoAsync()).NodeId;
@@ -146,7 +146,7 @@ internal sealed class MembershipTests() : FreshCluster(3)
     }
 
     [Test]
-    public async Task AMemberIsMovedToWhereItIs_AndNowhereElse()
+    public async Task AMembersAddress_CanOnlyBeChangedToWhereItRuns()
     {
         TestNode leader = await Cluster.LeaderAsync(), other = await Cluster.FollowerAsync();
         long id = (await other.InfoAsync()).NodeId;
@@ -201,9 +201,9 @@ internal sealed class MembershipTests() : FreshCluster(3)
         Assert.That((grown.NodeId, grown.Number("raft_num_voting_nodes")), Is.EqualTo((4L, 2L)));
     }
 
-    /// <summary>What was before the change is known from a snapshot then, and from no entry.</summary>
+    /// <summary>The previous configuration is then known only from a snapshot, not from a log entry.</summary>
     [Test]
-    public async Task ARemovedNode_Ends_AlsoWhenTheLogOfTheOthersBeginsBehindItsJoining()
+    public async Task ARemovedNode_Exits_EvenIfItsJoinWasCompactedOutOfTheLog()
     {
         foreach (TestNode node in Cluster.Nodes)
         {

@@ -57,14 +57,14 @@ internal sealed class RaftCommandTests() : SharedCluster(3)
     [TestCase("DEBUG SLEEP 0", "ERR not supported by RedisRaft: ")]
     [TestCase("CONFIG SET raft.id 5",
         "ERR CONFIG SET failed (possibly related to argument 'raft.id') - Configuration change is not allowed after init/join for this parameter")]
-    public async Task WhatIsWrong_IsSaidAsRedisRaftSaysIt(string line, string error)
+    public async Task Errors_UseRedisRaftsTexts(string line, string error)
     {
         TestNode leader = await Cluster.LeaderAsync();
         Assert.That(await leader.AskAsync(line.Split(' ')), Does.StartWith($"-{error}"));
     }
 
     [Test]
-    public async Task Follower_RefusesWhatIsTheLeadersBusiness()
+    public async Task Follower_RefusesLeaderOnlyCommands()
     {
         TestNode leader = await Cluster.LeaderAsync();
         TestNode follower = await Cluster.FollowerAsync();
@@ -80,7 +80,7 @@ internal sealed class RaftCommandTests() : SharedCluster(3)
     }
 
     [Test]
-    public async Task Debug_TellsAndRuns_OnEveryNode()
+    public async Task Debug_WorksOnEveryNode()
     {
         foreach (TestNode node in Cluster.Nodes)
         {
@@ -104,7 +104,7 @@ internal sealed class RaftCommandTests() : SharedCluster(3)
     }
 
     [Test]
-    public async Task AVote_IsTakenAndGivenBack()
+    public async Task AVoter_CanBeDemotedAndPromoted()
     {
         TestNode leader = await Cluster.LeaderAsync();
         TestNode follower = await Cluster.FollowerAsync();
@@ -196,7 +196,7 @@ internal sealed class RaftCommandTests() : SharedCluster(3)
     }
 
     [Test]
-    public async Task ClientsThatWatch_AreSessions()
+    public async Task WatchingClients_CountAsSessions()
     {
         TestNode leader = await Cluster.LeaderAsync();
         using TestClient first = await leader.ConnectAsync();

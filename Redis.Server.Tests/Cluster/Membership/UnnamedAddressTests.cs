@@ -14,7 +14,7 @@ internal sealed class UnnamedAddressTests
     private const string Start = "redis-raft-server --dir /var/lib/redis-raft --protected-mode no";
 
     [Test]
-    public async Task AMemberThatListensElsewhere_TellsTheOthers()
+    public async Task AMemberWhoseListenAddressChanges_AnnouncesIt()
     {
         using Machines machines = await Machines.StartAsync(2, i => $"10.0.0.{i}");
         for (int machine = 1; machine <= 2; machine++)
