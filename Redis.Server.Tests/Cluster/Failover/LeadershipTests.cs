@@ -30,7 +30,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
     }
 
     [Test]
-    public async Task AClientThatQueriedTheRole_MustQueryAgainWhenItChanges()
+    public async Task AClientThatQueriedTheRole_IsDisconnectedWhenItChanges()
     {
         TestNode before = await Cluster.LeaderAsync();
         TestNode next = await Cluster.FollowerAsync();
