@@ -1,5 +1,4 @@
 using NUnit.Framework;
-using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Requests;
@@ -114,7 +113,7 @@ internal sealed class RightsInLogOrderTests(int lagging)
 
         Assert.That(_ann.Read(), Does.StartWith("-NOPERM"));
         AssertUnchanged();
-        Assert.That(_cluster.Nodes.Select(node => node.Server.Context.Shards.Common.Users!.Revision), Has.All.EqualTo(2));
+        Assert.That(_cluster.Nodes.Select(node => node.Server.Context.Users.Revision), Has.All.EqualTo(2));
     }
 
     [Test]

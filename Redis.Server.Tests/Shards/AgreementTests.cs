@@ -33,13 +33,13 @@ internal sealed class AgreementTests
         Assert.That(groups.Move(to: 1, firstSlot: 0, isStopped: false) && groups.Settle());
         groups.Restore(1, isNew: true);
         SimulatedGroup restored = groups.Groups[1];
-        ShardWriter outdated = new ShardWriter(ShardAction.ReplaceIf).Number(restored.State.Edition).Text(restored.Id)
+        ShardWriter outdated = new ShardWriter(ShardAction.ReplaceIf).Number(restored.State.Revision).Text(restored.Id)
             .Groups([.. groups.Groups.Select(group => group.State.Table!.Own)]).Number(0);
         for (int i = 0; i < entriesBefore; i++)
             restored.BeginTerm();
 
         groups.Settle();
-        Assert.That(restored.Apply(outdated), Is.EqualTo(ShardState.Outdated));
+        Assert.That(restored.Apply(outdated), Is.EqualTo(ShardState.OutdatedError));
         Assert.That(restored.State.Table!.PlaceOf(0), Is.EqualTo(SlotPlace.Here));
     }
 
@@ -69,7 +69,7 @@ internal sealed class AgreementTests
         bool isSettled = groups.Settle();
         Look("settled");
         int slot = Enumerable.Range(0, KeySlot.Count).FirstOrDefault(slot => groups.Groups.Count(
-            group => group.State.Table!.PlaceOf(slot) is SlotPlace.Here or SlotPlace.Leaving) != 1, -1);
+            group => group.State.Table!.PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating) != 1, -1);
 
         // The operator goes on with what was left in the middle.
         bool canMove = slot < 0 && groups.Move(to: 0, firstSlot: 0, isStopped: false);

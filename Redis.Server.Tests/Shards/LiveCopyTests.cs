@@ -140,7 +140,7 @@ internal sealed class LiveCopyTests
         Assert.That(Send(piecesBefore > part ? copy.Last() : copy.Next()), Does.Contain("removed"));
         Assert.That(target.Keyspace.Count, Is.Zero);
 
-        string Send(byte[] piece) => target.Import(ImportRequest.BuildPiece(source.State,
+        string Send(byte[] piece) => target.Import(ImportRequest.BuildChunk(source.State,
             new ImportNumber(source.Last, ++part), Encoding.ASCII.GetBytes(Key), piece));
     }
 

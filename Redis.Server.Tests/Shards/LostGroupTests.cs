@@ -68,7 +68,7 @@ internal sealed class LostGroupTests
         Assert.That(await Other.TerminateAsync(), Is.Zero);
 
         TestNode restored = await RestoreAsync(1, backup, Other.SecondPort);
-        Assert.That(await restored.AskAsync("RAFT.SHARDGROUP", "HOLD"), Is.EqualTo($"-{ShardState.Returning}"));
+        Assert.That(await restored.AskAsync("RAFT.SHARDGROUP", "HOLD"), Is.EqualTo($"-{ShardState.RestoredError}"));
         Assert.That(await RunAsync("reshard", One.Address, restored.Address, "--back"),
             Does.Contain("8092 slots").And.Contain("8292 slots"));
         Assert.That(await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups),

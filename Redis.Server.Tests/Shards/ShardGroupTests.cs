@@ -196,11 +196,11 @@ internal sealed class ShardGroupTests
     public async Task Slots_change_only_for_who_knows_them()
     {
         Reply state = await CallAsync("RAFT.SHARDGROUP", "STATE");
-        string edition = $"{state.Elements[0].AsString}";
+        string revision = $"{state.Elements[0].AsString}";
         string[] groups = ["2", A, "1", "0", "0", "99", "1", "0", B, "0", "0"];
-        string next = await One.AskAsync(["RAFT.SHARDGROUP", "REPLACEIF", edition, .. groups]);
-        Assert.That(next, Does.StartWith(":").And.Not.EqualTo($":{edition}"));
-        Assert.That(await One.AskAsync(["RAFT.SHARDGROUP", "REPLACEIF", edition, .. groups]),
+        string next = await One.AskAsync(["RAFT.SHARDGROUP", "REPLACEIF", revision, .. groups]);
+        Assert.That(next, Does.StartWith(":").And.Not.EqualTo($":{revision}"));
+        Assert.That(await One.AskAsync(["RAFT.SHARDGROUP", "REPLACEIF", revision, .. groups]),
             Is.EqualTo("-ERR the slots have changed: read them again with RAFT.SHARDGROUP STATE"));
         Assert.That(await One.AskAsync(["RAFT.SHARDGROUP", "REPLACEIF", next[1..], .. groups]), Does.StartWith(":"));
         Assert.That(await One.AskAsync("RAFT.SHARDGROUP", "REPLACEIF", "x"),

@@ -62,7 +62,7 @@ internal sealed class SharedScriptTests
             Exchange();
             Run(1, "SCRIPT", "FLUSH");
             Exchange();
-            Assert.That(_groups.Groups.Select(group => group.State.Common.Times.Count), Is.All.EqualTo(2));
+            Assert.That(_groups.Groups.Select(group => group.State.Items.Times.Count), Is.All.EqualTo(2));
         }
     }
 
@@ -72,17 +72,17 @@ internal sealed class SharedScriptTests
     {
         SimulatedGroup group = _groups.Groups[0];
         string sha = Load(0, "return 42");
-        long version = group.State.Common.Times.Single().Time;
+        long version = group.State.Items.Times.Single().Time;
         Run(0, "SCRIPT", "FLUSH");
         foreach (ShardWriter offer in new[] { Offer(version, "return 42"u8.ToArray()), Offer(version + 1, null) })
         {
-            Assert.That(group.State.Common.IsRedundant(offer.ToArray()));
+            Assert.That(group.State.Items.IsRedundant(offer.ToArray()));
             group.Apply(offer);
             Assert.That(Run(0, "SCRIPT", "EXISTS", sha), Is.EqualTo("[:0]"));
         }
 
         ShardWriter later = Offer(version + 1, "return 42"u8.ToArray());
-        Assert.That(group.State.Common.IsRedundant(later.ToArray()), Is.False);
+        Assert.That(group.State.Items.IsRedundant(later.ToArray()), Is.False);
         group.Apply(later);
         Assert.That(Run(0, "SCRIPT", "EXISTS", sha), Is.EqualTo("[:1]"));
 

@@ -40,7 +40,7 @@ internal sealed class SimulatedCopy : IDisposable
             byte[] piece = _copy.Next();
             if (_copy.IsBroken)
                 return End();
-            _request = ImportRequest.BuildPiece(_source.State, new ImportNumber(_number, ++_part), _key, piece);
+            _request = ImportRequest.BuildChunk(_source.State, new ImportNumber(_number, ++_part), _key, piece);
         }
 
         wire.Add((_target, _request));
@@ -63,12 +63,12 @@ internal sealed class SimulatedCopy : IDisposable
         byte[] rest = _copy.Last();
         if (_copy.IsBroken || isLost)
         {
-            wire.Add((_target, ImportRequest.BuildPiece(_source.State, new ImportNumber(locked, 1), _key, rest)));
+            wire.Add((_target, ImportRequest.BuildChunk(_source.State, new ImportNumber(locked, 1), _key, rest)));
             Apply(new ShardWriter(ShardAction.Release).Entry(locked).Byte(1));
             return End();
         }
 
-        Import(ImportRequest.BuildPiece(_source.State, new ImportNumber(locked, 1), _key, rest));
+        Import(ImportRequest.BuildChunk(_source.State, new ImportNumber(locked, 1), _key, rest));
         Apply(new ShardWriter(ShardAction.Moved).Entry(locked).Keys([_key]));
         return End();
     }

@@ -57,7 +57,7 @@ internal sealed class SimulatedGroup : IDisposable
         return extras;
     }
 
-    public SharedUsers Users => State.Common.Users!;
+    public SharedUsers Users => State.Items.Users!;
 
     public FunctionLibraries Libraries => _replicas[0].Context.Scripts.Libraries;
 

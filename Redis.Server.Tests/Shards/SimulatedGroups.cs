@@ -81,9 +81,9 @@ internal sealed class SimulatedGroups : IDisposable
             return false;
 
         (SimulatedGroup teller, SimulatedGroup listener) = (_groups[from], _groups[to]);
-        Knowledge theirs = Knowledge.Read(Knowledge.Write(listener.State.Table!, listener.State.Common));
+        GroupDigest theirs = GroupDigest.Read(GroupDigest.Write(listener.State.Table!, listener.State.Items));
         ShardGroup? known = teller.State.Table!.Groups.FirstOrDefault(
-            group => theirs.Heirs.GetValueOrDefault(group.Id) == theirs.Group);
+            group => theirs.Successors.GetValueOrDefault(group.Id) == theirs.Group);
         if (known is not null)
         {
             teller.Apply(new ShardWriter(ShardAction.Succeed).Text(known.Id).Text(theirs.Group));
@@ -93,11 +93,11 @@ internal sealed class SimulatedGroups : IDisposable
         if (listener.State.Table!.Find(teller.Id) is null)
             return false;
 
-        bool isNews = ShardAgreement.IsNews(teller.State.Table!, theirs);
+        bool isNews = TableMerge.IsNews(teller.State.Table!, theirs);
         if (isNews)
             listener.Apply(new ShardWriter(ShardAction.Table).Table(teller.State.Table!));
 
-        if (teller.State.Common.TellTo(theirs) is not { } items)
+        if (teller.State.Items.TellTo(theirs) is not { } items)
             return isNews;
 
         listener.Apply(items);
@@ -126,7 +126,7 @@ internal sealed class SimulatedGroups : IDisposable
     {
         int[] there = [.. Enumerable.Range(0, _groups.Count).Where(group => !_down.Contains(group))];
         IReadOnlyList<SlotRange>[] known = [.. _groups.Select(group => group.State.Table!.Own.Ranges)];
-        long[] editions = [.. _groups.Select(group => group.State.Edition)];
+        long[] revisions = [.. _groups.Select(group => group.State.Revision)];
         SlotPlan plan;
         try
         {
@@ -171,13 +171,13 @@ internal sealed class SimulatedGroups : IDisposable
             IReadOnlyList<SlotRange> before = known[which];
             do
             {
-                refusal = group.Apply(new ShardWriter(ShardAction.ReplaceIf).Number(editions[which]).Text(group.Id)
+                refusal = group.Apply(new ShardWriter(ShardAction.ReplaceIf).Number(revisions[which]).Text(group.Id)
                     .Groups(groups).Number(there.Max(one => _groups[one].State.Table!.Latest)));
-                (editions[which], known[which]) = (group.State.Edition, group.State.Table!.Own.Ranges);
+                (revisions[which], known[which]) = (group.State.Revision, group.State.Table!.Own.Ranges);
             }
-            while (refusal == ShardState.Outdated && SlotRange.AreSame(known[which], before));
+            while (refusal == ShardState.OutdatedError && SlotRange.AreSame(known[which], before));
 
-            return refusal is not ("" or ShardState.Outdated) ? throw new InvalidOperationException(refusal)
+            return refusal is not ("" or ShardState.OutdatedError) ? throw new InvalidOperationException(refusal)
                 : SlotRange.AreSame(known[which], wanted); // or it knows better
         }
     }

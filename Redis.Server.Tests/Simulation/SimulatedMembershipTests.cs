@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Redis.Server.Engine;
-using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -65,14 +64,14 @@ public sealed class SimulatedMembershipTests
         using SimulatedCluster cluster = SimulatedCluster.Start();
         cluster[1].Call("ACL SETUSER ann on");
         cluster.Converge();
-        cluster[2].Server.Context.Shards.Common.Users!.Revision = 0;
+        cluster[2].Server.Context.Users.Revision = 0;
         SetVersion(cluster, GroupVersion.Names);
 
         cluster[1].Post(() => cluster[1].Server.Host.Consensus.ProposePayload(
             [EntryPayload.Version, GroupVersion.OrderedRights], _ => { }));
         cluster.RunFor(500);
 
-        Assert.That(cluster.Nodes.Select(node => node.Server.Context.Shards.Common.Users!.Revision), Has.All.Zero);
+        Assert.That(cluster.Nodes.Select(node => node.Server.Context.Users.Revision), Has.All.Zero);
     }
 
     [Test]

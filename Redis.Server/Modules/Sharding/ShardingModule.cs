@@ -18,12 +18,12 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
     public override void AddState(CommandContext context)
     {
         ShardState shards = context.Shards;
-        shards.Common.Users = context.Users;
+        shards.Items.Users = context.Users;
         context.EntryKinds[EntryPayload.Shards] = new EntryKind(shards.Apply);
         context.TermBegan += shards.BeginTerm;
         context.SnapshotParts.Add(shards);
-        context.SnapshotParts.Add(shards.Common);
-        context.SnapshotParts.Add(shards.Announcements);
+        context.SnapshotParts.Add(shards.Items);
+        context.SnapshotParts.Add(shards.Messages);
     }
 
     public override ITopology? TopologyOf(CommandContext context) => context.Shards.Table;

@@ -28,7 +28,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         _redirections = new Redirections(_proxy, State, services.Context.Table, services.Options.Raft, host.Application,
             () => host.Consensus.LeaderAddress);
         _replies = new RelayedReplies(services.Context);
-        Messengers = new GroupMessengers(host.Application, host.Consensus, host.Self, Proposals, State, services.Options,
+        Messengers = new MetadataService(host.Application, host.Consensus, host.Self, Proposals, State, services.Options,
             group => new GroupMessenger(
                 group, host.Application, host.Self, host.NodeClient, Proposals, State, services.Options, logger));
     }
@@ -41,7 +41,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
     public KeyMigration Migration { get; }
 
-    public GroupMessengers Messengers { get; }
+    public MetadataService Messengers { get; }
 
     public bool IsEnabled => _services.Options.Sharding.IsEnabled;
 

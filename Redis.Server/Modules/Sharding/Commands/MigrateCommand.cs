@@ -45,7 +45,7 @@ internal static class MigrateCommand
         }
         else if (!migration.TryBegin())
         {
-            reply.Error(KeyMigration.Busy);
+            reply.Error(KeyMigration.BusyError);
         }
         else if (Objection(client.Services.Sharding.State, keys) is { } objection)
         {
@@ -60,20 +60,20 @@ internal static class MigrateCommand
         }
         else
         {
-            _ = MigrateAsync(client, migration.Portions(keys), login);
+            _ = MigrateAsync(client, migration.Batches(keys), login);
             return false;
         }
 
         return true;
     }
 
-    private static async Task MigrateAsync(ClientConnection client, List<KeyPortion> portions,
+    private static async Task MigrateAsync(ClientConnection client, List<KeyBatch> batches,
         (string, string)? login)
     {
         string? failure = "ERR internal error, see the server's log";
         try
         {
-            failure = await client.Services.Sharding.Migration.RunAsync(portions, login).ConfigureAwait(false);
+            failure = await client.Services.Sharding.Migration.RunAsync(batches, login).ConfigureAwait(false);
         }
         finally
         {

@@ -15,7 +15,7 @@ internal static class ShardCommands
     public static bool Propose(ClientConnection client, ShardWriter entry) =>
         Propose(client, entry, static (_, reply) => reply.Ok());
 
-    /// <summary>The same with another reply, which is given the edition of the slots after the entry.</summary>
+    /// <summary>The same with another reply, which is given the revision of the slots after the entry.</summary>
     public static bool Propose(ClientConnection client, ShardWriter entry, Action<long, RespWriter> answer)
     {
         _ = AnswerAsync();
@@ -23,10 +23,10 @@ internal static class ShardCommands
 
         async Task AnswerAsync()
         {
-            long edition = 0;
+            long revision = 0;
             string? error = await client.Services.Sharding.Proposals.RunAsync(entry,
-                _ => edition = client.Services.Sharding.State.Edition).ConfigureAwait(false);
-            Answer(client, error, reply => answer(edition, reply));
+                _ => revision = client.Services.Sharding.State.Revision).ConfigureAwait(false);
+            Answer(client, error, reply => answer(revision, reply));
         }
     }
 

@@ -42,7 +42,7 @@ internal static class ShardGroupCommand
             return true;
 
         if (args.Is(1, "tell"u8))
-            return NewsCommand.Take(client, args, reply);
+            return PeerCommands.Take(client, args, reply);
 
         List<string> words = [];
         for (int i = 0; i < args.Count; i++)
@@ -55,17 +55,17 @@ internal static class ShardGroupCommand
             case "ADD":
                 return Add(client, words, reply);
             case "REPLACE":
-                return Replace(client, words, edition: null, after: 0, reply);
+                return Replace(client, words, revision: null, after: 0, reply);
             case "REPLACEIF":
                 return ReplaceIf(client, words, reply);
             case "STATE":
                 return client.Services.SlotQuestions.Answer(client, reply, answer =>
                 {
                     answer.ArrayHeader(4);
-                    answer.Integer(client.Services.Sharding.State.Edition);
+                    answer.Integer(client.Services.Sharding.State.Revision);
                     Get(client.Services, answer);
                     answer.Integer(client.Services.Sharding.State.Table?.Latest ?? 0);
-                    answer.Integer(client.Services.Sharding.State.IsReturning ? 1 : 0);
+                    answer.Integer(client.Services.Sharding.State.IsRestored ? 1 : 0);
                 });
             case "TIME":
                 return client.Services.SlotQuestions.Answer(client, reply,
@@ -76,12 +76,12 @@ internal static class ShardGroupCommand
                 TellNodes(client.Services, reply);
                 return true;
             case "KNOWN":
-                NewsCommand.Known(client, reply);
+                PeerCommands.Known(client, reply);
                 return true;
             case "LINK":
                 return Link(client, words, reply);
             case "HEARD":
-                NewsCommand.Heard(client, args, reply);
+                PeerCommands.Heard(client, args, reply);
                 return true;
             case "MIGRATE":
                 return SlotMigration.Run(client, words, reply);
@@ -142,19 +142,19 @@ internal static class ShardGroupCommand
             {
                 answer.Raw(Admission.NoLeader);
             }
-            else if (services.Sharding.State.IsReturning)
+            else if (services.Sharding.State.IsRestored)
             {
-                answer.Error(ShardState.Returning);
+                answer.Error(ShardState.RestoredError);
             }
             else if (migration.IsBusy)
             {
-                answer.Error(KeyMigration.Busy);
+                answer.Error(KeyMigration.BusyError);
             }
             else
             {
                 bool mayLose = ShardView.RangesOf(services.Sharding.State.Table).Any(range => range.Role == SlotRole.Migrating);
                 answer.ArrayHeader(2);
-                answer.BulkString($"{services.Sharding.State.Edition}{(mayLose ? $"/{asked.Term}/{migration.Begun}" : "")}");
+                answer.BulkString($"{services.Sharding.State.Revision}{(mayLose ? $"/{asked.Term}/{migration.Begun}" : "")}");
                 Get(services, answer);
             }
         }
@@ -162,7 +162,7 @@ internal static class ShardGroupCommand
 
     private static bool Add(ClientConnection client, List<string> words, RespWriter reply)
     {
-        if (new ShardGroupWords(words, 2, 0).Read(out string error) is { } group)
+        if (new ShardGroupParser(words, 2, 0).Read(out string error) is { } group)
         {
             return ShardCommands.Propose(client,
                 new ShardWriter(ShardAction.Add).Text(client.Services.Host.Self.ClusterId).Group(group));
@@ -183,17 +183,17 @@ internal static class ShardGroupCommand
     }
 
     /// <summary>
-    /// REPLACE, if nobody has changed the slots since the edition that STATE told. Answers the next one. Behind a
+    /// REPLACE, if nobody has changed the slots since the revision that STATE told. Answers the next one. Behind a
     /// slash may stand the latest version that any group has told: this change comes after it.
     /// </summary>
     private static bool ReplaceIf(ClientConnection client, List<string> words, RespWriter reply)
     {
         long after = 0;
         string[] numbers = words.Count > 2 ? words[2].Split('/') : [];
-        if (numbers.Length is 1 or 2 && TryNumber(numbers[0], out long edition)
+        if (numbers.Length is 1 or 2 && TryNumber(numbers[0], out long revision)
             && (numbers.Length == 1 || TryNumber(numbers[1], out after)))
         {
-            return Replace(client, [.. words[..2], .. words[3..]], edition, after, reply);
+            return Replace(client, [.. words[..2], .. words[3..]], revision, after, reply);
         }
 
         reply.Error("ERR invalid shard group message(1)"u8);
@@ -203,7 +203,7 @@ internal static class ShardGroupCommand
             long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number);
     }
 
-    private static bool Replace(ClientConnection client, List<string> words, long? edition, long after,
+    private static bool Replace(ClientConnection client, List<string> words, long? revision, long after,
         RespWriter reply)
     {
         if (words.Count < 3)
@@ -219,7 +219,7 @@ internal static class ShardGroupCommand
             return true;
         }
 
-        ShardGroupWords given = new(words, 3, 2);
+        ShardGroupParser given = new(words, 3, 2);
         List<ShardGroup> groups = [];
         string error = "";
         while (groups.Count < count && given.Read(out error) is { } group)
@@ -230,7 +230,7 @@ internal static class ShardGroupCommand
             ? "ERR invalid shard group message (extra arguments)" : error;
         if (error.Length == 0 && ShardTable.TryMake(ownId, groups, out error) is not null)
         {
-            return edition is not { } known
+            return revision is not { } known
                 ? ShardCommands.Propose(client, new ShardWriter(ShardAction.Replace).Text(ownId).Groups(groups))
                 : ShardCommands.Propose(client,
                     new ShardWriter(ShardAction.ReplaceIf).Number(known).Text(ownId).Groups(groups).Number(after),
@@ -268,9 +268,9 @@ internal static class ShardGroupCommand
         try
         {
             ShardGroup group = await inquiry.AskAsync(address).ConfigureAwait(false);
-            Knowledge? known = await inquiry.AskKnownAsync(address).ConfigureAwait(false);
+            GroupDigest? known = await inquiry.AskKnownAsync(address).ConfigureAwait(false);
             ShardGroup? old = state.Table?.Groups.FirstOrDefault(
-                one => known?.Heirs.GetValueOrDefault(one.Id) == group.Id);
+                one => known?.Successors.GetValueOrDefault(one.Id) == group.Id);
             failure = old is null
                 ? await ProposeAsync(new ShardWriter(ShardAction.Add).Text(host.Self.ClusterId).Group(group))
                     .ConfigureAwait(false)

@@ -21,7 +21,7 @@ internal static class SlotMigration
         }
         else if (!migration.TryBegin())
         {
-            reply.Error(KeyMigration.Busy);
+            reply.Error(KeyMigration.BusyError);
         }
         else
         {
@@ -39,10 +39,10 @@ internal static class SlotMigration
         string? failure = "ERR internal error, see the server's log";
         try
         {
-            (List<KeyPortion> portions, failure) = await FindAsync(client.Services, migration, ranges)
+            (List<KeyBatch> batches, failure) = await FindAsync(client.Services, migration, ranges)
                 .ConfigureAwait(false);
-            count = portions.Sum(portion => portion.Keys.Count);
-            failure ??= await migration.RunAsync(portions, login: null).ConfigureAwait(false);
+            count = batches.Sum(batch => batch.Keys.Count);
+            failure ??= await migration.RunAsync(batches, login: null).ConfigureAwait(false);
             if (failure is null && count == 0)
                 failure = await TellAnswersAsync(client.Services, ranges).ConfigureAwait(false);
         }
@@ -64,18 +64,18 @@ internal static class SlotMigration
     {
         List<(int First, int Last)> leaving = Leaving(services.Sharding.State.Table, ranges);
         return leaving.Count > 0 && services.Sharding.State.Table?.Owner(leaving[0].First, SlotRole.Importing) is { } target
-            ? await new AnswerMigration(services.Host.Application, services.Host.NodeClient, services.Databases.Answers,
+            ? await new TokenMigration(services.Host.Application, services.Host.NodeClient, services.Databases.Answers,
                 services.Sharding.Clocks, services.Options).RunAsync(target, leaving).ConfigureAwait(false)
             : null;
     }
 
     /// <summary>The next keys to go; none when all have gone. Only a leader that is one can say that.</summary>
-    private static async Task<(List<KeyPortion> Portions, string? Failure)> FindAsync(
+    private static async Task<(List<KeyBatch> Batches, string? Failure)> FindAsync(
         ClientServices services, KeyMigration migration, List<(int First, int Last)> ranges)
     {
         while (true)
         {
-            TaskCompletionSource<(List<KeyPortion>, string?, bool)> found =
+            TaskCompletionSource<(List<KeyBatch>, string?, bool)> found =
                 new(TaskCreationOptions.RunContinuationsAsynchronously);
             if (!services.Host.Consensus.CatchUp(
                 isCurrent => found.SetResult(isCurrent ? Look() : ([], SlotScanCommand.NoLeader, true))))
@@ -83,13 +83,13 @@ internal static class SlotMigration
                 return ([], SlotScanCommand.NoLeader);
             }
 
-            (List<KeyPortion> portions, string? failure, bool isWhole) = await found.Task.ConfigureAwait(false);
+            (List<KeyBatch> batches, string? failure, bool isWhole) = await found.Task.ConfigureAwait(false);
             if (isWhole)
-                return (portions, failure);
+                return (batches, failure);
         }
 
         // On the application's turn. Not whole: the index of slots is still being made.
-        (List<KeyPortion>, string?, bool) Look()
+        (List<KeyBatch>, string?, bool) Look()
         {
             List<(int First, int Last)> leaving = Leaving(services.Sharding.State.Table, ranges);
             if (leaving.Count == 0)
@@ -97,7 +97,7 @@ internal static class SlotMigration
 
             SlotScan scan = new(services.Sharding.State, services.Databases[0], leaving, services.Options.Sharding.ScanSize);
             long next = scan.Next(0);
-            return (migration.Portions(scan.Found), null, next == 0 || scan.Found.Count > 0);
+            return (migration.Batches(scan.Found), null, next == 0 || scan.Found.Count > 0);
         }
     }
 
@@ -108,7 +108,7 @@ internal static class SlotMigration
         (ShardGroup?, long) way = default;
         for (int slot = 0; slot < KeySlot.Count && table is not null; slot++)
         {
-            if (table.PlaceOf(slot) != SlotPlace.Leaving
+            if (table.PlaceOf(slot) != SlotPlace.Migrating
                 || !ranges.Exists(range => slot >= range.First && slot <= range.Last))
             {
                 continue;

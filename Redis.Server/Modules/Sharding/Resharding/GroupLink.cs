@@ -14,7 +14,7 @@ internal sealed class GroupLink : IDisposable
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
     private readonly LeaderLink _leader;
-    private IReadOnlyDictionary<string, string>? _heirs;
+    private IReadOnlyDictionary<string, string>? _successors;
 
     /// <param name="access">How to log in.</param>
     /// <param name="address">Of one of its nodes.</param>
@@ -50,7 +50,7 @@ internal sealed class GroupLink : IDisposable
     public bool IsGone { get; }
 
     /// <summary>Whether it was restored, and does not know yet which slots it has today.</summary>
-    public bool IsReturning { get; private set; }
+    public bool IsRestored { get; private set; }
 
     /// <summary>The latest version of a slot that it knows; 0: it has an older release.</summary>
     public long Latest { get; private set; }
@@ -59,7 +59,7 @@ internal sealed class GroupLink : IDisposable
     public ShardGroup Group { get; private set; }
 
     /// <summary>The version of its slots: the group changes them only if the request names this version.</summary>
-    public long Edition { get; private set; }
+    public long Revision { get; private set; }
 
     /// <summary>The name in messages.</summary>
     public string Name => $"{Group.Id[..8]} ({Group.Address})";
@@ -86,8 +86,8 @@ internal sealed class GroupLink : IDisposable
                 if (found.Exists(one => one.Group.Id == other.Id))
                     continue;
 
-                if (found.Find(one => one.IsHeirOf(other.Id)) is { } heir)
-                    found[i].Meet(heir);
+                if (found.Find(one => one.IsSuccessorOf(other.Id)) is { } successor)
+                    found[i].Meet(successor);
                 else
                     Add(new GroupLink(access, other, mayBeGone: withoutDead || other.Ranges.Count == 0));
             }
@@ -119,9 +119,9 @@ internal sealed class GroupLink : IDisposable
                     ? " (set raft.sharding to yes on all nodes)" : ""));
         }
 
-        Edition = long.Parse(reply.Items[0].Text, CultureInfo.InvariantCulture);
+        Revision = long.Parse(reply.Items[0].Text, CultureInfo.InvariantCulture);
         Latest = reply.Items.Count > 2 ? long.Parse(reply.Items[2].Text, CultureInfo.InvariantCulture) : 0;
-        IsReturning = reply.Items is [_, _, _, { Text: "1" }, ..];
+        IsRestored = reply.Items is [_, _, _, { Text: "1" }, ..];
         Group = ShardGroup.Parse(reply.Items[1])
             ?? throw new IOException($"{_leader.Address} does not answer with a shard group: {reply}");
         _leader.Addresses = [.. Group.Nodes.Select(node => node.Address)];
@@ -142,9 +142,9 @@ internal sealed class GroupLink : IDisposable
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
-            string edition = Latest == 0 ? $"{Edition}" : $"{Edition}/{after}";
-            RespReply reply = Call(["RAFT.SHARDGROUP", "REPLACEIF", edition, .. groups]);
-            if (reply.IsError && reply.Text != ShardState.Outdated)
+            string revision = Latest == 0 ? $"{Revision}" : $"{Revision}/{after}";
+            RespReply reply = Call(["RAFT.SHARDGROUP", "REPLACEIF", revision, .. groups]);
+            if (reply.IsError && reply.Text != ShardState.OutdatedError)
                 return reply.Text;
 
             // It may have arrived before, and its reply not; or another group has told this one.
@@ -166,11 +166,11 @@ internal sealed class GroupLink : IDisposable
     public void Dispose() => _leader.Dispose();
 
     /// <summary>Whether it was restored from the data of another group, and takes the place of that.</summary>
-    private bool IsHeirOf(string id)
+    private bool IsSuccessorOf(string id)
     {
-        _heirs ??= !IsGone && Call("RAFT.SHARDGROUP", "KNOWN") is { IsError: false } reply
-            ? Knowledge.Read(reply.Text).Heirs : new Dictionary<string, string>();
-        return _heirs.GetValueOrDefault(id) == Group.Id;
+        _successors ??= !IsGone && Call("RAFT.SHARDGROUP", "KNOWN") is { IsError: false } reply
+            ? GroupDigest.Read(reply.Text).Successors : new Dictionary<string, string>();
+        return _successors.GetValueOrDefault(id) == Group.Id;
     }
 
     /// <summary>

@@ -37,9 +37,9 @@ internal sealed class Reshard
         List<GroupLink> groups = [];
         try
         {
-            GroupLink.FindAll(wanted.Access, wanted.Addresses, wanted.TurnsBack, groups);
+            GroupLink.FindAll(wanted.Access, wanted.Addresses, wanted.Reverts, groups);
             foreach (GroupLink gone in groups.Where(group => group.IsGone && group.Group.Ranges.Count == 0
-                && !wanted.TurnsBack).ToArray())
+                && !wanted.Reverts).ToArray())
             {
                 output.WriteLine($"{gone.Name} does not answer and has no slots: the others forget it");
                 groups.Remove(gone);
@@ -72,7 +72,7 @@ internal sealed class Reshard
             bool isLast = Stopwatch.GetElapsedTime(_start) >= AgreementLimit;
             try
             {
-                if (isLast || !_groups.Exists(group => group.IsReturning))
+                if (isLast || !_groups.Exists(group => group.IsRestored))
                     return new SlotPlan([.. _groups.Select(group => group.Group)]);
             }
             catch (FormatException exception)
@@ -98,14 +98,14 @@ internal sealed class Reshard
         foreach (SlotBatch unfinished in _plan.Unfinished)
         {
             _output.WriteLine($"{unfinished.Slots.Count} slots were on their way from {Name(unfinished.From)} to "
-                + $"{Name(unfinished.To)}{(_wanted.TurnsBack ? ": they go back" : "")}");
+                + $"{Name(unfinished.To)}{(_wanted.Reverts ? ": they go back" : "")}");
             if (_wanted.IsDryRun)
-                _plan.End(_wanted.TurnsBack ? unfinished.Back : unfinished);
+                _plan.End(_wanted.Reverts ? unfinished.Back : unfinished);
             else
-                Move(_wanted.TurnsBack ? TurnBack(unfinished) : unfinished);
+                Move(_wanted.Reverts ? TurnBack(unfinished) : unfinished);
         }
 
-        if (!_wanted.TurnsBack)
+        if (!_wanted.Reverts)
         {
             IReadOnlyList<SlotBatch> batches = _wanted.Slots.Count > 0
                 ? _plan.Give(_wanted.Slots, Find(_wanted.To)) : _plan.Spread(Weights());
@@ -211,7 +211,7 @@ internal sealed class Reshard
             if (reply.IsError)
             {
                 // A migration of before is not over: a large value takes its time.
-                if (reply.Text == KeyMigration.Busy)
+                if (reply.Text == KeyMigration.BusyError)
                     progress = start;
 
                 if (Stopwatch.GetElapsedTime(progress) > Patience)
@@ -228,8 +228,8 @@ internal sealed class Reshard
 
             progress = Stopwatch.GetTimestamp();
             _keys += moved;
-            if (_wanted.KeysASecond > 0
-                && TimeSpan.FromSeconds((double)moved / _wanted.KeysASecond) - Stopwatch.GetElapsedTime(start)
+            if (_wanted.KeysPerSecond > 0
+                && TimeSpan.FromSeconds((double)moved / _wanted.KeysPerSecond) - Stopwatch.GetElapsedTime(start)
                     is { Ticks: > 0 } early)
             {
                 _stop.WaitHandle.WaitOne(early);

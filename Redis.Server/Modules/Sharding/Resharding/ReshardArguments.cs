@@ -27,13 +27,13 @@ internal sealed record ReshardArguments(string Command)
     public string To { get; private init; } = "";
 
     /// <summary>Whether slots that are on their way go back.</summary>
-    public bool TurnsBack { get; private init; }
+    public bool Reverts { get; private init; }
 
     /// <summary>Groups that get more or fewer slots than others, which have 1.</summary>
     public IReadOnlyList<(string Group, double Weight)> Weights { get; private init; } = [];
 
     /// <summary>The most that move; 0: as many as can.</summary>
-    public int KeysASecond { get; private init; }
+    public int KeysPerSecond { get; private init; }
 
     /// <summary>Whether it is only said what would be done.</summary>
     public bool IsDryRun { get; private init; }
@@ -50,7 +50,7 @@ internal sealed record ReshardArguments(string Command)
             {
                 Slots = slots.Value is [.., var last] ? last : [],
                 To = to.Value ?? "",
-                TurnsBack = back.Value,
+                Reverts = back.Value,
             });
     }
 
@@ -73,7 +73,7 @@ internal sealed record ReshardArguments(string Command)
         {
             Addresses = addresses.Value,
             Access = access.Value,
-            KeysASecond = (int)(rate.Value ?? 0),
+            KeysPerSecond = (int)(rate.Value ?? 0),
             IsDryRun = dryRun.Value,
         }, context.Output, stop)));
     }

@@ -89,13 +89,13 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
         return groups;
     }
 
-    public Dictionary<string, string> Heirs()
+    public Dictionary<string, string> Successors()
     {
-        Dictionary<string, string> heirs = [];
+        Dictionary<string, string> successors = [];
         for (int left = Count(); left > 0; left--)
-            heirs.Add(Text(), Text());
+            successors.Add(Text(), Text());
 
-        return heirs;
+        return successors;
     }
 
     /// <summary>The version of each slot.</summary>
@@ -116,6 +116,6 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
         List<ShardGroup> groups = Groups();
         long[] versions = new long[KeySlot.Count];
         Versions(versions);
-        return ShardTable.Restore(ownId, groups, versions, Heirs());
+        return ShardTable.Restore(ownId, groups, versions, Successors());
     }
 }

@@ -10,13 +10,13 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class ShardState : ISnapshotPart
 {
     /// <summary>Somebody else has changed who has which slots.</summary>
-    public const string Outdated = "ERR the slots have changed: read them again with RAFT.SHARDGROUP STATE";
+    public const string OutdatedError = "ERR the slots have changed: read them again with RAFT.SHARDGROUP STATE";
 
     /// <summary>Whoever knows no other group does not listen to any.</summary>
-    public const string Alone = "ERR this shard group knows no other one yet";
+    public const string AloneError = "ERR this shard group knows no other one yet";
 
-    /// <summary>The answer while <see cref="IsReturning"/>.</summary>
-    public const string Returning =
+    /// <summary>The answer while <see cref="IsRestored"/>.</summary>
+    public const string RestoredError =
         "CLUSTERDOWN This shard group was restored, and waits to hear from another one who has which slots";
 
     private const string Field = "raft-shards";
@@ -26,18 +26,18 @@ internal sealed class ShardState : ISnapshotPart
     private readonly SlotGuard _guard;
     private readonly Imports _imports;
     private volatile ShardTable? _table;
-    private volatile bool _isReturning;
-    private long _edition;
+    private volatile bool _isRestored;
+    private long _revision;
 
     public ShardState(CommandContext context)
     {
         _context = context;
         _guard = new SlotGuard(context, this);
         _imports = new Imports(context, this);
-        Common = new CommonItems(context, this);
-        context.Common = Common;
+        Items = new SharedItems(context, this);
+        context.Common = Items;
         context.Channels.Beyond = Announce;
-        Announcements = new Announcements(context);
+        Messages = new PublishedMessages(context);
     }
 
     /// <summary>The groups; null: this one alone has all slots. Any thread.</summary>
@@ -47,12 +47,12 @@ internal sealed class ShardState : ISnapshotPart
     /// A number that grows with each change of who has which slots; 0: there was none. Whoever changes them says which
     /// state he knows, so that a request that comes late changes nothing. Any thread.
     /// </summary>
-    public long Edition => Volatile.Read(ref _edition);
+    public long Revision => Volatile.Read(ref _revision);
 
     /// <summary>
     /// Whether the group was restored, and has not heard from another one yet who has which slots. Any thread.
     /// </summary>
-    public bool IsReturning => _isReturning;
+    public bool IsRestored => _isRestored;
 
     /// <summary>How often this group has changed something of which the others are to hear. Application's turn.</summary>
     public long Changes { get; private set; }
@@ -61,10 +61,10 @@ internal sealed class ShardState : ISnapshotPart
     public MovingKeys Moving { get; } = new();
 
     /// <summary>What all groups are to have.</summary>
-    public CommonItems Common { get; }
+    public SharedItems Items { get; }
 
     /// <summary>What is published for the subscribers of all groups.</summary>
-    public Announcements Announcements { get; }
+    public PublishedMessages Messages { get; }
 
     /// <summary>What was wrong with the last entry about groups: an error reply, or empty.</summary>
     public string Refusal { get; private set; } = "";
@@ -86,7 +86,7 @@ internal sealed class ShardState : ISnapshotPart
             ShardAction.Add => Add(reader.Text(), reader.Group()),
             ShardAction.Nodes => ChangeNodes(reader.Text(), reader.Nodes(), reader.Entry()),
             ShardAction.Replace => Replace(ref reader, isOrder: true),
-            ShardAction.ReplaceIf => reader.Number() == _edition ? Replace(ref reader, isOrder: false) : Outdated,
+            ShardAction.ReplaceIf => reader.Number() == _revision ? Replace(ref reader, isOrder: false) : OutdatedError,
             ShardAction.Table when _table is { } known => HearTable(known, reader.Table()),
             ShardAction.Succeed when _table is { } known => Succeed(known, reader.Text(), reader.Text()),
             ShardAction.Lock => Lock(reader.Keys()),
@@ -94,9 +94,9 @@ internal sealed class ShardState : ISnapshotPart
             ShardAction.Moved => Remove(ref reader),
             ShardAction.Release => Release(ref reader),
             ShardAction.Import => _imports.Apply(ref reader),
-            ShardAction.Published or ShardAction.Common or ShardAction.Table or ShardAction.Succeed when !HasOthers => Alone,
+            ShardAction.Published or ShardAction.Common or ShardAction.Table or ShardAction.Succeed when !HasOthers => AloneError,
             ShardAction.Published => Hear(ref reader),
-            ShardAction.Common => Common.Hear(ref reader),
+            ShardAction.Common => Items.Hear(ref reader),
             _ => throw new InvalidDataException($"An entry about groups of unknown kind {(byte)action}: a newer version wrote it."),
         };
     }
@@ -105,7 +105,7 @@ internal sealed class ShardState : ISnapshotPart
     public void Announce(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message)
     {
         if (HasOthers && _context.IsApplying)
-            Announcements.Add(channel, message);
+            Messages.Add(channel, message);
     }
 
     /// <summary>Another leader: whoever moved keys cannot go on with it.</summary>
@@ -113,23 +113,23 @@ internal sealed class ShardState : ISnapshotPart
 
     public void Save(RdbExtras extras)
     {
-        if (_table is null && _edition == 0)
+        if (_table is null && _revision == 0)
             return;
 
         ShardWriter writer = new();
-        writer.Number(_edition).Text(_table?.Own.Id ?? "").Groups([.. _table?.Groups ?? []]);
+        writer.Number(_revision).Text(_table?.Own.Id ?? "").Groups([.. _table?.Groups ?? []]);
         Moving.Write(writer);
         _imports.Write(writer);
         if (_table is { } table && _context.Version >= GroupVersion.ShardAgreement)
-            writer.Table(table).Byte(_isReturning ? (byte)1 : (byte)0);
+            writer.Table(table).Byte(_isRestored ? (byte)1 : (byte)0);
 
         extras.Add(Field, writer.ToArray());
     }
 
     public void Restore(RdbExtras extras)
     {
-        (long edition, ShardTable? table, _isReturning) = Read(extras);
-        Volatile.Write(ref _edition, edition);
+        (long revision, ShardTable? table, _isRestored) = Read(extras);
+        Volatile.Write(ref _revision, revision);
         Adopt(table);
     }
 
@@ -154,7 +154,7 @@ internal sealed class ShardState : ISnapshotPart
     public LiveCopy? BeginCopy(byte[] key) => LiveCopy.TryBegin(_context, key);
 
     /// <summary>Takes the keys that move and the imports from a file, and answers the rest.</summary>
-    private (long Edition, ShardTable? Table, bool IsReturning) Read(RdbExtras extras)
+    private (long Revision, ShardTable? Table, bool IsRestored) Read(RdbExtras extras)
     {
         Moving.Clear();
         _imports.Clear();
@@ -164,13 +164,13 @@ internal sealed class ShardState : ISnapshotPart
         try
         {
             ShardReader reader = new(bytes);
-            long edition = reader.Number();
+            long revision = reader.Number();
             string ownId = reader.Text();
             List<ShardGroup> groups = reader.Groups();
             ShardTable? table = ownId.Length > 0 ? ShardTable.Restore(ownId, groups) : null;
             Moving.Read(ref reader);
             _imports.Read(ref reader);
-            return reader.IsAtEnd ? (edition, table, false) : (edition, reader.Table(), reader.Byte() != 0);
+            return reader.IsAtEnd ? (revision, table, false) : (revision, reader.Table(), reader.Byte() != 0);
         }
         catch (Exception exception)
             when (exception is FormatException or ArgumentException or IndexOutOfRangeException)
@@ -181,41 +181,41 @@ internal sealed class ShardState : ISnapshotPart
 
     private void KeepMovingWithin(ShardTable table)
     {
-        foreach (byte[] key in Moving.Names.Where(key => table.PlaceOf(KeySlot.Of(key)) != SlotPlace.Leaving).ToArray())
+        foreach (byte[] key in Moving.Names.Where(key => table.PlaceOf(KeySlot.Of(key)) != SlotPlace.Migrating).ToArray())
             Moving.Remove(key);
     }
 
     private string Replace(ref ShardReader reader, bool isOrder)
     {
-        if (ShardTable.TryMake(reader.Text(), reader.Groups(), out string error)?.Knowing(_table) is not { } table)
+        if (ShardTable.TryMake(reader.Text(), reader.Groups(), out string error)?.WithKnownNodes(_table) is not { } table)
             return error;
 
         if (_context.Version < GroupVersion.ShardAgreement)
             return Change(table);
 
-        _isReturning = false;
+        _isRestored = false;
         ShardTable known = _table ?? OfOne(table.Own.Id);
         long version = Stamp.Next(Math.Max(known.Latest, reader.IsAtEnd ? 0 : reader.Number()), _context.Now, known.Own.Id);
-        return Change(isOrder ? ShardAgreement.Obey(known, table, version) : ShardAgreement.Follow(known, table, version));
+        return Change(isOrder ? TableMerge.Obey(known, table, version) : TableMerge.Follow(known, table, version));
     }
 
     private string HearTable(ShardTable known, ShardTable told)
     {
-        _isReturning = false;
-        ShardTable next = ShardAgreement.Hear(known, told);
+        _isRestored = false;
+        ShardTable next = TableMerge.Hear(known, told);
         return next == known ? "" : Change(next, isNews: true);
     }
 
-    private string Succeed(ShardTable known, string id, string heir)
+    private string Succeed(ShardTable known, string id, string successor)
     {
         if (id == known.Own.Id && HasOthers)
         {
             // It may hear that such a slot has come since, and would serve keys that were out of date even then.
-            _isReturning = true;
+            _isRestored = true;
             RemoveKeysOf(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && known.Serving(slot) is not null);
         }
 
-        return Change(ShardAgreement.Succeed(known, id, heir), isNews: true);
+        return Change(TableMerge.Succeed(known, id, successor), isNews: true);
     }
 
     private string Add(string ownId, ShardGroup group)
@@ -254,7 +254,7 @@ internal sealed class ShardState : ISnapshotPart
 
         foreach (byte[] key in Moving.Names)
         {
-            if (!isNews && next.PlaceOf(KeySlot.Of(key)) is SlotPlace.Elsewhere or SlotPlace.Arriving)
+            if (!isNews && next.PlaceOf(KeySlot.Of(key)) is SlotPlace.Elsewhere or SlotPlace.Importing)
             {
                 return $"ERR keys of slot {KeySlot.Of(key)} are being moved: repeat MIGRATE for what RAFT.SCAN lists, then give the slot away";
             }
@@ -262,18 +262,18 @@ internal sealed class ShardState : ISnapshotPart
 
         KeepMovingWithin(next);
         if (!isNews || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
-            Volatile.Write(ref _edition, NextEdition());
+            Volatile.Write(ref _revision, NextRevision());
 
         Adopt(next.IsTrivial ? null : next);
         _imports.KeepWithin(next);
         if (HasOthers && before is not { Groups.Count: > 1 })
         {
-            Common.Begin(isFirst: next.Own.Ranges.Any(range => range.Role != SlotRole.Importing));
+            Items.Begin(isFirst: next.Own.Ranges.Any(range => range.Role != SlotRole.Importing));
         }
         else if (!HasOthers)
         {
-            Announcements.Clear();
-            Common.Clear();
+            Messages.Clear();
+            Items.Clear();
         }
 
         if (!isNews)
@@ -283,7 +283,7 @@ internal sealed class ShardState : ISnapshotPart
         if (before is not null)
         {
             RemoveKeysOf(slot =>
-                next.PlaceOf(slot) == SlotPlace.Arriving && before.PlaceOf(slot) == SlotPlace.Elsewhere);
+                next.PlaceOf(slot) == SlotPlace.Importing && before.PlaceOf(slot) == SlotPlace.Elsewhere);
         }
 
         // This node will not see changes to a slot that leaves, and clients also cache that a key does not exist.
@@ -295,18 +295,18 @@ internal sealed class ShardState : ISnapshotPart
         return "";
 
         bool Departs(int slot) => (before?.PlaceOf(slot) ?? SlotPlace.Here, next.PlaceOf(slot))
-            is (not SlotPlace.Elsewhere, SlotPlace.Elsewhere) or (SlotPlace.Here, SlotPlace.Leaving)
-            or (SlotPlace.Here or SlotPlace.Leaving, SlotPlace.Arriving);
+            is (not SlotPlace.Elsewhere, SlotPlace.Elsewhere) or (SlotPlace.Here, SlotPlace.Migrating)
+            or (SlotPlace.Here or SlotPlace.Migrating, SlotPlace.Importing);
     }
 
-    /// <summary>A restored group has the edition of its snapshot, and a log whose indexes begin anew.</summary>
-    private long NextEdition() => _context.Version < GroupVersion.ShardAgreement
-        ? _context.Entry.Index : Math.Max(_context.Entry.Index, _edition + 1);
+    /// <summary>A restored group has the revision of its snapshot, and a log whose indexes begin anew.</summary>
+    private long NextRevision() => _context.Version < GroupVersion.ShardAgreement
+        ? _context.Entry.Index : Math.Max(_context.Entry.Index, _revision + 1);
 
     private void Say()
     {
         Changes++;
-        Common.Added();
+        Items.Added();
     }
 
     private bool HasOtherDatabases()
@@ -350,7 +350,7 @@ internal sealed class ShardState : ISnapshotPart
 
     private string Hear(ref ShardReader reader)
     {
-        Announcements.Hear(ref reader);
+        Messages.Hear(ref reader);
         return "";
     }
 
@@ -377,7 +377,7 @@ internal sealed class ShardState : ISnapshotPart
     }
 
     private bool AreLeaving(List<byte[]> keys) =>
-        keys.TrueForAll(key => _table?.PlaceOf(KeySlot.Of(key)) == SlotPlace.Leaving);
+        keys.TrueForAll(key => _table?.PlaceOf(KeySlot.Of(key)) == SlotPlace.Migrating);
 
     private bool IsHere(byte[] key) => !Keyspace.Peek(key).IsNone || Moving.Includes(key);
 

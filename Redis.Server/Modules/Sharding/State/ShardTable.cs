@@ -15,12 +15,12 @@ internal enum SlotPlace : byte
     /// <summary>
     /// Some are here, and others have gone to the group that takes the slot over. New ones are made there.
     /// </summary>
-    Leaving,
+    Migrating,
 
     /// <summary>
     /// Some have come here. Clients ask here only when the group that hands the slot over sends them.
     /// </summary>
-    Arriving,
+    Importing,
 }
 
 /// <summary>The groups and their slots at one moment. Never changes: another state is another table.</summary>
@@ -46,7 +46,7 @@ internal sealed class ShardTable : ITopology
     public IReadOnlyList<ShardGroup> Groups => _groups;
 
     /// <summary>By the ids of groups that were restored or recovered those under which they go on.</summary>
-    public IReadOnlyDictionary<string, string> Heirs { get; private init; } = new Dictionary<string, string>();
+    public IReadOnlyDictionary<string, string> Successors { get; private init; } = new Dictionary<string, string>();
 
     /// <summary>Slots that some group answers for.</summary>
     public int Assigned => _owners.Assigned;
@@ -66,9 +66,9 @@ internal sealed class ShardTable : ITopology
     /// <param name="ownId">Whose.</param>
     /// <param name="groups">Its groups.</param>
     /// <param name="versions">That of each slot; none: nobody has given them any.</param>
-    /// <param name="heirs">See <see cref="Heirs"/>.</param>
+    /// <param name="successors">See <see cref="Successors"/>.</param>
     public static ShardTable Restore(string ownId, List<ShardGroup> groups, ReadOnlySpan<long> versions = default,
-        IReadOnlyDictionary<string, string>? heirs = null)
+        IReadOnlyDictionary<string, string>? successors = null)
     {
         SlotOwners owners = new();
         versions.CopyTo(owners.Versions);
@@ -78,7 +78,7 @@ internal sealed class ShardTable : ITopology
                 owners.Restore(i + 1, range);
         }
 
-        return new ShardTable(ownId, groups, owners) { Heirs = heirs ?? new Dictionary<string, string>() };
+        return new ShardTable(ownId, groups, owners) { Successors = successors ?? new Dictionary<string, string>() };
     }
 
     /// <summary>
@@ -128,7 +128,7 @@ internal sealed class ShardTable : ITopology
             owners.Versions[range.First..(range.Last + 1)].Clear(); // it knows better
         }
 
-        return new ShardTable(Own.Id, [.. _groups, added], owners) { Heirs = Heirs };
+        return new ShardTable(Own.Id, [.. _groups, added], owners) { Successors = Successors };
     }
 
     /// <summary>This table with other nodes of a group; the same one when it knows later ones.</summary>
@@ -138,17 +138,17 @@ internal sealed class ShardTable : ITopology
             ? this
             : new(Own.Id, [.. _groups.Select(group => group.Id == id
                 ? group with { Nodes = nodes, Version = version } : group)], _owners)
-            { Heirs = Heirs };
+            { Successors = Successors };
 
     /// <summary>
     /// This table with the nodes that another one knows: whoever says who has which slots may repeat what he was told
     /// of the nodes long ago. Other nodes than those are his word.
     /// </summary>
-    public ShardTable Knowing(ShardTable? other) => other is null ? this
+    public ShardTable WithKnownNodes(ShardTable? other) => other is null ? this
         : new(Own.Id, [.. _groups.Select(group => other.Find(group.Id) is { } known
             && (group.Id == Own.Id || known.Nodes.ToHashSet().SetEquals(group.Nodes))
                 ? group with { Nodes = known.Nodes, Version = known.Version } : group)], _owners)
-        { Heirs = other.Heirs };
+        { Successors = other.Successors };
 
     /// <summary>The group of this id, or null.</summary>
     public ShardGroup? Find(string id) => _groups.Find(group => group.Id == id);
@@ -173,9 +173,9 @@ internal sealed class ShardTable : ITopology
     /// heard of it.
     /// </summary>
     public long VersionOf(int slot) => _owners.Versions[slot] is not 0 and long version ? version
-        : PlaceOf(slot) is SlotPlace.Here or SlotPlace.Leaving ? 1 : 0;
+        : PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating ? 1 : 0;
 
-    public bool Serves(int slot) => PlaceOf(slot) is SlotPlace.Here or SlotPlace.Leaving;
+    public bool Serves(int slot) => PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating;
 
     public SlotPlace PlaceOf(int slot)
     {
@@ -190,8 +190,8 @@ internal sealed class ShardTable : ITopology
         return (leaves, arrives) switch
         {
             (true, true) => SlotPlace.Here,
-            (true, false) => SlotPlace.Leaving,
-            (false, true) => SlotPlace.Arriving,
+            (true, false) => SlotPlace.Migrating,
+            (false, true) => SlotPlace.Importing,
             _ => SlotPlace.Elsewhere,
         };
     }

@@ -140,11 +140,11 @@ internal sealed class ShardWriter
     public ShardWriter Group(ShardGroup group) =>
         Text(group.Id).Ranges(group.Ranges).Nodes(group.Nodes).Entry(group.Version);
 
-    public ShardWriter Heirs(IReadOnlyDictionary<string, string> heirs)
+    public ShardWriter Successors(IReadOnlyDictionary<string, string> successors)
     {
-        Count(heirs.Count);
-        foreach ((string id, string heir) in heirs)
-            Text(id).Text(heir);
+        Count(successors.Count);
+        foreach ((string id, string successor) in successors)
+            Text(id).Text(successor);
 
         return this;
     }
@@ -176,5 +176,5 @@ internal sealed class ShardWriter
 
     /// <summary>A table as another group is to read it.</summary>
     public ShardWriter Table(ShardTable table) =>
-        Text(table.Own.Id).Groups([.. table.Groups]).Versions(table).Heirs(table.Heirs);
+        Text(table.Own.Id).Groups([.. table.Groups]).Versions(table).Successors(table.Successors);
 }

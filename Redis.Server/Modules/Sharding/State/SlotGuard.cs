@@ -34,14 +34,14 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     public void Forget()
     {
         LastRefusal = [];
-        state.Common.Awaited = 0;
+        state.Items.Awaited = 0;
     }
 
     /// <summary>Whether a command runs here; if not, the reply says why.</summary>
     public bool Admits(Command command, CommandArgs args)
     {
         // Nearly every request is about one key of a slot that is here.
-        if (command.OnlyKeyAt > 0 && !state.IsReturning && Table.PlaceOf(KeySlot.Of(args[command.OnlyKeyAt])) == SlotPlace.Here)
+        if (command.OnlyKeyAt > 0 && !state.IsRestored && Table.PlaceOf(KeySlot.Of(args[command.OnlyKeyAt])) == SlotPlace.Here)
         {
             context.Keyspace.Slots?.Step();
             return true;
@@ -101,8 +101,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             bool isHere = Table.PlaceOf(KeySlot.Of(key)) switch
             {
                 SlotPlace.Here => true,
-                SlotPlace.Arriving => _isAsking,
-                SlotPlace.Leaving => IsDeclared(key)
+                SlotPlace.Importing => _isAsking,
+                SlotPlace.Migrating => IsDeclared(key)
                     || (IsPresent(key) && !(command.MayWrite && state.Moving.IsLocked(key))),
                 _ => false,
             };
@@ -144,7 +144,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             int slot = KeySlot.Of(key);
             _isCrossing |= _slot != None && _slot != slot;
             _slot = slot;
-            if (Table.PlaceOf(slot) != SlotPlace.Leaving)
+            if (Table.PlaceOf(slot) != SlotPlace.Migrating)
                 continue;
 
             bool isPresent = (position.Flags & KeyFlags.NotKey) != 0 || IsPresent(key);
@@ -178,14 +178,14 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             return _writes && state.Moving.Locked > 0 ? TryAgain : null;
         }
 
-        if (state.IsReturning)
-            return ShardState.Returning;
+        if (state.IsRestored)
+            return ShardState.RestoredError;
 
         return Table.PlaceOf(_slot) switch
         {
             SlotPlace.Here => null,
-            SlotPlace.Arriving when _isAsking => null,
-            SlotPlace.Leaving => RefusalOfLeaving(),
+            SlotPlace.Importing when _isAsking => null,
+            SlotPlace.Migrating => RefusalOfLeaving(),
             _ => Redirection(Table, _slot),
         };
     }

@@ -42,7 +42,7 @@ internal static class ImportRequest
     /// <param name="number">Which piece.</param>
     /// <param name="key">Its name.</param>
     /// <param name="commands">What makes it, or has changed it.</param>
-    public static byte[] BuildPiece(ShardState state, ImportNumber number, byte[] key, byte[] commands)
+    public static byte[] BuildChunk(ShardState state, ImportNumber number, byte[] key, byte[] commands)
     {
         using RespWriter request = Begin(state, key, 1,
             string.Create(CultureInfo.InvariantCulture, $"{number.Lock.Term}:{number.Lock.Index}:{number.Part}"));

@@ -4,7 +4,7 @@ namespace Redis.Server.Modules.Sharding;
 /// Runs commands that make and change one key, as another group had them: the key comes in pieces. Application's turn
 /// only.
 /// </summary>
-internal sealed class KeyCommands(CommandContext context)
+internal sealed class ChunkCommands(CommandContext context)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly List<KeyPosition> _found = [];

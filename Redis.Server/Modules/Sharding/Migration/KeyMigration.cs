@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>Keys that go together.</summary>
 /// <param name="Keys">Their names.</param>
 /// <param name="IsLarge">Whether it is one whose value takes long.</param>
-internal readonly record struct KeyPortion(List<byte[]> Keys, bool IsLarge);
+internal readonly record struct KeyBatch(List<byte[]> Keys, bool IsLarge);
 
 /// <summary>
 /// Takes keys to the group that takes their slot over, on the leader. Some at a time are locked by an entry, sent as
@@ -19,9 +19,9 @@ internal sealed class KeyMigration(
     IApplyLoop application, NodeClient nodeClient, ShardProposals proposals, ShardState state, Keyspace keyspace,
     GroupClocks clocks, ServerOptions options, ILogger logger)
 {
-    public const string Busy = "ERR RedisRaft only supports one concurrent migration currently";
+    public const string BusyError = "ERR RedisRaft only supports one concurrent migration currently";
 
-    // Keys are locked for as long as their bytes travel, and three entries are written for each portion.
+    // Keys are locked for as long as their bytes travel, and three entries are written for each batch.
     private const long BatchBytes = 256 * 1024;
     private const int BatchKeys = 1000;
 
@@ -74,26 +74,26 @@ internal sealed class KeyMigration(
     public void End() => Volatile.Write(ref _busy, 0);
 
     /// <summary>
-    /// Cuts the keys into portions that are quickly on their way, large values first: commands about several keys can
+    /// Cuts the keys into batches that are quickly on their way, large values first: commands about several keys can
     /// run once all of them are in one group again. Application's turn.
     /// </summary>
-    public List<KeyPortion> Portions(IEnumerable<byte[]> keys)
+    public List<KeyBatch> Batches(IEnumerable<byte[]> keys)
     {
-        List<KeyPortion> large = [];
-        List<KeyPortion> small = [];
+        List<KeyBatch> large = [];
+        List<KeyBatch> small = [];
         long bytes = 0;
         foreach (byte[] key in keys)
         {
             long size = keyspace.MemoryOf(key);
             if (size > BatchBytes)
             {
-                large.Add(new KeyPortion([key], IsLarge: true));
+                large.Add(new KeyBatch([key], IsLarge: true));
                 continue;
             }
 
             if (small.Count == 0 || bytes + size > BatchBytes || small[^1].Keys.Count == BatchKeys)
             {
-                small.Add(new KeyPortion([], IsLarge: false));
+                small.Add(new KeyBatch([], IsLarge: false));
                 bytes = 0;
             }
 
@@ -105,14 +105,14 @@ internal sealed class KeyMigration(
     }
 
     /// <summary>Null when all have arrived; otherwise an error reply.</summary>
-    /// <param name="portions">The keys, all of slots that go the same way.</param>
+    /// <param name="batches">The keys, all of slots that go the same way.</param>
     /// <param name="login">As whom to import; null: as nodes come.</param>
-    public async Task<string?> RunAsync(List<KeyPortion> portions, (string User, string Password)? login)
+    public async Task<string?> RunAsync(List<KeyBatch> batches, (string User, string Password)? login)
     {
         using ImportLink link = new(nodeClient, login, options.Raft.ConnectionTimeout);
-        foreach (KeyPortion portion in portions)
+        foreach (KeyBatch batch in batches)
         {
-            int slot = KeySlot.Of(portion.Keys[0]);
+            int slot = KeySlot.Of(batch.Keys[0]);
             if (state.Table?.Owner(slot, SlotRole.Importing) is not { } target)
                 return "ERR no RedisRaft cluster to import keys into";
 
@@ -127,11 +127,11 @@ internal sealed class KeyMigration(
             }
 
             ImportOutcome? outcome = null;
-            for (int i = 0; portion.IsLarge && i < MostCopies && outcome is null; i++)
-                outcome = await CopyAsync(link, target, portion.Keys[0]).ConfigureAwait(false);
+            for (int i = 0; batch.IsLarge && i < MostCopies && outcome is null; i++)
+                outcome = await CopyAsync(link, target, batch.Keys[0]).ConfigureAwait(false);
 
-            outcome ??= await MoveAsync(link, target, portion.Keys).ConfigureAwait(false);
-            if (!outcome.Value.HasArrived)
+            outcome ??= await MoveAsync(link, target, batch.Keys).ConfigureAwait(false);
+            if (!outcome.Value.IsImported)
             {
                 logger.LogWarning("Keys of slot {Slot} could not be moved to shard group {Group}: {Reason}", slot,
                     target.Id, outcome.Value.Reason);
@@ -172,11 +172,11 @@ internal sealed class KeyMigration(
                 if (isBroken)
                     return null;
 
-                byte[] request = ImportRequest.BuildPiece(state, new ImportNumber(number, part), key, piece);
+                byte[] request = ImportRequest.BuildChunk(state, new ImportNumber(number, part), key, piece);
                 ImportOutcome outcome = await link.SendAsync(target, request, options.Raft.ResponseTimeout)
                     .ConfigureAwait(false);
-                if (!outcome.HasArrived)
-                    return outcome.IsLate || outcome.IsInDoubt ? outcome : null;
+                if (!outcome.IsImported)
+                    return outcome.HasTimedOut || outcome.IsInDoubt ? outcome : null;
             }
 
             (TimeShift shift, string? failure) = await clocks.CompareAsync(link, target).ConfigureAwait(false);
@@ -185,8 +185,8 @@ internal sealed class KeyMigration(
 
             // The last piece goes also where it is empty: the other group says whether it still has the others.
             return await TryMoveAsync(link, target, [key], entry => copy.IsBroken ? null
-                : ImportRequest.BuildPiece(state, new ImportNumber(entry, 1), key, copy.Last(shift)))
-                .ConfigureAwait(false) is { HasArrived: true } arrived ? arrived : null;
+                : ImportRequest.BuildChunk(state, new ImportNumber(entry, 1), key, copy.Last(shift)))
+                .ConfigureAwait(false) is { IsImported: true } arrived ? arrived : null;
         }
         finally
         {
@@ -213,13 +213,13 @@ internal sealed class KeyMigration(
         {
             ImportOutcome outcome = await TryMoveAsync(link, target, keys,
                 entry => ImportRequest.Build(state, keyspace, entry, keys, shift)).ConfigureAwait(false);
-            if (outcome.HasArrived)
+            if (outcome.IsImported)
             {
                 late = 0;
                 continue;
             }
 
-            if (!outcome.IsLate || ++late == MostLate)
+            if (!outcome.HasTimedOut || ++late == MostLate)
                 return outcome;
 
             await Task.Delay(Respite).ConfigureAwait(false);
@@ -232,7 +232,7 @@ internal sealed class KeyMigration(
             left.Push(half > 0 ? keys[..half] : keys);
         }
 
-        return ImportOutcome.Arrived;
+        return ImportOutcome.Imported;
     }
 
     /// <summary>Locks keys, sends them and removes them, or unlocks them.</summary>
@@ -254,25 +254,25 @@ internal sealed class KeyMigration(
         }
 
         if (keys.Count == 0)
-            return ImportOutcome.Arrived;
+            return ImportOutcome.Imported;
 
         ImportOutcome outcome = request is null ? ImportOutcome.Refused("ERR a value is too large to be moved")
             : Wanted == MigrationFailure.Import
                 ? ImportOutcome.Refused("ERR failed to submit RAFT.IMPORT command, try again")
             : await SendAsync(link, target, request).ConfigureAwait(false);
-        if (outcome.HasArrived && Wanted == MigrationFailure.Unlock)
+        if (outcome.IsImported && Wanted == MigrationFailure.Unlock)
         {
             outcome = new ImportOutcome(false, IsInDoubt: true,
                 "ERR Unable to unlock/delete migrated keys, try again");
         }
 
-        ShardWriter end = outcome.HasArrived
+        ShardWriter end = outcome.IsImported
             ? new ShardWriter(ShardAction.Moved).Entry(number).Keys(keys)
             : new ShardWriter(ShardAction.Release).Entry(number).Byte(outcome.IsInDoubt ? (byte)1 : (byte)0);
-        bool isNoted = await proposals.RunAsync(end, _ => Unlocked(outcome.HasArrived ? keys.Count : 0))
+        bool isNoted = await proposals.RunAsync(end, _ => Unlocked(outcome.IsImported ? keys.Count : 0))
             .ConfigureAwait(false)
             is null;
-        return isNoted || !outcome.HasArrived ? outcome
+        return isNoted || !outcome.IsImported ? outcome
             // whoever leads has unlocked them
             : ImportOutcome.Refused("ERR Unable to unlock/delete migrated keys, try again (not leader)");
 
@@ -305,7 +305,7 @@ internal sealed class KeyMigration(
         long start = Stopwatch.GetTimestamp();
         TimeSpan travel = TimeSpan.FromMilliseconds(request.Length / BytesAMillisecond);
         ImportOutcome outcome = await link.SendAsync(target, request, _patience + travel).ConfigureAwait(false);
-        TimeSpan needed = outcome.IsLate ? 2 * _patience : Leeway * (Stopwatch.GetElapsedTime(start) - travel);
+        TimeSpan needed = outcome.HasTimedOut ? 2 * _patience : Leeway * (Stopwatch.GetElapsedTime(start) - travel);
         _patience = TimeSpan.FromMilliseconds(Math.Clamp(needed.TotalMilliseconds, LockMilliseconds,
             Math.Max(LockMilliseconds, options.Raft.ConnectionTimeout.TotalMilliseconds)));
         return outcome;

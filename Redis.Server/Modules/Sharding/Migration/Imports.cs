@@ -14,7 +14,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
     private const string Damaged = "ERR Bad data format";
 
     private readonly SortedDictionary<int, ImportNumber> _latest = [];
-    private readonly KeyCommands _commands = new(context);
+    private readonly ChunkCommands _commands = new(context);
 
     /// <summary>What stands for a key that has no value at its group: it is to have none here either.</summary>
     public static byte[] Nothing { get; } = [];
@@ -38,7 +38,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
         long session = reader.Number();
         int count = reader.Count();
         if (number.Part > 0)
-            return ApplyPiece(number, session, reader.Bytes(), reader.Bytes());
+            return ApplyChunk(number, session, reader.Bytes(), reader.Bytes());
 
         List<Arrival> arrivals = [];
         bool isDamaged = false;
@@ -68,7 +68,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
     /// <summary>Forgets what it knows of slots that no keys arrive in any more.</summary>
     public void KeepWithin(ShardTable table)
     {
-        foreach (int slot in _latest.Keys.Where(slot => table.PlaceOf(slot) != SlotPlace.Arriving).ToArray())
+        foreach (int slot in _latest.Keys.Where(slot => table.PlaceOf(slot) != SlotPlace.Importing).ToArray())
             _latest.Remove(slot);
     }
 
@@ -92,7 +92,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
     /// <summary>
     /// The next piece of a key. Nobody looks at it before it is whole: the other group serves the key until then.
     /// </summary>
-    private string ApplyPiece(ImportNumber number, long session, ReadOnlySpan<byte> key, ReadOnlySpan<byte> commands)
+    private string ApplyChunk(ImportNumber number, long session, ReadOnlySpan<byte> key, ReadOnlySpan<byte> commands)
     {
         int[] slots = [KeySlot.Of(key)];
         if (Objection(slots, number, session) is { } objection)
@@ -127,17 +127,17 @@ internal sealed class Imports(CommandContext context, ShardState state)
 
     private string? Objection(int[] slots, ImportNumber number, long session)
     {
-        if (state.Table is not { } table || Array.Exists(slots, slot => table.PlaceOf(slot) != SlotPlace.Arriving))
+        if (state.Table is not { } table || Array.Exists(slots, slot => table.PlaceOf(slot) != SlotPlace.Importing))
             return "ERR not an importing slot";
 
         if (Array.Exists(slots, slot => table.Own.RangeOf(slot, SlotRole.Importing).Session != session))
             return "ERR invalid migration_session_key";
 
-        return Array.Exists(slots, slot => IsLate(number, _latest.GetValueOrDefault(slot))) ? "ERR invalid term" : null;
+        return Array.Exists(slots, slot => IsStale(number, _latest.GetValueOrDefault(slot))) ? "ERR invalid term" : null;
     }
 
     /// <summary>Operators give a term alone, and then any number of imports have the same.</summary>
-    private static bool IsLate(ImportNumber number, ImportNumber latest) =>
+    private static bool IsStale(ImportNumber number, ImportNumber latest) =>
         number.Lock.Index > 0 ? number.IsBefore(latest) : number.Lock.Term < latest.Lock.Term;
 
     private bool TryUnpack(ReadOnlySpan<byte> packed, out RedisValue value, out long expiry)

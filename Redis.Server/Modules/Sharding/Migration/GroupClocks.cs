@@ -18,7 +18,7 @@ internal sealed class GroupClocks(Func<long> clusterTime, RaftSection options, I
         long sent = clusterTime();
         ImportOutcome outcome = await link.SendAsync(target, TimeRequest, options.ProxyResponseTimeout)
             .ConfigureAwait(false);
-        if (outcome.IsLate)
+        if (outcome.HasTimedOut)
             return (default, outcome.Reason);
 
         bool isKnown = long.TryParse(outcome.Reply?.Text, NumberStyles.None, CultureInfo.InvariantCulture,

@@ -4,7 +4,7 @@ namespace Redis.Server.Modules.Sharding;
 /// Tells the group that takes slots over what requests with a token (RAFT.ONCE) were answered there. Once all keys have
 /// gone, when this group gives no new answers. It keeps its own: clients may ask it until they know better.
 /// </summary>
-internal sealed class AnswerMigration(
+internal sealed class TokenMigration(
     IApplyLoop application, NodeClient nodeClient, OnceAnswers answers, GroupClocks clocks, ServerOptions options)
 {
     private const int MostBytes = 256 * 1024;
@@ -63,6 +63,6 @@ internal sealed class AnswerMigration(
         found.SetLength(0);
         ImportOutcome outcome = await link.SendAsync(target, request.WrittenMemory, options.Raft.ResponseTimeout)
             .ConfigureAwait(false);
-        return outcome.HasArrived ? null : outcome.Reason;
+        return outcome.IsImported ? null : outcome.Reason;
     }
 }

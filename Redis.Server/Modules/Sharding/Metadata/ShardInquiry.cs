@@ -16,11 +16,11 @@ internal sealed class ShardInquiry(NodeClient nodeClient, RaftSection options)
     }
 
     /// <summary>What the group of a node knows; null: it has an older release, or knows no other group.</summary>
-    public async Task<Knowledge?> AskKnownAsync(string address)
+    public async Task<GroupDigest?> AskKnownAsync(string address)
     {
         try
         {
-            return Knowledge.Read((await AskAsync([address], "KNOWN").ConfigureAwait(false)).Text);
+            return GroupDigest.Read((await AskAsync([address], "KNOWN").ConfigureAwait(false)).Text);
         }
         catch (IOException)
         {

@@ -3,7 +3,7 @@ using System.Text;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>What groups ask and tell each other with RAFT.SHARDGROUP HEARD and TELL.</summary>
-internal static class NewsRequest
+internal static class PeerRequests
 {
     public static byte[] Ask(string group) => Request("HEARD"u8, Encoding.ASCII.GetBytes(group));
 

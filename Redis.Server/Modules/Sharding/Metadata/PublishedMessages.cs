@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Sharding;
 /// here: a message that comes twice is delivered once. The numbers are part of the replicated state; all nodes keep the
 /// messages for a while, so that another leader can go on with them. Application's turn only.
 /// </summary>
-internal sealed class Announcements(CommandContext context) : ISnapshotPart
+internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
 {
     // A group without a leader hears the rest later, but nothing older or more than this.
     private const long KeptMilliseconds = 10_000;
@@ -14,7 +14,7 @@ internal sealed class Announcements(CommandContext context) : ISnapshotPart
     private const string Field = "raft-announcements";
 
     private readonly SortedDictionary<string, long> _heard = new(StringComparer.Ordinal);
-    private readonly List<Announcement> _kept = [];
+    private readonly List<PublishedMessage> _kept = [];
     private int _first;
     private long _bytes;
 
@@ -31,7 +31,7 @@ internal sealed class Announcements(CommandContext context) : ISnapshotPart
     public void Add(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message)
     {
         Latest++;
-        _kept.Add(new Announcement(context.Now, channel.ToArray(), message.ToArray()));
+        _kept.Add(new PublishedMessage(context.Now, channel.ToArray(), message.ToArray()));
         _bytes += _kept[^1].Size;
         Forget(context.Now);
         Added();
@@ -40,11 +40,11 @@ internal sealed class Announcements(CommandContext context) : ISnapshotPart
     /// <summary>Messages behind a number, at least one if there are any.</summary>
     /// <param name="after">The last one that is known there; raised to the one before the first of these.</param>
     /// <param name="mostBytes">How much to take at once.</param>
-    public IReadOnlyList<Announcement> After(ref long after, long mostBytes)
+    public IReadOnlyList<PublishedMessage> After(ref long after, long mostBytes)
     {
         long before = Latest - (_kept.Count - _first); // the last one that is forgotten
         after = Math.Max(after, before);
-        List<Announcement> found = [];
+        List<PublishedMessage> found = [];
         for (int i = _first + (int)(after - before); i < _kept.Count && mostBytes > 0; i++)
         {
             found.Add(_kept[i]);
@@ -133,7 +133,7 @@ internal sealed class Announcements(CommandContext context) : ISnapshotPart
 /// <param name="Time">Of its entry.</param>
 /// <param name="Channel">Where.</param>
 /// <param name="Message">What.</param>
-internal readonly record struct Announcement(long Time, byte[] Channel, byte[] Message)
+internal readonly record struct PublishedMessage(long Time, byte[] Channel, byte[] Message)
 {
     // Three objects and their place in a list.
     private const int Overhead = 80;

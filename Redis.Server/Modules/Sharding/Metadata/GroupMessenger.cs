@@ -6,7 +6,7 @@ using Raft.Core;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// On the leader: tells one other group what is published here, and what it does not know yet (<see cref="Knowledge"/>):
+/// On the leader: tells one other group what is published here, and what it does not know yet (<see cref="GroupDigest"/>):
 /// it asks for that first, and again from time to time. So nothing is lost or doubled when a leader changes on either
 /// side, and nothing stays unknown after a restore.
 /// </summary>
@@ -37,7 +37,7 @@ internal sealed class GroupMessenger : IDisposable
     // What the other group has heard and knows.
     private long _announced;
     private long _common;
-    private Knowledge _theirs;
+    private GroupDigest _theirs;
     private long _changes;
     private bool _isOlder;
     private bool _isFresh;
@@ -55,7 +55,7 @@ internal sealed class GroupMessenger : IDisposable
         (_options, _sharding) = (options.Raft, options.Sharding);
         _logger = logger;
         _search = new GroupSearch(nodeClient, _options);
-        _theirs = Knowledge.None(group);
+        _theirs = GroupDigest.None(group);
         _ = RunAsync();
     }
 
@@ -121,7 +121,7 @@ internal sealed class GroupMessenger : IDisposable
         long comparedAt = long.MinValue / 2;
         while (!_stop.IsCancellationRequested)
         {
-            TimeSpan interval = _state.IsReturning ? ReturnInterval : _sharding.UpdateInterval;
+            TimeSpan interval = _state.IsRestored ? ReturnInterval : _sharding.UpdateInterval;
             if (Environment.TickCount64 - comparedAt >= (long)interval.TotalMilliseconds)
             {
                 await CompareAsync(client).ConfigureAwait(false);
@@ -166,34 +166,34 @@ internal sealed class GroupMessenger : IDisposable
     private News? Look()
     {
         long after = _announced;
-        IReadOnlyList<Announcement> published = _state.Announcements.After(ref after, MostBytes);
+        IReadOnlyList<PublishedMessage> published = _state.Messages.After(ref after, MostBytes);
         if (published.Count > 0)
         {
             ShardWriter entry = new ShardWriter(ShardAction.Published).Text(_self.ClusterId).Number(after)
                 .Count(published.Count);
-            foreach (Announcement one in published)
+            foreach (PublishedMessage one in published)
                 entry.Bytes(one.Channel).Bytes(one.Message);
 
-            return new News(NewsRequest.Tell(entry), after + published.Count, 0);
+            return new News(PeerRequests.Tell(entry), after + published.Count, 0);
         }
 
         // What others have told here, they tell there, too: it is repeated only where it is known to be missing.
         bool mayHaveNews = _isFresh || _changes != _state.Changes;
         _changes = _state.Changes;
         if (mayHaveNews && _state.Table is { } table && !_isOlder
-            && ShardAgreement.IsNews(table, _theirs))
+            && TableMerge.IsNews(table, _theirs))
         {
             _theirs = _theirs.With(table);
-            return new News(NewsRequest.Tell(new ShardWriter(ShardAction.Table).Table(table)), null, 0);
+            return new News(PeerRequests.Tell(new ShardWriter(ShardAction.Table).Table(table)), null, 0);
         }
 
-        long latest = _state.Common.Latest;
+        long latest = _state.Items.Latest;
         if (!_isFresh && _common >= latest)
             return null;
 
         _isFresh = false;
-        if (_state.Common.TellTo(_theirs) is { } common)
-            return new News(NewsRequest.Tell(common), null, latest);
+        if (_state.Items.TellTo(_theirs) is { } common)
+            return new News(PeerRequests.Tell(common), null, latest);
 
         Hear(latest, null);
         return null;
@@ -203,7 +203,7 @@ internal sealed class GroupMessenger : IDisposable
     private async Task<RespClient> ConnectAsync()
     {
         (RespClient client, RespReply reply) = await _search.AskAsync(AddressesOf(Group),
-            NewsRequest.Ask(_self.ClusterId), _stop.Token).ConfigureAwait(false);
+            PeerRequests.Ask(_self.ClusterId), _stop.Token).ConfigureAwait(false);
         if (reply.Items is not [{ Text: { } announced }, _])
         {
             client.Dispose();
@@ -211,11 +211,11 @@ internal sealed class GroupMessenger : IDisposable
         }
 
         _ = long.TryParse(announced, NumberStyles.None, CultureInfo.InvariantCulture, out _announced);
-        (_theirs, _isFresh) = (Knowledge.None(Group), true);
+        (_theirs, _isFresh) = (GroupDigest.None(Group), true);
         lock (_waiting)
             _common = -1;
 
-        if (_announced > _state.Announcements.Latest && _self.GroupVersion >= GroupVersion.ShardAgreement)
+        if (_announced > _state.Messages.Latest && _self.GroupVersion >= GroupVersion.ShardAgreement)
         {
             await _proposals.RunAsync(new ShardWriter(ShardAction.Published).Text(_self.ClusterId)
                 .Number(_announced).Count(0)).ConfigureAwait(false);
@@ -238,13 +238,13 @@ internal sealed class GroupMessenger : IDisposable
         _isOlder = reply.IsError || _self.GroupVersion < GroupVersion.ShardAgreement;
         if (!_isOlder)
         {
-            _theirs = Knowledge.Read(reply.Text);
+            _theirs = GroupDigest.Read(reply.Text);
             if (_theirs.Group != Group)
                 await MeetAnotherAsync(_theirs).ConfigureAwait(false);
 
             // Who was restored goes on once another group knows it, and has nothing to tell.
-            if (_state is { IsReturning: true, Table: { } table } && _theirs.Nodes.ContainsKey(table.Own.Id)
-                && !ShardAgreement.IsBehind(table, _theirs))
+            if (_state is { IsRestored: true, Table: { } table } && _theirs.Nodes.ContainsKey(table.Own.Id)
+                && !TableMerge.IsBehind(table, _theirs))
             {
                 await _proposals.RunAsync(new ShardWriter(ShardAction.Table).Table(table))
                     .ConfigureAwait(false);
@@ -267,10 +267,10 @@ internal sealed class GroupMessenger : IDisposable
     /// Where the group was there is another one. If that goes on with its data, it is the same to all from now on, but
     /// not while a node of the old one answers: then it is a copy.
     /// </summary>
-    private async Task MeetAnotherAsync(Knowledge met)
+    private async Task MeetAnotherAsync(GroupDigest met)
     {
         string failure = $"its nodes belong to shard group {met.Group}";
-        if (met.Heirs.GetValueOrDefault(Group) == met.Group && _state.Table?.Find(Group) is { } old)
+        if (met.Successors.GetValueOrDefault(Group) == met.Group && _state.Table?.Find(Group) is { } old)
         {
             failure = await new ShardInquiry(_nodeClient, _options).FindAsync(old).ConfigureAwait(false) is { } address
                 ? $"{failure}, a copy of it, and to itself at {address}"

@@ -12,7 +12,7 @@ namespace Redis.Server.Modules.Sharding;
 /// one flush mark, and accepts only scripts with a later version. Every SCRIPT LOAD gets a version above all known
 /// ones. A mark travels as a script without a body, which release 0.2.0 stores and forwards without effect.
 /// </remarks>
-internal sealed class CommonItems(CommandContext context, ShardState state) : ICommonItems, ISnapshotPart
+internal sealed class SharedItems(CommandContext context, ShardState state) : ICommonItems, ISnapshotPart
 {
     private const string Field = "raft-common";
     private const string MarkPrefix = "flushed-by-";
@@ -35,7 +35,7 @@ internal sealed class CommonItems(CommandContext context, ShardState state) : IC
     /// <summary>Told that there is one more.</summary>
     public Action Added { get; set; } = () => { };
 
-    /// <summary>Of each the time of its last change, as <see cref="Knowledge"/> has it.</summary>
+    /// <summary>Of each the time of its last change, as <see cref="GroupDigest"/> has it.</summary>
     public IReadOnlyCollection<(string Key, long Time)> Times => [.. _changes.Select(pair => (pair.Key, pair.Value.Time))];
 
     private Scripts Scripts => context.Scripts;
@@ -101,7 +101,7 @@ internal sealed class CommonItems(CommandContext context, ShardState state) : IC
 
     /// <summary>The entry that gives another group what it does not have, or not as it is here; null: it has all.</summary>
     /// <param name="knowledge">What it has; updated as if the entry had arrived.</param>
-    public ShardWriter? TellTo(Knowledge knowledge)
+    public ShardWriter? TellTo(GroupDigest knowledge)
     {
         Dictionary<string, long> theirs = knowledge.Items;
         long flushed = theirs.GetValueOrDefault(MarkOf(knowledge.Group), -1);

@@ -8,20 +8,20 @@ namespace Redis.Server.Modules.Sharding;
 /// KNOWN.
 /// </summary>
 /// <param name="Group">Whose it is.</param>
-/// <param name="Heirs">See <see cref="ShardTable.Heirs"/>.</param>
+/// <param name="Successors">See <see cref="ShardTable.Successors"/>.</param>
 /// <param name="Nodes">By group the version of its nodes.</param>
 /// <param name="Slots">The version of each slot.</param>
 /// <param name="Items">The time of the last change of each user, library and script.</param>
-internal sealed record Knowledge(string Group, IReadOnlyDictionary<string, string> Heirs,
+internal sealed record GroupDigest(string Group, IReadOnlyDictionary<string, string> Successors,
     Dictionary<string, EntryId> Nodes, long[] Slots, Dictionary<string, long> Items)
 {
     /// <summary>That of a group of which nothing is known.</summary>
-    public static Knowledge None(string group) => new(group, new Dictionary<string, string>(), [], new long[KeySlot.Count], []);
+    public static GroupDigest None(string group) => new(group, new Dictionary<string, string>(), [], new long[KeySlot.Count], []);
 
     /// <summary>As text, because it travels in a reply.</summary>
-    public static string Write(ShardTable table, CommonItems common)
+    public static string Write(ShardTable table, SharedItems common)
     {
-        ShardWriter writer = new ShardWriter().Text(table.Own.Id).Heirs(table.Heirs).Count(table.Groups.Count);
+        ShardWriter writer = new ShardWriter().Text(table.Own.Id).Successors(table.Successors).Count(table.Groups.Count);
         foreach (ShardGroup group in table.Groups)
             writer.Text(group.Id).Entry(group.Version);
 
@@ -35,12 +35,12 @@ internal sealed record Knowledge(string Group, IReadOnlyDictionary<string, strin
     }
 
     /// <exception cref="IOException">It is none.</exception>
-    public static Knowledge Read(string text)
+    public static GroupDigest Read(string text)
     {
         try
         {
             ShardReader reader = new(Convert.FromBase64String(text));
-            Knowledge read = None(reader.Text()) with { Heirs = reader.Heirs() };
+            GroupDigest read = None(reader.Text()) with { Successors = reader.Successors() };
             for (int left = reader.Count(); left > 0; left--)
                 read.Nodes[reader.Text()] = reader.Entry();
 
@@ -57,7 +57,7 @@ internal sealed record Knowledge(string Group, IReadOnlyDictionary<string, strin
     }
 
     /// <summary>They were told all of it.</summary>
-    public Knowledge With(ShardTable table)
+    public GroupDigest With(ShardTable table)
     {
         for (int slot = 0; slot < KeySlot.Count; slot++)
             Slots[slot] = Math.Max(Slots[slot], table.VersionOf(slot));
@@ -65,6 +65,6 @@ internal sealed record Knowledge(string Group, IReadOnlyDictionary<string, strin
         foreach (ShardGroup group in table.Groups)
             Nodes[group.Id] = group.Version;
 
-        return this with { Heirs = table.Heirs };
+        return this with { Successors = table.Successors };
     }
 }

@@ -10,7 +10,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="words">The request's words.</param>
 /// <param name="position">Where the next group begins.</param>
 /// <param name="numberedFrom">The word that errors count from.</param>
-internal sealed class ShardGroupWords(IReadOnlyList<string> words, int position, int numberedFrom)
+internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position, int numberedFrom)
 {
     private const string TooFew = "ERR wrong number of arguments for 'raft.shardgroup' command";
     private const int RangeLength = 4;

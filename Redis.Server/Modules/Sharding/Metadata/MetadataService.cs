@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.Sharding;
 /// On the leader: a messenger to each other group, what they tell of this one, and the replies that wait until all
 /// groups have what was changed.
 /// </summary>
-internal sealed class GroupMessengers : IDisposable
+internal sealed class MetadataService : IDisposable
 {
     private static readonly TimeSpan LookInterval = TimeSpan.FromMilliseconds(100);
 
@@ -26,7 +26,7 @@ internal sealed class GroupMessengers : IDisposable
     private volatile GroupMessenger[] _messengers = [];
     private Task _noting = Task.CompletedTask;
 
-    public GroupMessengers(
+    public MetadataService(
         IApplyLoop application, IConsensus consensus, NodeIdentity self, ShardProposals proposals, ShardState state,
         ServerOptions options, Func<string, GroupMessenger> create)
     {
@@ -37,8 +37,8 @@ internal sealed class GroupMessengers : IDisposable
         _state = state;
         _options = options;
         _create = create;
-        state.Announcements.Added = Wake;
-        state.Common.Added = Wake;
+        state.Messages.Added = Wake;
+        state.Items.Added = Wake;
     }
 
     public void Start() => _ = RunAsync();
@@ -49,7 +49,7 @@ internal sealed class GroupMessengers : IDisposable
     /// </summary>
     public bool TryHold(RequestStream stream, RespWriter reply)
     {
-        long change = _state.Common.Awaited;
+        long change = _state.Items.Awaited;
         if (change == 0)
             return false;
 
@@ -72,7 +72,7 @@ internal sealed class GroupMessengers : IDisposable
             Adjust();
             if (_state.Table is { } table)
             {
-                _application.Post(() => _state.Announcements.Forget(_application.ClusterTime));
+                _application.Post(() => _state.Messages.Forget(_application.ClusterTime));
                 if (_messengers.Length > 0 && _noting.IsCompleted)
                     _noting = NoteNodesAsync(table.Own);
             }

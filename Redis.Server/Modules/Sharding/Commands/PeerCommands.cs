@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.Sharding;
 /// number of a change. KNOWN: what this group knows. TELL news: more of it, as it enters the log. Between groups only
 /// (<see cref="GroupMessenger"/>).
 /// </summary>
-internal static class NewsCommand
+internal static class PeerCommands
 {
     public static void Heard(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -15,12 +15,12 @@ internal static class NewsCommand
         ShardState state = client.Services.Sharding.State;
         if (!state.HasOthers)
         {
-            reply.Error(ShardState.Alone);
+            reply.Error(ShardState.AloneError);
             return;
         }
 
         reply.ArrayHeader(2);
-        reply.Integer(state.Announcements.HeardOf(group) ?? -1);
+        reply.Integer(state.Messages.HeardOf(group) ?? -1);
         reply.Integer(-1);
     }
 
@@ -30,17 +30,17 @@ internal static class NewsCommand
         if (client.Services.Host.GroupVersion >= GroupVersion.ShardAgreement && state.Table is { } table
             && !client.Services.Options.Sharding.IsExternal)
         {
-            reply.BulkString(Knowledge.Write(table, state.Common));
+            reply.BulkString(GroupDigest.Write(table, state.Items));
         }
         else
         {
-            reply.Error(ShardState.Alone);
+            reply.Error(ShardState.AloneError);
         }
     }
 
     public static bool Take(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (args.Count != 3 || !NewsRequest.IsNews(args[2], out string group))
+        if (args.Count != 3 || !PeerRequests.IsNews(args[2], out string group))
         {
             reply.Error("ERR invalid shard group message"u8);
             return true;
@@ -48,7 +48,7 @@ internal static class NewsCommand
 
         if (client.Services.Sharding.State.Table?.Find(group) is null)
             reply.Error($"TRYAGAIN shard group {group} is not known here"); // a copy of one, say
-        else if (client.Services.Sharding.State.Common.IsRedundant(args[2]))
+        else if (client.Services.Sharding.State.Items.IsRedundant(args[2]))
             reply.Ok();
         else
             return ShardCommands.Propose(client, new ShardWriter(args[2]));

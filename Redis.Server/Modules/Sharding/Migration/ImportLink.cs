@@ -1,15 +1,15 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>What came of an import.</summary>
-/// <param name="HasArrived">The other group has applied it.</param>
+/// <param name="IsImported">The other group has applied it.</param>
 /// <param name="IsInDoubt">It may have, or may yet.</param>
 /// <param name="Reason">Why it has not arrived: an error reply.</param>
-internal readonly record struct ImportOutcome(bool HasArrived, bool IsInDoubt, string Reason)
+internal readonly record struct ImportOutcome(bool IsImported, bool IsInDoubt, string Reason)
 {
-    public static ImportOutcome Arrived { get; } = new(true, false, "");
+    public static ImportOutcome Imported { get; } = new(true, false, "");
 
     /// <summary>Whether nobody has answered in time: it may go better next time.</summary>
-    public bool IsLate { get; init; }
+    public bool HasTimedOut { get; init; }
 
     /// <summary>The other group's reply, unless that was an error.</summary>
     public RespReply? Reply { get; init; }
@@ -73,7 +73,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
             }
 
             if (!reply.IsError)
-                return ImportOutcome.Arrived with { Reply = reply };
+                return ImportOutcome.Imported with { Reply = reply };
 
             // A node that has taken the place of a member may not have joined yet.
             reason = $"ERR RAFT.IMPORT failed: {reply}";
@@ -86,7 +86,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
             await Task.Delay(Pause).ConfigureAwait(false);
         }
 
-        return new ImportOutcome(false, isInDoubt, reason) { IsLate = true };
+        return new ImportOutcome(false, isInDoubt, reason) { HasTimedOut = true };
     }
 
     public void Dispose()

@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Sharding;
 /// the later change counts, and of a group's nodes the later list. It does not matter who tells whom, in which order, how
 /// often, or what somebody has forgotten.
 /// </summary>
-internal static class ShardAgreement
+internal static class TableMerge
 {
     private static readonly SlotRole[] Roles = [SlotRole.Stable, SlotRole.Importing, SlotRole.Migrating];
 
@@ -28,11 +28,11 @@ internal static class ShardAgreement
     {
         SlotPlace was = known.PlaceOf(slot);
         SlotPlace becomes = told.PlaceOf(slot);
-        bool isEntitled = was is SlotPlace.Here or SlotPlace.Leaving
-            || (was == SlotPlace.Arriving && becomes == SlotPlace.Here)
+        bool isEntitled = was is SlotPlace.Here or SlotPlace.Migrating
+            || (was == SlotPlace.Importing && becomes == SlotPlace.Here)
             || (becomes != SlotPlace.Elsewhere && known.Serving(slot) is null);
         bool isRight = isEntitled || known.VersionOf(slot) == 0
-            || (becomes == SlotPlace.Arriving && known.Serving(slot)?.Id == told.Serving(slot)?.Id);
+            || (becomes == SlotPlace.Importing && known.Serving(slot)?.Id == told.Serving(slot)?.Id);
         return (!isRight, isEntitled && !HasSameOwners(known, told, slot) ? version : known.VersionOf(slot));
     });
 
@@ -40,14 +40,14 @@ internal static class ShardAgreement
     public static ShardTable Hear(ShardTable known, ShardTable told)
     {
         ShardTable before = known;
-        foreach ((string id, string heir) in told.Heirs)
+        foreach ((string id, string successor) in told.Successors)
         {
-            if (!known.Heirs.ContainsKey(id) && !known.Heirs.ContainsKey(heir))
-                known = Succeed(known, id, heir);
+            if (!known.Successors.ContainsKey(id) && !known.Successors.ContainsKey(successor))
+                known = Succeed(known, id, successor);
         }
 
-        foreach ((string id, string heir) in known.Heirs)
-            told = Succeed(told, id, heir);
+        foreach ((string id, string successor) in known.Successors)
+            told = Succeed(told, id, successor);
 
         return !IsNews(told, known.VersionOf, id => known.Find(id)?.Version ?? default) ? known
             : Combine(known, told, slot =>
@@ -56,32 +56,32 @@ internal static class ShardAgreement
             bool isNews = version > known.VersionOf(slot);
             // Nobody has it, they say: then they do not know that this group serves it.
             bool isWrong = isNews && told.Serving(slot) is null
-                && known.PlaceOf(slot) is SlotPlace.Here or SlotPlace.Leaving;
+                && known.PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating;
             return (isNews && !isWrong, isWrong ? version + 1 : isNews ? version : known.VersionOf(slot));
         });
     }
 
     /// <summary>Whether a table has something that another group does not know.</summary>
-    public static bool IsNews(ShardTable table, Knowledge theirs) =>
+    public static bool IsNews(ShardTable table, GroupDigest theirs) =>
         IsNews(table, slot => theirs.Slots[slot], id => theirs.Nodes.GetValueOrDefault(id))
-            || table.Heirs.Keys.Any(id => !theirs.Heirs.ContainsKey(id));
+            || table.Successors.Keys.Any(id => !theirs.Successors.ContainsKey(id));
 
     /// <summary>Whether another group knows a later change of a slot.</summary>
-    public static bool IsBehind(ShardTable table, Knowledge theirs) =>
+    public static bool IsBehind(ShardTable table, GroupDigest theirs) =>
         Enumerable.Range(0, KeySlot.Count).Any(slot => theirs.Slots[slot] > table.VersionOf(slot));
 
     /// <summary>A group goes on under another id, since it was restored or recovered.</summary>
-    public static ShardTable Succeed(ShardTable table, string id, string heir)
+    public static ShardTable Succeed(ShardTable table, string id, string successor)
     {
-        Dictionary<string, string> heirs = table.Heirs.Where(pair => pair.Key != heir)
-            .ToDictionary(pair => pair.Key, pair => pair.Value == id ? heir : pair.Value);
-        heirs[id] = heir;
-        ShardGroup? known = table.Find(heir);
+        Dictionary<string, string> successors = table.Successors.Where(pair => pair.Key != successor)
+            .ToDictionary(pair => pair.Key, pair => pair.Value == id ? successor : pair.Value);
+        successors[id] = successor;
+        ShardGroup? known = table.Find(successor);
         List<ShardGroup> groups = [.. table.Groups.Where(group => known is null || group.Id != id).Select(
-            group => group.Id == id ? group with { Id = heir }
+            group => group.Id == id ? group with { Id = successor }
                 : group == known && table.Find(id) is { } old ? group with { Ranges = [.. old.Ranges, .. group.Ranges] }
                 : group)];
-        return ShardTable.Restore(table.Own.Id == id ? heir : table.Own.Id, groups, VersionsOf(table), heirs);
+        return ShardTable.Restore(table.Own.Id == id ? successor : table.Own.Id, groups, VersionsOf(table), successors);
     }
 
     private static bool IsNews(ShardTable table, Func<int, long> versionOf, Func<string, Raft.Core.EntryId> nodesOf) =>
@@ -111,7 +111,7 @@ internal static class ShardAgreement
         for (int i = 0; hasMoved && i < groups.Count; i++)
             groups[i] = groups[i] with { Ranges = owners.RangesOf(i + 1, slot => sources[slot].SessionOf(slot)) };
 
-        return ShardTable.Restore(table.Own.Id, groups, owners.Versions, table.Heirs);
+        return ShardTable.Restore(table.Own.Id, groups, owners.Versions, table.Successors);
 
         // Whoever has a slot is known from then on.
         int NumberOf(ShardGroup? group)
