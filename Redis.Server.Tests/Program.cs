@@ -15,6 +15,9 @@ internal static class Program
                 int mostFailures = rest.Length > 1 ? Number(rest[1]) : 1;
                 return ServerSoak.Run(first, TimeSpan.FromSeconds(Number(seconds)), mostFailures, Console.Out) == 0
                     ? 0 : 1;
+            case ["simulate-groups", string seconds, string seed]:
+                return Shards.ShardedScheduleTests.Soak(Number(seed), TimeSpan.FromSeconds(Number(seconds)), Console.Out)
+                    ? 0 : 1;
             case ["shrink", string source]:
                 Console.WriteLine(ServerSoak.Shrink(ScheduleOf(source)));
                 return 0;
@@ -22,7 +25,8 @@ internal static class Program
                 return ServerSoak.Replay(ScheduleOf(source), Console.Out) ? 0 : 1;
             default:
                 Console.Error.WriteLine(
-                    "usage: simulate SECONDS [FIRST-SEED [FAILURES]] | shrink SEED|FILE | replay SEED|FILE");
+                    "usage: simulate SECONDS [FIRST-SEED [FAILURES]] | shrink SEED|FILE | replay SEED|FILE"
+                    + " | simulate-groups SECONDS FIRST-SEED");
                 return 2;
         }
     }

@@ -5,8 +5,8 @@ using Redis.Server.Modules.Sharding;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>
-/// Several groups of an earlier release become groups of this build, a node at a time: they tell each other of nodes,
-/// users and messages in between, and slots move.
+/// Two groups of release 0.2.0 are upgraded one node at a time. Users and slots keep moving between them, and in the end
+/// they choose a coordinator.
 /// </summary>
 [Category("Long")]
 internal sealed class GroupUpgradeTests
@@ -29,6 +29,8 @@ internal sealed class GroupUpgradeTests
     {
         await RebalanceAsync(weight: 1);
         await CheckAsync("before");
+        await TestGroups.DoAsync(_groups.Groups[0], "ACL", "SETUSER", "deleted", "on");
+        Assert.That(await (await TestGroups.LeaderAsync(_groups.Groups[1])).AskAsync("ACL", "DELUSER", "deleted"), Is.EqualTo(":1"));
         foreach (TestCluster group in _groups.Groups)
         {
             foreach (TestNode node in group.Nodes)
@@ -45,9 +47,14 @@ internal sealed class GroupUpgradeTests
             await RebalanceAsync(weight: 1);
         }
 
-        TestNode leader = await TestGroups.LeaderAsync(_groups.Groups[0]);
-        await Eventually.TrueAsync("the new ways", async () =>
-            (await leader.AskAsync("RAFT.SHARDGROUP", "KNOWN")).StartsWith('$'));
+        foreach (TestCluster group in _groups.Groups)
+        {
+            TestNode leader = await TestGroups.LeaderAsync(group);
+            await Eventually.TrueAsync("a coordinator", async () =>
+                await leader.AskAsync("RAFT.SHARDGROUP", "COORDINATOR") is ['[', '$', ..]);
+            Assert.That(await leader.AskAsync("ACL", "USERS"), Does.Contain("before-0").And.Contain("before-1").And.Not.Contain("deleted"));
+        }
+
         await CheckAsync("after");
     }
 

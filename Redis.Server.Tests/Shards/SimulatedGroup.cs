@@ -26,40 +26,10 @@ internal sealed class SimulatedGroup : IDisposable
         Apply(new ShardWriter(ShardAction.Found).Text(id).Ranges(slots));
     }
 
-    /// <summary>A group from the data of another one, or from its own of some time ago.</summary>
-    /// <param name="id">Its id.</param>
-    /// <param name="saved">What <see cref="Save"/> gave.</param>
-    public SimulatedGroup(string id, RdbExtras saved)
-    {
-        Id = id;
-        foreach (Replica replica in _replicas)
-        {
-            foreach (ISnapshotPart part in replica.Context.SnapshotParts)
-                part.Restore(saved);
-        }
-
-        if (State.Table is { } table && table.Own.Id != id)
-            Apply(new ShardWriter(ShardAction.Succeed).Text(table.Own.Id).Text(id));
-    }
-
     public string Id { get; }
 
     /// <summary>Milliseconds that have passed for all groups.</summary>
     public long Clock { get; set; }
-
-    /// <summary>All but the keys.</summary>
-    public RdbExtras Save()
-    {
-        RdbExtras extras = new();
-        foreach (ISnapshotPart part in _replicas[^1].Context.SnapshotParts)
-            part.Save(extras);
-
-        return extras;
-    }
-
-    public SharedUsers Users => State.Items.Users!;
-
-    public FunctionLibraries Libraries => _replicas[0].Context.Scripts.Libraries;
 
     /// <summary>Where clients find it.</summary>
     public string Address => $"{Id[0]}:1";

@@ -20,6 +20,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     private static readonly string EmptyDirectory =
         Directory.CreateDirectory(Path.Combine(AppContext.BaseDirectory, "simulated-data")).FullName;
 
+    private static readonly string SnapshotPath = Path.Combine(EmptyDirectory, "dump.rdb");
+
     private SimulatedProcess? _process;
     private Node? _server;
     private ServerOptions? _options;
@@ -30,10 +32,13 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
 
     public string Host => $"10.0.0.{id}";
 
-    public FaultyDisk Disk { get; } = new();
+    public FaultyDisk Disk { get; private set; } = new();
 
     /// <summary>Added to the command line at the next start.</summary>
     public string Options { get; set; } = "";
+
+    /// <summary>Like <see cref="Options"/>, for arguments that are empty or contain blanks.</summary>
+    public string[] Arguments { get; set; } = [];
 
     /// <summary>How far the wall clock is ahead.</summary>
     public TimeSpan ClockSkew { get; set; }
@@ -92,7 +97,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         (_isSyncing, _isApplyStalled) = (false, false);
         process.Run(() =>
         {
-            _options = CommandLine.Parse(ModuleList.All, Arguments(), TextReader.Null);
+            _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
             _ = RunAsync(_server, process);
         }, "main");
@@ -187,6 +192,23 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// </summary>
     public void FillDisk(long freeBytes) => Disk.Capacity = Disk.Paths.Sum(path => Disk[path].Length) + freeBytes;
 
+    /// <summary>The content of its snapshot file.</summary>
+    public byte[] ReadSnapshot() => Disk[SnapshotPath].Content();
+
+    /// <summary>Ends the process, and gives the machine a new disk: empty, or with only a snapshot file.</summary>
+    public void ReplaceDisk(byte[]? snapshot = null)
+    {
+        Crash();
+        Disk = new FaultyDisk();
+        if (snapshot is null)
+            return;
+
+        using IDiskFile file = Disk.Open(SnapshotPath, DiskOpen.Create);
+        file.Write(snapshot, 0);
+        file.Sync();
+        Disk.SyncDirectory(EmptyDirectory);
+    }
+
     public void FreeDisk() => Disk.Capacity = long.MaxValue;
 
     /// <summary>The disk has lost its power in the middle of an event.</summary>
@@ -212,16 +234,17 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         cluster.OnStepped(this);
     }
 
-    private string[] Arguments()
+    private string[] CommandLineOf()
     {
         long election = (long)cluster.Settings.ElectionTimeout.TotalMilliseconds;
         IEnumerable<string> founders = cluster.Nodes.Take(cluster.Settings.Nodes).Select(node => $"{node.Host}:{Port}");
         string line = $"--bind {Host} --protected-mode no --raft.addr {Host}:{Port} "
             + $"--raft.id {(id <= cluster.Settings.Nodes ? id : 0)} "
-            + $"--raft.bootstrap {string.Join(',', founders)} --raft.election-timeout {election} "
+            + (founders.Any() ? $"--raft.bootstrap {string.Join(',', founders)} " : "")
+            + $"--raft.election-timeout {election} "
             + $"--raft.request-timeout {election / 5} --raft.periodic-interval {election / 10} "
             + $"{cluster.Settings.Options} {Options}";
-        return ["--dir", EmptyDirectory, .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries)];
+        return ["--dir", EmptyDirectory, .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries), .. Arguments];
     }
 
     /// <summary>What the process around a node does: it exits when the node ends.</summary>

@@ -154,6 +154,7 @@ internal sealed class NodeStates(
     private async Task LoadToMoveInAsync()
     {
         admission.State = NodeState.Loading;
-        await Task.Run(() => loading.Load(Files!.Snapshots, "", movesIn: true)).ConfigureAwait(false);
+        await Platform.Yield();
+        loading.Load(Files!.Snapshots, "", movesIn: true);
     }
 }

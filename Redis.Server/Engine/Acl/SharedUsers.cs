@@ -74,13 +74,6 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
     /// <summary>The names of all replicated users, including tombstones.</summary>
     public IReadOnlyList<string> Names => [.. _users.Keys];
 
-    /// <summary>
-    /// Serializes a user's rules for other shard groups, which may run an older release. Null if the user is unknown or
-    /// deleted.
-    /// </summary>
-    public string? RulesOf(string name) => TryFind(name, out AclRights? rights) && rights is not null
-        ? AclText.PortableRules(rights) : null;
-
     /// <summary>Applies a user received from another shard group. Null rules mean that the user was deleted.</summary>
     public void Adopt(string name, string? rules)
     {
@@ -89,6 +82,14 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
             Delete(name, isOwn: true);
         else
             Set(name, new AclRules(table, newSeeAllChannels: false).Parse(rules), wasOwn: true);
+    }
+
+    /// <summary>Removes a user or its tombstone, so that a locally configured user of that name applies again.</summary>
+    public void Forget(string name)
+    {
+        _users = _users.Remove(name);
+        changed(name);
+        CountChange();
     }
 
     /// <summary>Creates or replaces a replicated user.</summary>

@@ -99,8 +99,11 @@ internal static class GroupVersion
     /// <summary>Shard groups compare their views of the topology.</summary>
     public const int ShardAgreement = 3;
 
-    /// <summary>Every SCRIPT LOAD goes to the other groups, and SCRIPT FLUSH drops the scripts' versions.</summary>
-    public const int ScriptFlushMarks = 4;
+    /// <summary>
+    /// One shard group orders the changes of users, functions and scripts, slot versions are counters, and restored or
+    /// joining groups are fenced.
+    /// </summary>
+    public const int OrderedMetadata = 4;
 
     /// <summary>Joint consensus. An older node cannot read a joint configuration.</summary>
     public const int JointMembers = 3;

@@ -1,17 +1,17 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Users, libraries and scripts that all groups have: each tells the others what it changes.</summary>
+/// <summary>Observes the users, function libraries and scripts that all shard groups share.</summary>
 internal interface ICommonItems
 {
-    /// <summary>An item was changed or removed here.</summary>
+    /// <summary>A command has changed or deleted an item.</summary>
     void Changed(CommonKind kind, string name);
 
     /// <summary>SCRIPT FLUSH has removed all scripts, in this group only.</summary>
     void OnScriptsFlushed();
 
-    /// <summary>Whether what the entry is about has come from another group before.</summary>
-    bool IsDoneAlready(CommonKind kind, string name);
+    /// <summary>A backup has replaced all items.</summary>
+    void OnBackupRestored();
 
-    /// <summary>The cluster's items are others from here on.</summary>
-    void Begin(bool isFirst);
+    /// <summary>Whether a command that finds its work done repeats one that was sent to another group.</summary>
+    bool IsDoneAlready(CommonKind kind, string name);
 }

@@ -11,6 +11,9 @@ internal interface ISlotRules
     /// <summary>Called before each entry or read.</summary>
     void Forget();
 
+    /// <summary>A stored RAFT.ONCE reply repeats a change that other groups may still lack.</summary>
+    void OnMetadataChangeRepeated();
+
     /// <summary>Whether a command may run. If not, the guard has written the reply.</summary>
     bool Admits(Command command, CommandArgs args);
 

@@ -355,6 +355,9 @@ internal sealed class CommandRunner(
         if (_once.IsSettled(request, out ReadOnlySpan<byte> repeated))
         {
             client?.Database = _commands.DatabaseAfter(payload, repeated, context.Keyspace.Number);
+            if (context.Slots is { } slots && _commands.Any(payload, static command => command.IsForAllGroups))
+                slots.OnMetadataChangeRepeated();
+
             return;
         }
 

@@ -105,6 +105,9 @@ internal sealed record ShardGroup(string Id, IReadOnlyList<SlotRange> Ranges, IR
             : null;
     }
 
+    /// <summary>Whether it has slots other than those that it imports.</summary>
+    public bool ServesSlots => Ranges.Any(range => range.Role != SlotRole.Importing);
+
     public SlotRange RangeOf(int slot, SlotRole role) =>
         Ranges.FirstOrDefault(range => range.Role == role && range.Includes(slot));
 

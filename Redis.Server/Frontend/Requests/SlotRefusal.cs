@@ -9,6 +9,7 @@ internal static class SlotRefusal
     [
         "-MOVED "u8.ToArray(), "-ASK "u8.ToArray(), "-TRYAGAIN\r"u8.ToArray(), "-TRYAGAIN Leadership "u8.ToArray(),
         Admission.NoLeader, "-NOTLEADER "u8.ToArray(), "-LOADING "u8.ToArray(), "-NOCLUSTER "u8.ToArray(),
+        "-CLUSTERDOWN The coordinator "u8.ToArray(),
     ];
 
     public static bool IsOne(ReadOnlySpan<byte> reply)

@@ -22,9 +22,10 @@ internal sealed class UserEntries(UserDirectory users)
     public IReadOnlyList<Command> Rows => field ??=
     [
         new("raft.setuser", -FirstRule, Flags, AclCategories.None,
-            Set) { Form = FormOf("setuser"u8,
+            Set) { IsForAllGroups = true, Form = FormOf("setuser"u8,
                 static args => Enumerable.Repeat(SecretArguments.Shown, args.Count - FirstRule + 1)) },
-        new("raft.deluser", -3, Flags, AclCategories.None, Delete) { Form = FormOf("deluser"u8, NamesOf) },
+        new("raft.deluser", -3, Flags, AclCategories.None, Delete)
+            { IsForAllGroups = true, Form = FormOf("deluser"u8, NamesOf) },
     ];
 
     private static List<byte[]> NamesOf(CommandArgs args)

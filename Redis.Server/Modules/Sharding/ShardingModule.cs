@@ -1,3 +1,4 @@
+using Raft.Storage;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Sharding;
@@ -18,10 +19,10 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
     public override void AddState(CommandContext context)
     {
         ShardState shards = context.Shards;
-        shards.Items.Users = context.Users;
         context.EntryKinds[EntryPayload.Shards] = new EntryKind(shards.Apply);
         context.TermBegan += shards.BeginTerm;
         context.SnapshotParts.Add(shards);
+        context.SnapshotParts.Add(shards.Coordination);
         context.SnapshotParts.Add(shards.Items);
         context.SnapshotParts.Add(shards.Messages);
     }
@@ -53,6 +54,28 @@ internal static class ShardingParts
     extension(ClientServices services)
     {
         public ShardingService Sharding => services.Parts.Get(static own => new ShardingService(own));
+    }
+
+    extension(IApplyLoop loop)
+    {
+        /// <summary>Runs a function on the apply thread. The caller continues on the thread pool.</summary>
+        public Task<T> RunAsync<T>(Func<T> function)
+        {
+            Completion<T> done = new();
+            Task<T> result = done.Task;
+            loop.Post(() =>
+            {
+                try
+                {
+                    done.SetResult(function());
+                }
+                catch (IOException exception)
+                {
+                    done.SetException(exception);
+                }
+            });
+            return result;
+        }
     }
 
     extension(RequestStream stream)

@@ -25,12 +25,11 @@ internal sealed class ShardingService : IShardRouter, IModuleService
             services.Options, services.Logger);
         _proxy = new GroupProxy(new ProxyDialer(host.Dial, logger), host.Self.ForPeers, services.Options, State,
             host.Application, host.ProxyCounters, logger);
+        Finder = new GroupFinder(host.NodeClient, services.Options.Raft, State, Proposals);
+        Metadata = new MetadataService(services, logger);
         _redirections = new Redirections(_proxy, State, services.Context.Table, services.Options.Raft, host.Application,
             () => host.Consensus.LeaderAddress);
         _replies = new RelayedReplies(services.Context);
-        Messengers = new MetadataService(host.Application, host.Consensus, host.Self, Proposals, State, services.Options,
-            group => new GroupMessenger(
-                group, host.Application, host.Self, host.NodeClient, Proposals, State, services.Options, logger));
     }
 
     public ShardState State { get; }
@@ -41,15 +40,19 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
     public KeyMigration Migration { get; }
 
-    public MetadataService Messengers { get; }
+    public GroupFinder Finder { get; }
+
+    public MetadataService Metadata { get; }
 
     public bool IsEnabled => _services.Options.Sharding.IsEnabled;
 
     public ITopology? Topology => State.Table;
 
-    public void Start() => Messengers.Start();
-
-    public void Tick() => _proxy.Tick();
+    public void Tick()
+    {
+        _proxy.Tick();
+        Metadata.Tick();
+    }
 
     public Task OnFoundedAsync() =>
         ShardFounding.RunAsync(_services.Host.Self, Proposals, State, _services.Options.Sharding);
@@ -66,9 +69,9 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     public void WriteRelayedReply(RequestStream stream, ClientRequest request, RespWriter reply) =>
         _replies.Write(stream, request, reply);
 
-    public bool TryHoldReply(RequestStream stream, RespWriter reply) => Messengers.TryHold(stream, reply);
+    public bool TryHoldReply(RequestStream stream, RespWriter reply) => Metadata.TryHoldReply(stream, reply);
 
-    public bool Unblock(RequestStream stream, UnblockReason reason) => _proxy.Tell(stream, reason switch
+    public bool Unblock(RequestStream stream, UnblockReason reason) => _proxy.Notify(stream, reason switch
     {
         UnblockReason.Disconnected => ProxyNote.End,
         UnblockReason.Error => ProxyNote.Unblock,
@@ -83,7 +86,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
     public void Dispose()
     {
-        Messengers.Dispose();
+        Metadata.Dispose();
         _proxy.Dispose();
     }
 }

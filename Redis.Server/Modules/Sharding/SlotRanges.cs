@@ -24,6 +24,14 @@ internal static class SlotRanges
         return true;
     }
 
+    /// <summary>Parses the syntax of RAFT.SCAN and reshard: "0-100,935".</summary>
+    public static bool TryParseDashed(string text, out List<(int First, int Last)> ranges)
+    {
+        ranges = [];
+        return text.Length > 0 && !text.Contains(':', StringComparison.Ordinal)
+            && TryParse(text.Replace('-', ':'), out ranges);
+    }
+
     /// <summary>Returns null if the text is valid, otherwise the error text.</summary>
     public static string? Check(string text) =>
         TryParse(text, out _) ? null : "Not a valid slot config";

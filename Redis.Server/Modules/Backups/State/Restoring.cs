@@ -95,9 +95,7 @@ internal sealed class Restoring(CommandContext context)
             foreach (ISnapshotPart part in context.SnapshotParts)
                 part.RestoreBackup(copy.Extras);
 
-            if (context.Slots is not null)
-                context.Common?.Begin(isFirst: true);
-
+            context.Common?.OnBackupRestored();
             _ended = number;
         }
 

@@ -8,9 +8,9 @@ internal static class ImportCommand
 
     private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        IServerHost host = client.Services.Host;
-        byte[]? refusal = host.Consensus.RefusalUnlessLeader();
-        if (refusal is not null && !host.Consensus.IsStarted)
+        IConsensus consensus = client.Services.Host.Consensus;
+        byte[]? refusal = consensus.RefusalUnlessLeader();
+        if (refusal is not null && !consensus.IsStarted)
         {
             reply.Raw(refusal);
             return true;

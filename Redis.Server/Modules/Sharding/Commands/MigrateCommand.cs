@@ -35,7 +35,7 @@ internal static class MigrateCommand
 
     private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!ShardCommands.Leads(client, reply))
+        if (!ShardCommands.IsLeader(client, reply))
             return true;
 
         KeyMigration migration = client.Services.Sharding.Migration;
@@ -60,25 +60,21 @@ internal static class MigrateCommand
         }
         else
         {
-            _ = MigrateAsync(client, migration.Batches(keys), login);
-            return false;
+            return ShardCommands.Defer(client, MigrateAsync(migration, migration.Batches(keys), login));
         }
 
         return true;
     }
 
-    private static async Task MigrateAsync(ClientConnection client, List<KeyBatch> batches,
-        (string, string)? login)
+    private static async Task<string?> MigrateAsync(KeyMigration migration, List<KeyBatch> batches, (string, string)? login)
     {
-        string? failure = "ERR internal error, see the server's log";
         try
         {
-            failure = await client.Services.Sharding.Migration.RunAsync(batches, login).ConfigureAwait(false);
+            return await migration.RunAsync(batches, login).ConfigureAwait(false);
         }
         finally
         {
-            client.Services.Sharding.Migration.End();
-            ShardCommands.Answer(client, failure);
+            migration.End();
         }
     }
 
@@ -123,14 +119,17 @@ internal static class MigrateCommand
     {
         int slot = KeySlot.Of(keys[0]);
         if (keys.Exists(key => KeySlot.Of(key) != slot))
-            return "CROSSSLOT Keys in request don't hash to the same slot";
+            return SlotGuard.CrossSlot;
+
+        if (state.MigrationRefusal is { } refusal)
+            return refusal;
 
         if (state.Table is not { } table)
-            return "ERR keys are not migratable";
+            return ShardState.NotMigratingError;
 
         ShardGroup? target = table.Owner(slot, SlotRole.Importing);
         return table.Owner(slot, SlotRole.Stable) is { } stable
-            ? (stable == table.Own ? "ERR keys are not migratable"
+            ? (stable == table.Own ? ShardState.NotMigratingError
                 : "ERR This RedisRaft cluster doesn't own these keys")
             : table.Owner(slot, SlotRole.Migrating) != table.Own ? "ERR This RedisRaft cluster doesn't own these keys"
             : target is null ? "ERR no RedisRaft cluster to import keys into"

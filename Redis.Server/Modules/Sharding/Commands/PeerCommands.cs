@@ -1,58 +1,92 @@
-using System.Text;
-
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>
-/// RAFT.SHARDGROUP HEARD group: how many of its messages this group has heard, and -1 where the release before had the
-/// number of a change. KNOWN: what this group knows. TELL news: more of it, as it enters the log. Between groups only
-/// (<see cref="GroupMessenger"/>).
-/// </summary>
+/// <summary>The subcommands of RAFT.SHARDGROUP that only nodes send. They run on the leader.</summary>
 internal static class PeerCommands
 {
-    public static void Heard(ClientConnection client, CommandArgs args, RespWriter reply)
+    private const string Invalid = "ERR invalid shard group message";
+
+    /// <summary>HEARD group: the number of the last message delivered from that group, and an unused number.</summary>
+    public static bool Heard(ClientConnection client, List<string> words, RespWriter reply)
     {
-        string group = args.Count == 3 ? Encoding.Latin1.GetString(args[2]) : "";
         ShardState state = client.Services.Sharding.State;
         if (!state.HasOthers)
-        {
-            reply.Error(ShardState.AloneError);
-            return;
-        }
+            return ShardCommands.Fail(reply, ShardState.AloneError);
 
         reply.ArrayHeader(2);
-        reply.Integer(state.Messages.HeardOf(group) ?? -1);
+        reply.Integer(state.Messages.DeliveredFrom(words.Count == 3 ? words[2] : "") ?? -1);
         reply.Integer(-1);
-    }
-
-    public static void Known(ClientConnection client, RespWriter reply)
-    {
-        ShardState state = client.Services.Sharding.State;
-        if (client.Services.Host.GroupVersion >= GroupVersion.ShardAgreement && state.Table is { } table
-            && !client.Services.Options.Sharding.IsExternal)
-        {
-            reply.BulkString(GroupDigest.Write(table, state.Items));
-        }
-        else
-        {
-            reply.Error(ShardState.AloneError);
-        }
-    }
-
-    public static bool Take(ClientConnection client, CommandArgs args, RespWriter reply)
-    {
-        if (args.Count != 3 || !PeerRequests.IsNews(args[2], out string group))
-        {
-            reply.Error("ERR invalid shard group message"u8);
-            return true;
-        }
-
-        if (client.Services.Sharding.State.Table?.Find(group) is null)
-            reply.Error($"TRYAGAIN shard group {group} is not known here"); // a copy of one, say
-        else if (client.Services.Sharding.State.Items.IsRedundant(args[2]))
-            reply.Ok();
-        else
-            return ShardCommands.Propose(client, new ShardWriter(args[2]));
-
         return true;
+    }
+
+    /// <summary>KNOWN: the group's digest. It lifts other groups' fences, so a deposed leader must not send it.</summary>
+    public static bool Known(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply, answer =>
+    {
+        CommandContext context = client.Services.Context;
+        if (context.Version < GroupVersion.ShardAgreement || context.Shards.Table is null)
+            answer.Error(ShardState.AloneError);
+        else
+            answer.BulkString(GroupDigest.Write(context.Shards, context.Version >= GroupVersion.OrderedMetadata).ToBase64());
+    });
+
+    /// <summary>ITEMS: the group's users, libraries and scripts, for the coordinator that it joins.</summary>
+    public static bool Items(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply,
+        answer => answer.BulkString(new ShardWriter().Items(client.Services.Sharding.State.Items.Offer()).ToBase64()));
+
+    /// <summary>AWAIT position: waits on behalf of a follower, and names the groups that have not reached it.</summary>
+    public static bool Await(ClientConnection client, List<string> words, RespWriter reply)
+    {
+        return words.Count != 3 ? ShardCommands.Fail(reply, Invalid) : ShardCommands.Defer(client, WaitAsync());
+
+        async Task<Action<RespWriter>> WaitAsync()
+        {
+            string? missing = await client.Services.Sharding.Metadata.WaitForAllAsync(
+                ShardReader.FromBase64(words[2], static (ref ShardReader reader) => reader.Position())).ConfigureAwait(false);
+            return answer => answer.BulkString(missing ?? "");
+        }
+    }
+
+    /// <summary>TELL entry: commits an entry that another group has written.</summary>
+    public static bool Tell(ClientConnection client, CommandArgs args, RespWriter reply) =>
+        args.Count != 3 || SenderOf(args[2], client.Services.Context.Version) is not { } group
+            ? ShardCommands.Fail(reply, Invalid)
+        // The sender may be a copy of a group, or may not have been introduced yet.
+        : client.Services.Sharding.State.Table?.Find(group) is null
+            ? ShardCommands.Fail(reply, $"TRYAGAIN shard group {group} is not known here")
+        : ShardCommands.Propose(client, new ShardWriter(args[2]));
+
+    /// <summary>Parses the whole entry, so that nothing malformed enters the log. Returns null if it is invalid.</summary>
+    private static string? SenderOf(ReadOnlySpan<byte> entry, int version)
+    {
+        try
+        {
+            ShardReader reader = new(entry);
+            ShardAction action = reader.Byte() == EntryPayload.Shards ? (ShardAction)reader.Byte() : default;
+            string group = action == ShardAction.Table ? reader.Table().Own.Id : reader.Text();
+            switch (action)
+            {
+                case ShardAction.Table:
+                    break;
+                case ShardAction.Gossip:
+                    _ = (reader.Number(), reader.Items());
+                    break;
+                case ShardAction.Sync when version >= GroupVersion.OrderedMetadata:
+                    _ = (reader.Position(), reader.Position(), reader.Items());
+                    break;
+                case ShardAction.Published:
+                    _ = reader.Number();
+                    for (int left = reader.Count(); left > 0; left--)
+                        _ = (reader.Bytes().Length, reader.Bytes().Length);
+
+                    break;
+                default:
+                    return null;
+            }
+
+            return group;
+        }
+        catch (Exception exception) when (ShardReader.IsMalformed(exception))
+        {
+            return null;
+        }
     }
 }

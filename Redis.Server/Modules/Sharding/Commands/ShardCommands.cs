@@ -1,51 +1,73 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>The commands about several groups, as RedisRaft has them.</summary>
+/// <summary>
+/// The module's commands, and helpers for their handlers. A handler returns true if it has written its reply, and
+/// false if the reply is deferred.
+/// </summary>
 internal static class ShardCommands
 {
-    public static IReadOnlyList<Command> Rows { get; } = [ShardGroupCommand.Row, MigrateCommand.Row, ImportCommand.Row,
-        SlotScanCommand.Row];
+    public const string NoLeader = "CLUSTERDOWN No raft leader";
+    public const string InternalError = "ERR internal error, see the server's log";
 
-    /// <summary>Answers a command that was deferred: OK, or the error.</summary>
-    public static void Answer(ClientConnection client, string? error) =>
-        Answer(client, error, static reply => reply.Ok());
+    public static IReadOnlyList<Command> Rows { get; } =
+        [ShardGroupCommand.Row, MigrateCommand.Row, ImportCommand.Row, SlotScanCommand.Row];
 
-    /// <summary>Defers a command until an entry is applied, and answers OK.</summary>
-    /// <returns>False, for the command's handler.</returns>
-    public static bool Propose(ClientConnection client, ShardWriter entry) =>
-        Propose(client, entry, static (_, reply) => reply.Ok());
-
-    /// <summary>The same with another reply, which is given the revision of the slots after the entry.</summary>
-    public static bool Propose(ClientConnection client, ShardWriter entry, Action<long, RespWriter> answer)
+    public static bool Fail(RespWriter reply, string error)
     {
-        _ = AnswerAsync();
-        return false;
-
-        async Task AnswerAsync()
-        {
-            long revision = 0;
-            string? error = await client.Services.Sharding.Proposals.RunAsync(entry,
-                _ => revision = client.Services.Sharding.State.Revision).ConfigureAwait(false);
-            Answer(client, error, reply => answer(revision, reply));
-        }
+        reply.Error(error);
+        return true;
     }
 
-    private static void Answer(ClientConnection client, string? error, Action<RespWriter> answer) =>
-        client.Services.Host.Application.Complete(client.Requests, reply =>
-    {
-        if (error is null)
-            answer(reply);
-        else
-            reply.Error(error);
-    });
-
-    /// <summary>Whether this node leads; if not, the reply says who does.</summary>
-    public static bool Leads(ClientConnection client, RespWriter reply)
+    /// <summary>Whether this node is the leader. If not, the reply redirects the client.</summary>
+    public static bool IsLeader(ClientConnection client, RespWriter reply)
     {
         if (client.Services.Host.Consensus.RefusalUnlessLeader() is not { } refusal)
             return true;
 
         reply.Raw(refusal);
         return false;
+    }
+
+    /// <summary>Replies after a read barrier, so that a deposed leader cannot answer from stale state.</summary>
+    public static bool Read(ClientConnection client, RespWriter reply, Action<RespWriter> answer) =>
+        !client.Services.Host.Consensus.CatchUp(isCurrent => client.Services.Host.Application.Complete(
+            client.Requests, isCurrent ? answer : static late => late.Error(NoLeader)))
+        && Fail(reply, NoLeader);
+
+    /// <summary>Replies OK once an entry has been applied, or with its error.</summary>
+    public static bool Propose(ClientConnection client, ShardWriter entry) =>
+        Defer(client, client.Services.Sharding.Proposals.RunAsync(entry));
+
+    /// <summary>Replies OK if the operation returns null, and otherwise with the error that it returns.</summary>
+    public static bool Defer(ClientConnection client, Task<string?> operation)
+    {
+        return Defer(client, AnswerAsync());
+
+        async Task<Action<RespWriter>> AnswerAsync() => await operation.ConfigureAwait(false) is { } error
+            ? reply => reply.Error(error) : static reply => reply.Ok();
+    }
+
+    /// <summary>Replies with the writer that the operation returns.</summary>
+    public static bool Defer(ClientConnection client, Task<Action<RespWriter>> operation)
+    {
+        _ = CompleteAsync();
+        return false;
+
+        async Task CompleteAsync()
+        {
+            Action<RespWriter> answer = static reply => reply.Error(InternalError);
+            try
+            {
+                answer = await operation.ConfigureAwait(false);
+            }
+            catch (IOException exception)
+            {
+                answer = reply => reply.Error($"ERR {exception.Message}");
+            }
+            finally
+            {
+                client.Services.Host.Application.Complete(client.Requests, answer);
+            }
+        }
     }
 }

@@ -7,12 +7,14 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// RAFT.SHARDGROUP: shows this group to others, and tells it of them. GET, ADD, REPLACE and LINK are RedisRaft's.
+/// RAFT.SHARDGROUP: describes this group, and changes its table of groups. GET, ADD, REPLACE and LINK are RedisRaft's.
 /// </summary>
 internal static class ShardGroupCommand
 {
-    private const int MostGroups = 16383;
-    private const string LinkFailure = "ERR failed to connect to cluster for link, please check logs";
+    public const string WrongArity = "ERR wrong number of arguments for 'raft.shardgroup' command";
+
+    private const int MaxGroups = 16383;
+    private const string BadCount = "ERR invalid shard group message(1)";
 
     private static readonly (string, string)[] Help =
     [
@@ -21,6 +23,10 @@ internal static class ShardGroupCommand
         ("ADD <group>", "Add a group, described as by GET."),
         ("REPLACE <count> <group> [<group> ...]", "Replace the table of all groups."),
         ("MIGRATE <slots>", "Move some keys of migrating slots to their new group."),
+        ("COORDINATOR", "Return the group that orders changes of users and functions, the epoch and the version."),
+        ("HANDOVER <group-id>", "Move the coordinator role from this group to another one."),
+        ("TAKEOVER", "Make this group the coordinator in place of a lost one."),
+        ("RESUME", "Let a restored or joining group serve without hearing from the others."),
     ];
 
     public static Command Row { get; } = new LocalCommand(
@@ -29,75 +35,56 @@ internal static class ShardGroupCommand
 
     private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        ClientServices services = client.Services;
         if (RaftHelp.TryWrite("RAFT.SHARDGROUP", args, reply, Help))
             return true;
 
-        if (!client.Services.Options.Sharding.IsEnabled)
-        {
-            reply.Error("ERR RedisRaft sharding not enabled"u8);
-            return true;
-        }
+        if (!services.Options.Sharding.IsEnabled)
+            return ShardCommands.Fail(reply, "ERR RedisRaft sharding not enabled");
 
-        if (!ShardCommands.Leads(client, reply))
+        if (!ShardCommands.IsLeader(client, reply))
             return true;
 
         if (args.Is(1, "tell"u8))
-            return PeerCommands.Take(client, args, reply);
+            return PeerCommands.Tell(client, args, reply);
 
         List<string> words = [];
         for (int i = 0; i < args.Count; i++)
             words.Add(Encoding.Latin1.GetString(args[i]));
 
-        switch (words[1].ToUpperInvariant())
+        return (words[1].ToUpperInvariant(), words.Count) switch
         {
-            case "GET":
-                return client.Services.SlotQuestions.Answer(client, reply, answer => Get(client.Services, answer));
-            case "ADD":
-                return Add(client, words, reply);
-            case "REPLACE":
-                return Replace(client, words, revision: null, after: 0, reply);
-            case "REPLACEIF":
-                return ReplaceIf(client, words, reply);
-            case "STATE":
-                return client.Services.SlotQuestions.Answer(client, reply, answer =>
-                {
-                    answer.ArrayHeader(4);
-                    answer.Integer(client.Services.Sharding.State.Revision);
-                    Get(client.Services, answer);
-                    answer.Integer(client.Services.Sharding.State.Table?.Latest ?? 0);
-                    answer.Integer(client.Services.Sharding.State.IsRestored ? 1 : 0);
-                });
-            case "TIME":
-                return client.Services.SlotQuestions.Answer(client, reply,
-                    answer => answer.Integer(client.Services.Host.NextEntryTime));
-            case "HOLD":
-                return Hold(client, reply);
-            case "NEWS":
-                TellNodes(client.Services, reply);
-                return true;
-            case "KNOWN":
-                PeerCommands.Known(client, reply);
-                return true;
-            case "LINK":
-                return Link(client, words, reply);
-            case "HEARD":
-                PeerCommands.Heard(client, args, reply);
-                return true;
-            case "MIGRATE":
-                return SlotMigration.Run(client, words, reply);
-            default:
-                reply.Error("RAFT.SHARDGROUP supports GET/ADD/REPLACE/LINK only"u8);
-                return true;
-        }
+            ("GET", _) => services.SlotQuestions.Answer(client, reply, answer => WriteGroup(services, answer)),
+            ("STATE", _) => services.SlotQuestions.Answer(client, reply, answer => WriteState(services, answer)),
+            ("TIME", _) => services.SlotQuestions.Answer(client, reply, answer => answer.Integer(services.Host.NextEntryTime)),
+            ("ADD", _) => Add(client, words, reply),
+            ("REPLACE", _) => Replace(client, words, revision: null, after: 0, reply),
+            ("REPLACEIF", _) => ReplaceIf(client, words, reply),
+            ("LINK", 3) => HostPort.TryParse(words[2], out _, out _) ? ShardCommands.Defer(client, LinkAsync(services, words[2]))
+                : ShardCommands.Fail(reply, "ERR invalid address/port specified"),
+            ("MIGRATE", 3) => SlotMigration.Run(client, words[2], reply),
+            ("HOLD", _) => Hold(client, reply),
+            ("COORDINATOR", 2) => CoordinatorCommands.Show(client, reply),
+            ("HANDOVER", 3) => ShardCommands.Defer(client, CoordinatorCommands.HandOverAsync(services.Sharding, words[2])),
+            ("TAKEOVER", 2) => ShardCommands.Defer(client, CoordinatorCommands.TakeOverAsync(services.Sharding)),
+            ("RESUME", 2) => services.Context.Version < GroupVersion.OrderedMetadata
+                ? ShardCommands.Fail(reply, "ERR RESUME needs release 0.3.0 on all nodes of the group")
+                : ShardCommands.Propose(client, new ShardWriter(ShardAction.Resume).Flag(true)),
+            ("LINK" or "MIGRATE" or "COORDINATOR" or "HANDOVER" or "TAKEOVER" or "RESUME", _) =>
+                ShardCommands.Fail(reply, WrongArity),
+            ("HEARD", _) => PeerCommands.Heard(client, words, reply),
+            ("KNOWN", _) => PeerCommands.Known(client, reply),
+            ("ITEMS", _) => PeerCommands.Items(client, reply),
+            ("AWAIT", _) => PeerCommands.Await(client, words, reply),
+            _ => ShardCommands.Fail(reply, "RAFT.SHARDGROUP supports GET/ADD/REPLACE/LINK only"),
+        };
     }
 
-    /// <summary>
-    /// The own group: id, ranges without their session, and the nodes that Raft knows, the leader first.
-    /// </summary>
-    private static void Get(ClientServices services, RespWriter reply)
+    /// <summary>GET: this group's id, its ranges without their sessions, and its members, the leader first.</summary>
+    private static void WriteGroup(ClientServices services, RespWriter reply)
     {
         GroupView group = services.Host.Group;
-        IReadOnlyList<SlotRange> ranges = ShardView.RangesOf(services.Sharding.State.Table);
+        IReadOnlyList<SlotRange> ranges = ShardView.RangesOf(services.Topology);
         reply.ArrayHeader(3);
         reply.BulkString(group.ClusterId);
         reply.ArrayHeader(ranges.Count);
@@ -110,186 +97,122 @@ internal static class ShardGroupCommand
         }
 
         reply.ArrayHeader(group.LeaderFirst.Count);
-        foreach (Raft.Core.Member member in group.LeaderFirst)
+        foreach (ShardNode node in group.Nodes)
         {
             reply.ArrayHeader(2);
-            reply.BulkString(group.NameOf(member.Id));
-            reply.BulkString(member.Address);
+            reply.BulkString(node.Id);
+            reply.BulkString(node.Address);
         }
     }
 
+    /// <summary>STATE: the revision, the reply of GET, the latest slot version, and whether the group is restored.</summary>
+    private static void WriteState(ClientServices services, RespWriter reply)
+    {
+        ShardState state = services.Sharding.State;
+        reply.ArrayHeader(4);
+        reply.Integer(state.Revision);
+        WriteGroup(services, reply);
+        reply.Integer(state.Table?.Latest ?? 0);
+        reply.Integer(state.IsRestored ? 1 : 0);
+    }
+
     /// <summary>
-    /// Keys stay here for a moment. Answers a mark and the own group. Where two marks are the same, the group has had
-    /// the same slots between them, and no key has begun to leave: only a leader lets keys go, and a term has one.
+    /// HOLD: pauses key migration for a backup, and returns a mark and the reply of GET. Between two equal marks the
+    /// slots have not changed and no migration has begun: only a leader migrates keys, and a term has one leader.
     /// </summary>
     private static bool Hold(ClientConnection client, RespWriter reply)
     {
         ClientServices services = client.Services;
-        KeyMigration migration = services.Sharding.Migration;
-        IConsensus consensus = services.Host.Consensus;
-        RaftChange asked = consensus.State;
+        (KeyMigration migration, ShardState state) = (services.Sharding.Migration, services.Sharding.State);
+        RaftChange asked = services.Host.Consensus.State;
         migration.Hold();
-        IApplyLoop application = services.Host.Application;
-        if (consensus.CatchUp(isCurrent => application.Complete(client.Requests, late => Answer(isCurrent, late))))
-            return false;
-
-        reply.Raw(Admission.NoLeader);
-        return true;
-
-        void Answer(bool isCurrent, RespWriter answer)
+        return ShardCommands.Read(client, reply, answer =>
         {
-            if (!isCurrent || asked.Role != RaftRole.Leader || consensus.State.Term != asked.Term)
+            string? error = asked.Role != RaftRole.Leader || services.Host.Consensus.State.Term != asked.Term
+                ? ShardCommands.NoLeader
+                : state.MigrationRefusal ?? (migration.IsBusy ? KeyMigration.BusyError : null);
+            if (error is not null)
             {
-                answer.Raw(Admission.NoLeader);
+                answer.Error(error);
+                return;
             }
-            else if (services.Sharding.State.IsRestored)
-            {
-                answer.Error(ShardState.RestoredError);
-            }
-            else if (migration.IsBusy)
-            {
-                answer.Error(KeyMigration.BusyError);
-            }
-            else
-            {
-                bool mayLose = ShardView.RangesOf(services.Sharding.State.Table).Any(range => range.Role == SlotRole.Migrating);
-                answer.ArrayHeader(2);
-                answer.BulkString($"{services.Sharding.State.Revision}{(mayLose ? $"/{asked.Term}/{migration.Begun}" : "")}");
-                Get(services, answer);
-            }
-        }
+
+            bool isMigrating = ShardView.RangesOf(state.Table).Any(range => range.Role == SlotRole.Migrating);
+            answer.ArrayHeader(2);
+            answer.BulkString($"{state.Revision}{(isMigrating ? $"/{asked.Term}/{migration.Started}" : "")}");
+            WriteGroup(services, answer);
+        });
     }
 
-    private static bool Add(ClientConnection client, List<string> words, RespWriter reply)
-    {
-        if (new ShardGroupParser(words, 2, 0).Read(out string error) is { } group)
-        {
-            return ShardCommands.Propose(client,
-                new ShardWriter(ShardAction.Add).Text(client.Services.Host.Self.ClusterId).Group(group));
-        }
-
-        reply.Error(error);
-        return true;
-    }
+    private static bool Add(ClientConnection client, List<string> words, RespWriter reply) =>
+        new ShardGroupParser(words, 2, 0).Read(out string error) is { } group
+            ? ShardCommands.Propose(client, new ShardWriter(ShardAction.Add).Text(client.Services.Host.Self.ClusterId).Group(group))
+            : ShardCommands.Fail(reply, error);
 
     /// <summary>
-    /// For groups of the release before: the own nodes. Where this one does not note them, it tells them as they are.
-    /// </summary>
-    private static void TellNodes(ClientServices services, RespWriter reply)
-    {
-        ShardGroup own = services.Sharding.State.Table?.Own ?? new ShardGroup(services.Host.Self.ClusterId, [], []);
-        ShardNewsReply.Write(own.Version != EntryId.None
-            ? own : own with { Nodes = services.Host.Group.Nodes }, reply);
-    }
-
-    /// <summary>
-    /// REPLACE, if nobody has changed the slots since the revision that STATE told. Answers the next one. Behind a
-    /// slash may stand the latest version that any group has told: this change comes after it.
+    /// REPLACEIF revision[/version] …: REPLACE, if the revision from STATE is still current. The changed slots get a
+    /// version above the given one. Replies with the new revision.
     /// </summary>
     private static bool ReplaceIf(ClientConnection client, List<string> words, RespWriter reply)
     {
         long after = 0;
         string[] numbers = words.Count > 2 ? words[2].Split('/') : [];
-        if (numbers.Length is 1 or 2 && TryNumber(numbers[0], out long revision)
-            && (numbers.Length == 1 || TryNumber(numbers[1], out after)))
-        {
-            return Replace(client, [.. words[..2], .. words[3..]], revision, after, reply);
-        }
-
-        reply.Error("ERR invalid shard group message(1)"u8);
-        return true;
-
-        static bool TryNumber(string text, out long number) =>
-            long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number);
+        return numbers.Length is 1 or 2 && TryParse(numbers[0], out long revision)
+            && (numbers.Length == 1 || TryParse(numbers[1], out after))
+            ? Replace(client, [.. words[..2], .. words[3..]], revision, after, reply)
+            : ShardCommands.Fail(reply, BadCount);
     }
 
-    private static bool Replace(ClientConnection client, List<string> words, long? revision, long after,
-        RespWriter reply)
+    private static bool Replace(ClientConnection client, List<string> words, long? revision, long after, RespWriter reply)
     {
         if (words.Count < 3)
-        {
-            reply.Error("ERR wrong number of arguments for 'raft.shardgroup' command"u8);
-            return true;
-        }
+            return ShardCommands.Fail(reply, WrongArity);
 
-        if (!int.TryParse(words[2], NumberStyles.None, CultureInfo.InvariantCulture, out int count)
-            || count > MostGroups)
-        {
-            reply.Error("ERR invalid shard group message(1)"u8);
-            return true;
-        }
+        if (!TryParse(words[2], out long count) || count > MaxGroups)
+            return ShardCommands.Fail(reply, BadCount);
 
-        ShardGroupParser given = new(words, 3, 2);
+        ShardGroupParser parser = new(words, 3, 2);
         List<ShardGroup> groups = [];
         string error = "";
-        while (groups.Count < count && given.Read(out error) is { } group)
+        while (groups.Count < count && parser.Read(out error) is { } group)
             groups.Add(group);
 
+        if (error.Length == 0 && (count == 0 || !parser.IsAtEnd))
+            error = "ERR invalid shard group message (extra arguments)";
+
+        ShardingService sharding = client.Services.Sharding;
         string ownId = client.Services.Host.Self.ClusterId;
-        error = error.Length == 0 && (count == 0 || !given.IsAtEnd)
-            ? "ERR invalid shard group message (extra arguments)" : error;
-        if (error.Length == 0 && ShardTable.TryMake(ownId, groups, out error) is not null)
+        return error.Length > 0 || ShardTable.TryCreate(ownId, groups, out error) is null ? ShardCommands.Fail(reply, error)
+            : revision is { } expected ? ShardCommands.Defer(client, ReplaceIfAsync(expected))
+            : ShardCommands.Defer(client, ReplaceAsync());
+
+        // Reading the other groups' versions first orders this change after an earlier REPLACE at any of them.
+        async Task<string?> ReplaceAsync()
         {
-            return revision is not { } known
-                ? ShardCommands.Propose(client, new ShardWriter(ShardAction.Replace).Text(ownId).Groups(groups))
-                : ShardCommands.Propose(client,
-                    new ShardWriter(ShardAction.ReplaceIf).Number(known).Text(ownId).Groups(groups).Number(after),
-                    static (next, answer) => answer.Integer(next));
+            GroupDigest[] digests = client.Services.Options.Sharding.IsExternal ? []
+                : await sharding.Metadata.FetchDigestsAsync().ConfigureAwait(false);
+            return await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.Replace).Text(ownId).Groups(groups)
+                .Number(digests.Max(digest => (long?)digest.Slots.Max()) ?? 0)).ConfigureAwait(false);
         }
 
-        reply.Error(error);
-        return true;
+        async Task<Action<RespWriter>> ReplaceIfAsync(long expected)
+        {
+            long next = 0;
+            ShardWriter entry = new ShardWriter(ShardAction.ReplaceIf).Number(expected).Text(ownId).Groups(groups).Number(after);
+            return await sharding.Proposals.RunAsync(entry, _ => next = sharding.State.Revision).ConfigureAwait(false)
+                is { } failure ? answer => answer.Error(failure) : answer => answer.Integer(next);
+        }
     }
 
-    private static bool Link(ClientConnection client, List<string> words, RespWriter reply)
+    private static async Task<string?> LinkAsync(ClientServices services, string address)
     {
-        if (words.Count != 3)
-        {
-            reply.Error("ERR wrong number of arguments for 'raft.shardgroup' command"u8);
-            return true;
-        }
+        if (await services.Sharding.Finder.LinkAsync(services.Host.Self.ClusterId, address).ConfigureAwait(false) is not { } reason)
+            return null;
 
-        if (!HostPort.TryParse(words[2], out _, out _))
-        {
-            reply.Error("ERR invalid address/port specified"u8);
-            return true;
-        }
-
-        _ = LinkAsync(client, words[2]);
-        return false;
+        services.Logger.LogWarning("RAFT.SHARDGROUP LINK {Address}: {Reason}", address, reason);
+        return $"ERR failed to connect to cluster for link, please check logs: {reason}";
     }
 
-    private static async Task LinkAsync(ClientConnection client, string address)
-    {
-        IServerHost host = client.Services.Host;
-        ShardState state = client.Services.Sharding.State;
-        ShardInquiry inquiry = new(host.NodeClient, client.Services.Options.Raft);
-        string? failure;
-        try
-        {
-            ShardGroup group = await inquiry.AskAsync(address).ConfigureAwait(false);
-            GroupDigest? known = await inquiry.AskKnownAsync(address).ConfigureAwait(false);
-            ShardGroup? old = state.Table?.Groups.FirstOrDefault(
-                one => known?.Successors.GetValueOrDefault(one.Id) == group.Id);
-            failure = old is null
-                ? await ProposeAsync(new ShardWriter(ShardAction.Add).Text(host.Self.ClusterId).Group(group))
-                    .ConfigureAwait(false)
-                : await inquiry.FindAsync(old).ConfigureAwait(false) is { } place
-                    ? $"it is a copy of shard group {old.Id}, which answers at {place}"
-                : await ProposeAsync(new ShardWriter(ShardAction.Succeed).Text(old.Id).Text(group.Id)).ConfigureAwait(false)
-                    ?? await ProposeAsync(new ShardWriter(ShardAction.Nodes).Text(group.Id).Nodes(group.Nodes)
-                        .Entry(known!.Nodes.GetValueOrDefault(group.Id))).ConfigureAwait(false);
-        }
-        catch (IOException exception)
-        {
-            failure = exception.Message;
-        }
-
-        if (failure is not null)
-            client.Services.Logger.LogWarning("RAFT.SHARDGROUP LINK {Address}: {Reason}", address, failure);
-
-        ShardCommands.Answer(client, failure is null ? null : $"{LinkFailure}: {failure}");
-
-        Task<string?> ProposeAsync(ShardWriter entry) => client.Services.Sharding.Proposals.RunAsync(entry);
-    }
+    private static bool TryParse(string text, out long number) =>
+        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number);
 }

@@ -12,7 +12,6 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="numberedFrom">The word that errors count from.</param>
 internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position, int numberedFrom)
 {
-    private const string TooFew = "ERR wrong number of arguments for 'raft.shardgroup' command";
     private const int RangeLength = 4;
     private const int NodeLength = 2;
 
@@ -22,13 +21,13 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
     public ShardGroup? Read(out string error)
     {
         (string id, int ranges, int nodes) = ("", 0, 0);
-        error = words.Count - position < 3 ? TooFew
+        error = words.Count - position < 3 ? ShardGroupCommand.WrongArity
             : (id = words[position]).Length != ShardGroup.IdLength
                 ? $"ERR shard group id must be 32 characters ({Name(position)})"
             : !Words.IsOne(id) ? $"ERR shard group id must have no spaces or control characters ({Name(position)})"
             : !IsCount(words[position + 1], out ranges) ? $"ERR failed to parse number of slots ({Name(position + 1)})"
             : !IsCount(words[position + 2], out nodes) ? $"ERR failed to parse number of nodes ({Name(position + 2)})"
-            : ((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3 ? TooFew
+            : ((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3 ? ShardGroupCommand.WrongArity
             : "";
         position += 3;
         List<SlotRange> slots = [];

@@ -1,131 +1,83 @@
+using Raft.Storage;
+
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// RAFT.SHARDGROUP MIGRATE slots: takes some keys of slots that leave to the group that takes them over, as MIGRATE
-/// does, without a client that lists them. The reply is how many; 0 once nothing is left.
+/// RAFT.SHARDGROUP MIGRATE slots: finds some keys of migrating slots and moves them, like RAFT.SCAN followed by MIGRATE.
+/// Replies with their number. Once no key is left, it sends the slots' RAFT.ONCE replies and returns 0.
 /// </summary>
 internal static class SlotMigration
 {
-    private const string NotMigrating = "ERR keys are not migratable";
+    public static bool Run(ClientConnection client, string slots, RespWriter reply) =>
+        !SlotRanges.TryParseDashed(slots, out List<(int First, int Last)> ranges)
+            ? ShardCommands.Fail(reply, "ERR couldn't parse slots")
+        : !client.Services.Sharding.Migration.TryBegin() ? ShardCommands.Fail(reply, KeyMigration.BusyError)
+        : ShardCommands.Defer(client, RunAsync(client.Services, ranges));
 
-    public static bool Run(ClientConnection client, List<string> words, RespWriter reply)
+    private static async Task<Action<RespWriter>> RunAsync(ClientServices services, List<(int First, int Last)> ranges)
     {
-        KeyMigration migration = client.Services.Sharding.Migration;
-        if (words.Count != 3)
-        {
-            reply.Error("ERR wrong number of arguments for 'raft.shardgroup' command"u8);
-        }
-        else if (!SlotScanCommand.TryParseSlots(words[2], out List<(int First, int Last)> ranges))
-        {
-            reply.Error("ERR couldn't parse slots"u8);
-        }
-        else if (!migration.TryBegin())
-        {
-            reply.Error(KeyMigration.BusyError);
-        }
-        else
-        {
-            _ = RunAsync(client, migration, ranges);
-            return false;
-        }
-
-        return true;
-    }
-
-    private static async Task RunAsync(ClientConnection client, KeyMigration migration,
-        List<(int First, int Last)> ranges)
-    {
-        int count = 0;
-        string? failure = "ERR internal error, see the server's log";
+        ShardingService sharding = services.Sharding;
         try
         {
-            (List<KeyBatch> batches, failure) = await FindAsync(client.Services, migration, ranges)
-                .ConfigureAwait(false);
-            count = batches.Sum(batch => batch.Keys.Count);
-            failure ??= await migration.RunAsync(batches, login: null).ConfigureAwait(false);
-            if (failure is null && count == 0)
-                failure = await TellAnswersAsync(client.Services, ranges).ConfigureAwait(false);
+            (List<KeyBatch> batches, string? failure) = await FindAsync(services, ranges).ConfigureAwait(false);
+            int count = batches.Sum(batch => batch.Keys.Count);
+            failure ??= await sharding.Migration.RunAsync(batches, login: null).ConfigureAwait(false);
+            if (failure is null && count == 0 && sharding.State.Table is { } table
+                && Migrating(table, ranges) is [var first, ..] slots
+                && table.Owner(first.First, SlotRole.Importing) is { } target)
+            {
+                failure = await new TokenMigration(services).RunAsync(target, slots).ConfigureAwait(false);
+            }
+
+            return failure is null ? reply => reply.Integer(count) : reply => reply.Error(failure);
         }
         finally
         {
-            migration.End();
-            client.Services.Host.Application.Complete(client.Requests, reply =>
-            {
-                if (failure is null)
-                    reply.Integer(count);
-                else
-                    reply.Error(failure);
-            });
+            sharding.Migration.End();
         }
     }
 
-    /// <summary>No key is left: the other group learns what clients may ask it once more.</summary>
-    private static async Task<string?> TellAnswersAsync(ClientServices services, List<(int First, int Last)> ranges)
-    {
-        List<(int First, int Last)> leaving = Leaving(services.Sharding.State.Table, ranges);
-        return leaving.Count > 0 && services.Sharding.State.Table?.Owner(leaving[0].First, SlotRole.Importing) is { } target
-            ? await new TokenMigration(services.Host.Application, services.Host.NodeClient, services.Databases.Answers,
-                services.Sharding.Clocks, services.Options).RunAsync(target, leaving).ConfigureAwait(false)
-            : null;
-    }
-
-    /// <summary>The next keys to go; none when all have gone. Only a leader that is one can say that.</summary>
+    /// <summary>Finds the next keys. An empty result ends the migration, so it is read after a read barrier.</summary>
     private static async Task<(List<KeyBatch> Batches, string? Failure)> FindAsync(
-        ClientServices services, KeyMigration migration, List<(int First, int Last)> ranges)
+        ClientServices services, List<(int First, int Last)> ranges)
     {
         while (true)
         {
-            TaskCompletionSource<(List<KeyBatch>, string?, bool)> found =
-                new(TaskCreationOptions.RunContinuationsAsynchronously);
-            if (!services.Host.Consensus.CatchUp(
-                isCurrent => found.SetResult(isCurrent ? Look() : ([], SlotScanCommand.NoLeader, true))))
-            {
-                return ([], SlotScanCommand.NoLeader);
-            }
+            Completion<(List<KeyBatch>, string?)?> found = new();
+            if (!services.Host.Consensus.CatchUp(isCurrent => found.SetResult(isCurrent ? Scan() : ([], ShardCommands.NoLeader))))
+                return ([], ShardCommands.NoLeader);
 
-            (List<KeyBatch> batches, string? failure, bool isWhole) = await found.Task.ConfigureAwait(false);
-            if (isWhole)
-                return (batches, failure);
+            if (await found.Task.ConfigureAwait(false) is { } result)
+                return result;
         }
 
-        // On the application's turn. Not whole: the index of slots is still being made.
-        (List<KeyBatch>, string?, bool) Look()
+        // Returns null while the slot index is still being built.
+        (List<KeyBatch>, string?)? Scan()
         {
-            List<(int First, int Last)> leaving = Leaving(services.Sharding.State.Table, ranges);
-            if (leaving.Count == 0)
-                return ([], NotMigrating, true);
+            ShardState state = services.Sharding.State;
+            if (state.MigrationRefusal is { } refusal)
+                return ([], refusal);
 
-            SlotScan scan = new(services.Sharding.State, services.Databases[0], leaving, services.Options.Sharding.ScanSize);
-            long next = scan.Next(0);
-            return (migration.Batches(scan.Found), null, next == 0 || scan.Found.Count > 0);
+            if (state.Table is not { } table || Migrating(table, ranges) is not [_, ..] slots)
+                return ([], ShardState.NotMigratingError);
+
+            SlotScan scan = new(state, services.Databases[0], slots, services.Options.Sharding.ScanSize);
+            return scan.Next(0) == 0 || scan.Found.Count > 0 ? (services.Sharding.Migration.Batches(scan.Found), null) : null;
         }
     }
 
-    /// <summary>Those of the slots that leave, as far as they go the way of the first one.</summary>
-    private static List<(int First, int Last)> Leaving(ShardTable? table, List<(int First, int Last)> ranges)
+    /// <summary>The migrating slots in the ranges that have the same target and session as the first one.</summary>
+    private static List<(int First, int Last)> Migrating(ShardTable table, List<(int First, int Last)> ranges)
     {
-        List<(int First, int Last)> leaving = [];
-        (ShardGroup?, long) way = default;
-        for (int slot = 0; slot < KeySlot.Count && table is not null; slot++)
-        {
-            if (table.PlaceOf(slot) != SlotPlace.Migrating
-                || !ranges.Exists(range => slot >= range.First && slot <= range.Last))
-            {
-                continue;
-            }
+        IEnumerable<int> slots = Enumerable.Range(0, KeySlot.Count)
+            .Where(slot => table.PlaceOf(slot) == SlotPlace.Migrating
+                && ranges.Exists(range => slot >= range.First && slot <= range.Last))
+            .GroupBy(slot => (table.Owner(slot, SlotRole.Importing)?.Id, table.Own.RangeOf(slot, SlotRole.Migrating).Session))
+            .FirstOrDefault() ?? Enumerable.Empty<int>();
+        List<SlotRange> joined = [];
+        foreach (int slot in slots)
+            SlotRange.Add(joined, slot, SlotRole.Migrating, 0);
 
-            (ShardGroup?, long) itsWay =
-                (table.Owner(slot, SlotRole.Importing), table.Own.RangeOf(slot, SlotRole.Migrating).Session);
-            way = leaving.Count == 0 ? itsWay : way;
-            if (itsWay != way)
-                continue;
-
-            if (leaving is [.., (var first, var last)] && last == slot - 1)
-                leaving[^1] = (first, slot);
-            else
-                leaving.Add((slot, slot));
-        }
-
-        return leaving;
+        return [.. joined.Select(range => (range.First, range.Last))];
     }
 }

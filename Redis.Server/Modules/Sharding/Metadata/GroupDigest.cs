@@ -3,60 +3,75 @@ using Raft.Core;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// What a group knows: not the things, but which version of them. Who compares it with his own finds out what is missing
-/// there, whatever was lost on the way, restored from a backup or put back to an older copy. The reply to RAFT.SHARDGROUP
-/// KNOWN.
+/// The versions of a group's shared state: the reply to RAFT.SHARDGROUP KNOWN. Another group compares them with its own
+/// to find what is missing, whatever messages were lost or files were restored.
 /// </summary>
-/// <param name="Group">Whose it is.</param>
-/// <param name="Successors">See <see cref="ShardTable.Successors"/>.</param>
-/// <param name="Nodes">By group the version of its nodes.</param>
-/// <param name="Slots">The version of each slot.</param>
-/// <param name="Items">The time of the last change of each user, library and script.</param>
-internal sealed record GroupDigest(string Group, IReadOnlyDictionary<string, string> Successors,
-    Dictionary<string, EntryId> Nodes, long[] Slots, Dictionary<string, long> Items)
+/// <param name="Group">The id of the group.</param>
+internal sealed record GroupDigest(string Group)
 {
-    /// <summary>That of a group of which nothing is known.</summary>
-    public static GroupDigest None(string group) => new(group, new Dictionary<string, string>(), [], new long[KeySlot.Count], []);
+    /// <summary>See <see cref="ShardTable.Successors"/>.</summary>
+    public IReadOnlyDictionary<string, string> Successors { get; init; } = new Dictionary<string, string>();
 
-    /// <summary>As text, because it travels in a reply.</summary>
-    public static string Write(ShardTable table, SharedItems common)
+    /// <summary>The version of each known group's node list. Empty if the group has refused to send a digest.</summary>
+    public Dictionary<string, EntryId> Nodes { get; } = [];
+
+    /// <summary>The version of each slot.</summary>
+    public long[] Slots { get; } = new long[KeySlot.Count];
+
+    /// <summary>While the group gossips, the stamp of each user, library and script.</summary>
+    public Dictionary<string, long> Stamps { get; } = [];
+
+    /// <summary>Null if the group has a node of release 0.2.0, whose digest ends before this field.</summary>
+    public MetadataPosition? Position { get; init; }
+
+    public bool IsGossiping { get; init; } = true;
+
+    public bool IsRestored { get; init; }
+
+    public bool ServesSlots { get; init; }
+
+    /// <summary>The groups that serve or import slots according to its table.</summary>
+    public IReadOnlyList<string> GroupsWithSlots { get; init; } = [];
+
+    public static ShardWriter Write(ShardState state, bool hasPosition)
     {
+        ShardTable table = state.Table!;
         ShardWriter writer = new ShardWriter().Text(table.Own.Id).Successors(table.Successors).Count(table.Groups.Count);
         foreach (ShardGroup group in table.Groups)
             writer.Text(group.Id).Entry(group.Version);
 
-        writer.Versions(table);
-        IReadOnlyCollection<(string Key, long Time)> items = common.Times;
-        writer.Count(items.Count);
-        foreach ((string key, long time) in items)
-            writer.Text(key).Number(time);
+        Dictionary<string, long> stamps = state.Coordination.IsGossiping ? state.Items.Stamps : [];
+        writer.Versions(table).Count(stamps.Count);
+        foreach ((string key, long stamp) in stamps)
+            writer.Text(key).Number(stamp);
 
-        return Convert.ToBase64String(writer.ToArray());
+        return !hasPosition ? writer : writer.Position(state.Coordination.Position)
+            .Flag(state.Coordination.IsGossiping).Flag(state.IsRestored).Flag(table.Own.ServesSlots)
+            .Text(string.Join(' ', table.Groups.Where(group => group.Ranges.Count > 0).Select(group => group.Id)));
     }
 
-    /// <exception cref="IOException">It is none.</exception>
-    public static GroupDigest Read(string text)
+    /// <exception cref="IOException">The text is malformed.</exception>
+    public static GroupDigest Read(string text) => ShardReader.FromBase64(text, (ref ShardReader reader) =>
     {
-        try
+        GroupDigest digest = new(reader.Text()) { Successors = reader.Successors() };
+        for (int left = reader.Count(); left > 0; left--)
+            digest.Nodes[reader.Text()] = reader.Entry();
+
+        reader.Versions(digest.Slots);
+        for (int left = reader.Count(); left > 0; left--)
+            digest.Stamps[reader.Text()] = reader.Number();
+
+        return reader.IsAtEnd ? digest : digest with
         {
-            ShardReader reader = new(Convert.FromBase64String(text));
-            GroupDigest read = None(reader.Text()) with { Successors = reader.Successors() };
-            for (int left = reader.Count(); left > 0; left--)
-                read.Nodes[reader.Text()] = reader.Entry();
+            Position = reader.Position(),
+            IsGossiping = reader.Flag(),
+            IsRestored = reader.Flag(),
+            ServesSlots = reader.Flag(),
+            GroupsWithSlots = reader.Text().Split(' '),
+        };
+    });
 
-            reader.Versions(read.Slots);
-            for (int left = reader.Count(); left > 0; left--)
-                read.Items[reader.Text()] = reader.Number();
-
-            return read;
-        }
-        catch (Exception exception) when (exception is FormatException or ArgumentException)
-        {
-            throw new IOException($"not what a shard group knows: {text}", exception);
-        }
-    }
-
-    /// <summary>They were told all of it.</summary>
+    /// <summary>Records that the group has received a table.</summary>
     public GroupDigest With(ShardTable table)
     {
         for (int slot = 0; slot < KeySlot.Count; slot++)
@@ -67,4 +82,8 @@ internal sealed record GroupDigest(string Group, IReadOnlyDictionary<string, str
 
         return this with { Successors = table.Successors };
     }
+
+    /// <summary>Whether this group was restored from the data of another, or of one that the other is known to succeed.</summary>
+    public bool Succeeds(string id, IReadOnlyDictionary<string, string> known) => id != Group && Successors.Any(
+        pair => pair.Value == Group && (pair.Key == id || known.GetValueOrDefault(pair.Key) == id));
 }

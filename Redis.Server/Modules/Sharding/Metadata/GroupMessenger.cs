@@ -1,334 +1,277 @@
 using System.Globalization;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
-using Raft.Core;
+using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// On the leader: tells one other group what is published here, and what it does not know yet (<see cref="GroupDigest"/>):
-/// it asks for that first, and again from time to time. So nothing is lost or doubled when a leader changes on either
-/// side, and nothing stays unknown after a restore.
+/// The leader's connection to one other group. It periodically fetches that group's digest, and sends what the group
+/// lacks: the slot table, metadata and published messages. Every send is idempotent, so nothing is lost or duplicated
+/// when either leader changes. The I/O runs on the thread pool; all state belongs to the apply thread.
 /// </summary>
-internal sealed class GroupMessenger : IDisposable
+internal sealed class GroupMessenger(string group, ClientServices services, MetadataService owner, ILogger logger)
+    : IDisposable
 {
-    private const long MostBytes = 256 * 1024;
-    private const int ShortestPause = 100;
-    private const int LongestPause = 1000;
+    private const long MaxBatchBytes = 256 * 1024;
+    private const int MinRetryMilliseconds = 100;
+    private const int MaxRetryMilliseconds = 1000;
 
-    private static readonly TimeSpan ReturnInterval = TimeSpan.FromMilliseconds(200);
-    private static readonly byte[] KnownQuestion = RespClient.Request("RAFT.SHARDGROUP", "KNOWN");
+    private static readonly TimeSpan UrgentInterval = TimeSpan.FromMilliseconds(100);
+    private static readonly byte[] DigestRequest = RespClient.Request("RAFT.SHARDGROUP", "KNOWN");
+    private static readonly byte[] ItemsRequest = RespClient.Request("RAFT.SHARDGROUP", "ITEMS");
 
-    private readonly IApplyLoop _application;
-    private readonly NodeIdentity _self;
-    private readonly NodeClient _nodeClient;
-    private readonly ShardProposals _proposals;
-    private readonly ShardState _state;
-    private readonly RaftSection _options;
-    private readonly ShardingOptions _sharding;
-    private readonly ILogger _logger;
-    private readonly GroupSearch _search;
+    private readonly ShardState _state = services.Context.Shards;
     private readonly CancellationTokenSource _stop = new();
-    private readonly List<(long Number, TaskCompletionSource<string?> Answer)> _waiting = [];
-    private volatile TaskCompletionSource? _idle;
-    private string _failure = "";
-    private string _said = "";
+    private Completion? _idle;
+    private string _loggedFailure = "";
+    private long _refreshesRequested;
+    private long _refreshesDone;
+    private long _comparedAt;
 
-    // What the other group has heard and knows.
-    private long _announced;
-    private long _common;
-    private GroupDigest _theirs;
-    private long _changes;
-    private bool _isOlder;
-    private bool _isFresh;
+    // The value of ShardState.Changes that has been sent completely; -1 after a new digest.
+    private long _sentChanges = -1;
+    private long _sentMessages;
+    private long _gossipedVersion = -1;
+    private MetadataPosition? _merged;
 
-    public GroupMessenger(
-        string group, IApplyLoop application, NodeIdentity self, NodeClient nodeClient, ShardProposals proposals,
-        ShardState state, ServerOptions options, ILogger logger)
-    {
-        Group = group;
-        _application = application;
-        _self = self;
-        _nodeClient = nodeClient;
-        _proposals = proposals;
-        _state = state;
-        (_options, _sharding) = (options.Raft, options.Sharding);
-        _logger = logger;
-        _search = new GroupSearch(nodeClient, _options);
-        _theirs = GroupDigest.None(group);
-        _ = RunAsync();
-    }
+    public string Group => group;
 
-    /// <summary>The other group's id.</summary>
-    public string Group { get; }
+    /// <summary>The latest digest, updated for what the group has acknowledged since; null before the first.</summary>
+    public GroupDigest? Digest { get; private set; }
 
-    /// <summary>Whether nobody misses it: it cannot be reached, and has no slots.</summary>
-    private bool IsGone => _failure.Length > 0 && _state.Table?.Find(Group) is not { Ranges.Count: > 0 };
+    /// <summary>Whether the digest was requested after the last <see cref="Refresh"/>.</summary>
+    public bool IsFresh => Digest is not null && _refreshesDone == _refreshesRequested;
 
-    /// <summary>There is news.</summary>
+    /// <summary>Why the connection has failed; empty while it works.</summary>
+    public string Failure { get; private set; } = "";
+
+    /// <summary>An unreachable group without slots is not waited for. It catches up before it serves any.</summary>
+    public bool IsExempt => Failure.Length > 0 && _state.Table?.Find(group) is not { Ranges.Count: > 0 };
+
+    private TimeSpan Interval => owner.IsUrgent ? UrgentInterval : services.Options.Sharding.UpdateInterval;
+
+    private ShardProposals Proposals => services.Sharding.Proposals;
+
+    public void Start() => _ = RunAsync();
+
+    /// <summary>Signals that there may be something to send.</summary>
     public void Wake() => _idle?.TrySetResult();
 
-    /// <summary>Completes when a change is known there: with null, or with what is wrong.</summary>
-    public async Task<string?> ToldAsync(long change)
+    /// <summary>Requests a new digest.</summary>
+    public void Refresh()
     {
-        TaskCompletionSource<string?> heard = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        lock (_waiting)
-        {
-            if (_common >= change || IsGone)
-                return null;
-
-            _waiting.Add((change, heard));
-        }
-
-        try
-        {
-            return await heard.Task.WaitAsync(_options.ConnectionTimeout + _options.ResponseTimeout)
-                .ConfigureAwait(false);
-        }
-        catch (TimeoutException)
-        {
-            return _failure.Length > 0 ? _failure : "it does not answer";
-        }
+        _refreshesRequested++;
+        Wake();
     }
+
+    /// <summary>Whether the group has committed all metadata up to a position.</summary>
+    public bool HasReached(MetadataPosition target) =>
+        target.IsOrdered ? Digest?.Position?.Includes(target) == true : _gossipedVersion >= target.Version;
 
     public void Dispose() => _stop.Cancel();
 
     private async Task RunAsync()
     {
-        await Task.Yield(); // not on the application's turn
-        for (int pause = ShortestPause; !_stop.IsCancellationRequested; pause = Math.Min(2 * pause, LongestPause))
+        await Platform.Yield();
+        IApplyLoop apply = services.Host.Application;
+        for (int retry = MinRetryMilliseconds; !_stop.IsCancellationRequested;
+            retry = Math.Min(2 * retry, MaxRetryMilliseconds))
         {
             try
             {
-                using RespClient client = await ConnectAsync().ConfigureAwait(false);
-                Say("");
-                pause = ShortestPause;
-                await TalkAsync(client).ConfigureAwait(false);
+                (RespClient client, RespReply heard) = await services.Sharding.Finder.AskLeaderAsync(
+                    _state.Table?.Find(group)?.Nodes.Select(node => node.Address) ?? [],
+                    RespClient.Request("RAFT.SHARDGROUP", "HEARD", services.Host.Self.ClusterId), _stop.Token)
+                    .ConfigureAwait(false);
+                using RespClient connection = client;
+                using CancellationTokenRegistration closing = _stop.Token.Register(client.Dispose);
+                Task step = await apply.RunAsync(() => OnConnected(heard)).ConfigureAwait(false);
+                await step.ConfigureAwait(false);
+                while (!_stop.IsCancellationRequested)
+                {
+                    step = await apply.RunAsync(() => Step(client)).ConfigureAwait(false);
+                    await step.ConfigureAwait(false);
+                    retry = Failure.Length == 0 ? MinRetryMilliseconds : retry;
+                }
             }
             catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException
                 or OperationCanceledException)
             {
-                Say(exception.Message, isLasting: pause > ShortestPause); // groups meet one after the other
+                // The first failure is normal, because groups are introduced to each other one at a time.
+                bool isLasting = retry > MinRetryMilliseconds;
+                apply.Post(() => OnFailed(exception.Message, isLasting));
             }
 
-            await Task.Delay(pause, _stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Platform.Delay(TimeSpan.FromMilliseconds(retry), _stop.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
-    /// <summary>Tells all news until something goes wrong.</summary>
-    private async Task TalkAsync(RespClient client)
+    private Task OnConnected(RespReply heard)
     {
-        long comparedAt = long.MinValue / 2;
-        while (!_stop.IsCancellationRequested)
+        if (heard.Items is not [var count, _]
+            || !long.TryParse(count.Text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long known))
         {
-            TimeSpan interval = _state.IsRestored ? ReturnInterval : _sharding.UpdateInterval;
-            if (Environment.TickCount64 - comparedAt >= (long)interval.TotalMilliseconds)
-            {
-                await CompareAsync(client).ConfigureAwait(false);
-                comparedAt = Environment.TickCount64;
-            }
-
-            (News? news, Task more) = await NextAsync().ConfigureAwait(false);
-            if (news is null)
-            {
-                await more.WaitAsync(interval, _stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                continue;
-            }
-
-            // An error may be about a part of the news only, such as a library that cannot be had there.
-            RespReply reply = await CallAsync(client, news.Request).ConfigureAwait(false);
-            string? objection = reply.IsError ? reply.ToString() : null;
-            if (objection is not null
-                && (news.Announced is not null || !objection.StartsWith("ERR ", StringComparison.Ordinal)))
-            {
-                throw new IOException(objection);
-            }
-
-            _announced = news.Announced ?? _announced;
-            Hear(news.Common, objection);
+            throw new IOException($"unexpected reply: {heard}");
         }
+
+        _sentMessages = Math.Max(0, known);
+        Refresh();
+
+        // This group's disks were rolled back. Skip the message numbers that the other group would take for duplicates.
+        return known <= _state.Messages.Latest ? Task.CompletedTask : Proposals.RunAsync(
+            new ShardWriter(ShardAction.Published).Text(services.Host.Self.ClusterId).Number(known).Count(0));
     }
 
-    /// <summary>The next news; without any, a task that ends when there is some.</summary>
-    private Task<(News? News, Task More)> NextAsync()
+    private void OnFailed(string reason, bool isLasting)
     {
-        TaskCompletionSource<(News?, Task)> found = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        _application.Post(() =>
+        Failure = reason;
+        if (isLasting && _loggedFailure != reason && !_stop.IsCancellationRequested)
         {
-            News? news = Look();
-            _idle = news is null ? new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously) : null;
-            found.SetResult((news, _idle?.Task ?? Task.CompletedTask));
-        });
-        return found.Task;
+            _loggedFailure = reason;
+            logger.LogWarning("Cannot send messages and metadata to shard group {Group}: {Reason}", group, reason);
+        }
+
+        owner.Reconcile();
     }
 
-    /// <summary>Application's turn.</summary>
-    private News? Look()
+    /// <summary>Starts the next request, or waits until there may be one.</summary>
+    private Task Step(RespClient client)
     {
-        long after = _announced;
-        IReadOnlyList<PublishedMessage> published = _state.Messages.After(ref after, MostBytes);
-        if (published.Count > 0)
-        {
-            ShardWriter entry = new ShardWriter(ShardAction.Published).Text(_self.ClusterId).Number(after)
-                .Count(published.Count);
-            foreach (PublishedMessage one in published)
-                entry.Bytes(one.Channel).Bytes(one.Message);
+        TimeSpan untilCompare = Interval - TimeSpan.FromMilliseconds(Platform.TickCount - _comparedAt);
+        long ticket = _refreshesRequested;
+        if (!IsFresh || untilCompare <= TimeSpan.Zero)
+            return CallAsync(client, DigestRequest, reply => OnDigest(reply, ticket));
 
-            return new News(PeerRequests.Tell(entry), after + published.Count, 0);
+        if (_sentChanges != _state.Changes && _state.Table is { } table
+            && (SendTable(client, table) ?? (_state.Coordination.IsGossiping ? Gossip(client) : Sync(client, table)))
+                is { } sending)
+        {
+            return sending;
         }
 
-        // What others have told here, they tell there, too: it is repeated only where it is known to be missing.
-        bool mayHaveNews = _isFresh || _changes != _state.Changes;
-        _changes = _state.Changes;
-        if (mayHaveNews && _state.Table is { } table && !_isOlder
-            && TableMerge.IsNews(table, _theirs))
-        {
-            _theirs = _theirs.With(table);
-            return new News(PeerRequests.Tell(new ShardWriter(ShardAction.Table).Table(table)), null, 0);
-        }
+        _sentChanges = _state.Changes;
+        long after = _sentMessages;
+        if (_state.Messages.After(ref after, MaxBatchBytes) is not { Count: > 0 } batch)
+            return WaitAsync((_idle = new Completion()).Task, untilCompare);
+
+        ShardWriter entry = new ShardWriter(ShardAction.Published).Text(services.Host.Self.ClusterId).Number(after)
+            .Count(batch.Count);
+        foreach (PublishedMessage message in batch)
+            entry.Bytes(message.Channel).Bytes(message.Message);
+
+        return TellAsync(client, entry, () => _sentMessages = after + batch.Count);
+    }
+
+    private Task OnDigest(RespReply reply, long ticket)
+    {
+        // Release 0.2.0 sends no digest with raft.external-sharding.
+        GroupDigest digest = reply.IsOfNonLeader ? throw new IOException(reply.Text)
+            : reply.IsError ? Digest ?? new GroupDigest(group) : GroupDigest.Read(reply.Text);
+        if (digest.Group != group)
+            return AdoptSuccessorAsync(digest);
+
+        (Digest, Failure, _loggedFailure) = (digest, "", "");
+        (_refreshesDone, _comparedAt, _sentChanges) = (ticket, Platform.TickCount, -1);
+        return Task.CompletedTask;
+    }
+
+    /// <summary>Another group answers at this one's addresses. Always ends the connection.</summary>
+    private async Task AdoptSuccessorAsync(GroupDigest found)
+    {
+        string? failure = !services.Options.Sharding.IsExternal && _state.Table is { } table
+            && table.Find(group) is { } old && found.Succeeds(group, table.Successors)
+            ? await services.Sharding.Finder.ReplaceAsync(old, found.Group).ConfigureAwait(false) : null;
+        throw new IOException($"its addresses belong to shard group {found.Group}{(failure is null ? "" : $": {failure}")}");
+    }
+
+    /// <summary>The table is sent before metadata, so that a new coordinator knows which groups have slots.</summary>
+    private Task? SendTable(RespClient client, ShardTable table) =>
+        services.Options.Sharding.IsExternal || Digest!.Nodes.Count == 0 || !TableMerge.IsAhead(table, Digest) ? null
+        : TellAsync(client, new ShardWriter(ShardAction.Table).Table(table), () => Digest = Digest.With(table));
+
+    private Task? Gossip(RespClient client)
+    {
+        if (!Digest!.IsGossiping)
+            return null; // either it begins to gossip too, or a coordinator fetches this group's items
 
         long latest = _state.Items.Latest;
-        if (!_isFresh && _common >= latest)
+        List<SharedItem> items = _state.Items.GossipFor(Digest);
+        if (items.Count == 0)
+        {
+            _gossipedVersion = latest;
+            owner.Reconcile();
+            return null;
+        }
+
+        ShardWriter entry = new ShardWriter(ShardAction.Gossip).Text(_state.Table!.Own.Id).Number(latest).Items(items);
+        return TellAsync(client, entry,
+            () => items.ForEach(item => Digest.Stamps[$"{(int)item.Kind}{item.Name}"] = item.Version));
+    }
+
+    private Task? Sync(RespClient client, ShardTable table)
+    {
+        MetadataPosition own = _state.Coordination.Position;
+        if (Digest!.Position is not { } theirs || !own.IsAfter(theirs))
             return null;
 
-        _isFresh = false;
-        if (_state.Items.TellTo(_theirs) is { } common)
-            return new News(PeerRequests.Tell(common), null, latest);
+        // A joining group's items are merged before its state is replaced. A restored group's are outdated, and so are
+        // those of a former member from release 0.2.0, for whose deleted users there may be no tombstones.
+        if (theirs.Lineage != own.Lineage && !Digest.IsRestored)
+        {
+            if (own.Owner != table.Own.Id || (!table.Own.ServesSlots && table.Assigned > 0))
+                return null;
 
-        Hear(latest, null);
-        return null;
+            if (_merged != theirs && (Digest.ServesSlots || !Digest.IsGossiping))
+                return CallAsync(client, ItemsRequest, reply => MergeAsync(reply, theirs));
+        }
+
+        return TellAsync(client, _state.Coordination.SyncFor(Digest),
+            () => Digest = Digest with { Position = own, IsGossiping = false });
     }
 
-    /// <summary>A connection to the group's leader, which has said how far it has heard.</summary>
-    private async Task<RespClient> ConnectAsync()
+    private async Task MergeAsync(RespReply reply, MetadataPosition theirs)
     {
-        (RespClient client, RespReply reply) = await _search.AskAsync(AddressesOf(Group),
-            PeerRequests.Ask(_self.ClusterId), _stop.Token).ConfigureAwait(false);
-        if (reply.Items is not [{ Text: { } announced }, _])
-        {
-            client.Dispose();
-            throw new IOException($"unexpected answer: {reply}");
-        }
-
-        _ = long.TryParse(announced, NumberStyles.None, CultureInfo.InvariantCulture, out _announced);
-        (_theirs, _isFresh) = (GroupDigest.None(Group), true);
-        lock (_waiting)
-            _common = -1;
-
-        if (_announced > _state.Messages.Latest && _self.GroupVersion >= GroupVersion.ShardAgreement)
-        {
-            await _proposals.RunAsync(new ShardWriter(ShardAction.Published).Text(_self.ClusterId)
-                .Number(_announced).Count(0)).ConfigureAwait(false);
-        }
-
-        return client;
+        List<SharedItem> items = reply.IsError ? throw new IOException(reply.Text)
+            : ShardReader.FromBase64(reply.Text, static (ref ShardReader reader) => reader.Items());
+        ShardWriter entry = new ShardWriter(ShardAction.Merge).Text(group).Items(items);
+        if (await Proposals.RunAsync(entry, _ => _merged = theirs).ConfigureAwait(false) is { } failure)
+            throw new IOException(failure);
     }
 
-    /// <summary>Asks what the other group knows. One of the release before says only where it is.</summary>
-    private async Task CompareAsync(RespClient client)
+    private Task TellAsync(RespClient client, ShardWriter entry, Action onCommitted)
     {
-        if (_sharding.IsExternal)
+        using RespWriter request = new();
+        request.ArrayHeader(3);
+        request.BulkString("RAFT.SHARDGROUP"u8);
+        request.BulkString("TELL"u8);
+        request.BulkString(entry.ToArray());
+        return CallAsync(client, request.Written.ToArray(), reply =>
         {
-            _isOlder = true; // an operator tells the groups of each other
-            return;
-        }
+            if (reply.IsError)
+                throw new IOException(reply.Text);
 
-        RespReply reply = await CallAsync(client, KnownQuestion).ConfigureAwait(false);
-        _isFresh |= !reply.IsError;
-        _isOlder = reply.IsError || _self.GroupVersion < GroupVersion.ShardAgreement;
-        if (!_isOlder)
-        {
-            _theirs = GroupDigest.Read(reply.Text);
-            if (_theirs.Group != Group)
-                await MeetAnotherAsync(_theirs).ConfigureAwait(false);
-
-            // Who was restored goes on once another group knows it, and has nothing to tell.
-            if (_state is { IsRestored: true, Table: { } table } && _theirs.Nodes.ContainsKey(table.Own.Id)
-                && !TableMerge.IsBehind(table, _theirs))
-            {
-                await _proposals.RunAsync(new ShardWriter(ShardAction.Table).Table(table))
-                    .ConfigureAwait(false);
-            }
-
-            return;
-        }
-
-        reply = await CallAsync(client, RespClient.Request("RAFT.SHARDGROUP", "NEWS")).ConfigureAwait(false);
-        if (ShardNewsReply.Read(reply) is [var itself, ..] && itself.Id == Group
-            && _state.Table?.Find(Group) is { } known
-            && (itself.Version > known.Version || !itself.Nodes.SequenceEqual(known.Nodes)))
-        {
-            await _proposals.RunAsync(new ShardWriter(ShardAction.Nodes).Text(Group)
-                .Nodes(itself.Nodes).Entry(itself.Version)).ConfigureAwait(false);
-        }
+            onCommitted();
+            return Task.CompletedTask;
+        });
     }
 
-    /// <summary>
-    /// Where the group was there is another one. If that goes on with its data, it is the same to all from now on, but
-    /// not while a node of the old one answers: then it is a copy.
-    /// </summary>
-    private async Task MeetAnotherAsync(GroupDigest met)
+    /// <summary>Sends a request, and handles its reply on the apply thread.</summary>
+    private async Task CallAsync(RespClient client, byte[] request, Func<RespReply, Task> onReply)
     {
-        string failure = $"its nodes belong to shard group {met.Group}";
-        if (met.Successors.GetValueOrDefault(Group) == met.Group && _state.Table?.Find(Group) is { } old)
+        await Platform.Yield();
+        using CancellationTokenSource timeout = Platform.NewTimeout(services.Options.Raft.ProxyResponseTimeout);
+        RespReply reply = await client.CallAsync(request, timeout.Token).ConfigureAwait(false);
+        Task handled = await services.Host.Application.RunAsync(() =>
         {
-            failure = await new ShardInquiry(_nodeClient, _options).FindAsync(old).ConfigureAwait(false) is { } address
-                ? $"{failure}, a copy of it, and to itself at {address}"
-                : await _proposals.RunAsync(new ShardWriter(ShardAction.Succeed).Text(Group)
-                    .Text(met.Group)).ConfigureAwait(false) ?? failure;
-        }
-
-        throw new IOException(failure);
+            Task next = onReply(reply);
+            owner.Reconcile();
+            return next;
+        }).ConfigureAwait(false);
+        await handled.ConfigureAwait(false);
     }
 
-    private IEnumerable<string> AddressesOf(string group) =>
-        _state.Table?.Find(group)?.Nodes.Select(node => node.Address) ?? [];
-
-    private async Task<RespReply> CallAsync(RespClient client, ReadOnlyMemory<byte> request)
-    {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
-        limit.CancelAfter(_options.ProxyResponseTimeout);
-        return await client.CallAsync(request, limit.Token).ConfigureAwait(false);
-    }
-
-    private void Hear(long common, string? objection)
-    {
-        lock (_waiting)
-        {
-            _common = Math.Max(common, _common);
-            Answer(common, objection);
-        }
-    }
-
-    private void Answer(long common, string? objection)
-    {
-        foreach ((long number, TaskCompletionSource<string?> heard) in _waiting.Where(one => one.Number <= common))
-            heard.TrySetResult(objection);
-
-        _waiting.RemoveAll(one => one.Number <= common);
-    }
-
-    /// <summary>One line a change, not one an attempt.</summary>
-    private void Say(string failure, bool isLasting = true)
-    {
-        if (isLasting && failure.Length > 0 && _said != failure && !_stop.IsCancellationRequested)
-        {
-            _said = failure;
-            _logger.LogWarning(
-                "Shard group {Group} does not get messages and changes of users from here: {Reason}", Group, failure);
-        }
-
-        _said = failure.Length > 0 ? _said : "";
-        lock (_waiting)
-        {
-            _failure = failure;
-            if (IsGone)
-                Answer(long.MaxValue, null);
-        }
-    }
-
-    /// <param name="Request">What to say.</param>
-    /// <param name="Announced">The last message in it; null: it is about what all groups know.</param>
-    /// <param name="Common">The last change in it.</param>
-    private sealed record News(byte[] Request, long? Announced, long Common);
+    private async Task WaitAsync(Task woken, TimeSpan timeout) =>
+        await woken.WaitAsync(timeout, Platform.Time, _stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 }

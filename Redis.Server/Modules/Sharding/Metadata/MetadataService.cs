@@ -1,140 +1,258 @@
+using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// On the leader: a messenger to each other group, what they tell of this one, and the replies that wait until all
-/// groups have what was changed.
+/// The leader's part of the metadata protocol (<see cref="Coordination"/>). It keeps a messenger to every other group,
+/// proposes the entries that their digests call for, and holds replies until all groups have a change. Apply thread
+/// only, unless a member says otherwise.
 /// </summary>
 internal sealed class MetadataService : IDisposable
 {
-    private static readonly TimeSpan LookInterval = TimeSpan.FromMilliseconds(100);
-
-    /// <summary>Where there are no other groups.</summary>
-    private static readonly TimeSpan IdleInterval = TimeSpan.FromSeconds(1);
-
-    private readonly IApplyLoop _application;
-    private readonly IConsensus _consensus;
-    private readonly NodeIdentity _self;
-    private readonly ShardProposals _proposals;
+    private readonly ClientServices _services;
     private readonly ShardState _state;
-    private readonly ServerOptions _options;
-    private readonly Func<string, GroupMessenger> _create;
-    private readonly CancellationTokenSource _stop = new();
-    private readonly Lock _lock = new();
+    private readonly ILogger _logger;
+    private readonly List<Waiter> _waiters = [];
     private volatile GroupMessenger[] _messengers = [];
-    private Task _noting = Task.CompletedTask;
+    private volatile bool _isStopped;
+    private Task _proposal = Task.CompletedTask;
+    private Fence _fence;
 
-    public MetadataService(
-        IApplyLoop application, IConsensus consensus, NodeIdentity self, ShardProposals proposals, ShardState state,
-        ServerOptions options, Func<string, GroupMessenger> create)
+    public MetadataService(ClientServices services, ILogger logger)
     {
-        _application = application;
-        _consensus = consensus;
-        _self = self;
-        _proposals = proposals;
-        _state = state;
-        _options = options;
-        _create = create;
-        state.Messages.Added = Wake;
-        state.Items.Added = Wake;
+        (_services, _state, _logger) = (services, services.Context.Shards, logger);
+        _state.Changed += () => Array.ForEach(_messengers, messenger => messenger.Wake());
     }
 
-    public void Start() => _ = RunAsync();
+    /// <summary>Whether something waits for the other groups, so that their digests are fetched more often.</summary>
+    public bool IsUrgent => _state.Fence is Fence.Restored or Fence.Joining || _waiters.Count > 0;
 
-    /// <summary>
-    /// Holds the reply to the request whose turn it is back until all groups have what it changed; false when it changed
-    /// nothing of the kind. Application's turn.
-    /// </summary>
-    public bool TryHold(RequestStream stream, RespWriter reply)
+    /// <summary>How long a change may take to reach the coordinator, and again to reach all groups.</summary>
+    public TimeSpan Timeout => _services.Options.Raft.ConnectionTimeout + _services.Options.Raft.ResponseTimeout;
+
+    private Coordination Coordination => _state.Coordination;
+
+    private bool IsOrderingSupported => _services.Context.Version >= GroupVersion.OrderedMetadata;
+
+    /// <summary>The reply to a change that has been committed here, but not confirmed by the given groups.</summary>
+    public static string NotYetIn(string groups) =>
+        $"ERR done in this shard group, but not yet in {groups}: it follows as soon as possible";
+
+    /// <summary>Any thread.</summary>
+    public void Tick()
     {
-        long change = _state.Items.Awaited;
-        if (change == 0)
+        if (_state.Table is not null || _messengers.Length > 0 || _waiters.Count > 0)
+            _services.Host.Application.Post(Reconcile);
+    }
+
+    /// <summary>Reacts to the current table and digests.</summary>
+    public void Reconcile()
+    {
+        UpdateMessengers();
+        _state.Messages.Trim(_services.Host.Application.ClusterTime);
+        _waiters.RemoveAll(waiter => waiter.TryComplete());
+        if (_fence != _state.Fence)
+            Array.ForEach(_messengers, messenger => messenger.Refresh());
+
+        _fence = _state.Fence;
+        if (_messengers.Length > 0 && _proposal.IsCompleted && NextEntry(_state.Table!) is { } entry)
+            _proposal = _services.Sharding.Proposals.RunAsync(entry, _ => _services.Host.Application.Post(Reconcile));
+    }
+
+    /// <inheritdoc cref="IShardRouter.TryHoldReply"/>
+    public bool TryHoldReply(RequestStream stream, RespWriter reply)
+    {
+        // A follower cannot ask a leader of release 0.2.0 to wait for it.
+        if (!_state.Guard.HasChangedMetadata || !_state.HasOthers || reply.Written is [(byte)'-', ..]
+            || !(IsOrderingSupported || _services.Host.Consensus.IsCurrent))
+        {
             return false;
+        }
 
-        Adjust();
         stream.Head!.MarkDeferred();
-        _ = AnswerAsync(stream, reply.Written.ToArray(), change);
+        _ = ReplyAsync(reply.Written.ToArray(), Coordination.Position);
         return true;
+
+        async Task ReplyAsync(byte[] held, MetadataPosition position)
+        {
+            string? missing = await (_services.Host.Consensus.IsCurrent ? WaitForAllAsync(position)
+                : AskLeaderToWaitAsync(position)).ConfigureAwait(false);
+            _services.Host.Application.Complete(stream, writer =>
+            {
+                if (missing is null)
+                    writer.Raw(held);
+                else
+                    writer.Error(NotYetIn(missing));
+            });
+        }
     }
 
+    /// <summary>Waits until all groups have reached a position. Returns null, or the groups that have not.</summary>
+    public Task<string?> WaitForAllAsync(MetadataPosition position) => WaitAsync(Timeout, () =>
+    {
+        if (!_services.Host.Consensus.IsCurrent)
+            return "the others (the leader has changed)";
+
+        // A gossiped change of a group that serves slots is merged into the first epoch.
+        if (!position.IsOrdered && Coordination.IsOrdered && _state.Table?.Own.ServesSlots != false)
+            position = Coordination.Position;
+
+        return Describe(messenger => !messenger.HasReached(position) && !messenger.IsExempt);
+    });
+
+    /// <summary>Fetches the digests of all groups that answer within raft.response-timeout. Any thread.</summary>
+    public async Task<GroupDigest[]> FetchDigestsAsync()
+    {
+        IApplyLoop apply = _services.Host.Application;
+        Task waiting = await apply.RunAsync(() =>
+        {
+            UpdateMessengers();
+            Array.ForEach(_messengers, messenger => messenger.Refresh());
+            return WaitAsync(_services.Options.Raft.ResponseTimeout,
+                () => Describe(messenger => !messenger.IsFresh && messenger.Failure.Length == 0));
+        }).ConfigureAwait(false);
+        await waiting.ConfigureAwait(false);
+        return await apply.RunAsync(() => _messengers.Where(one => one.IsFresh).Select(one => one.Digest!).ToArray())
+            .ConfigureAwait(false);
+    }
+
+    /// <summary>Any thread.</summary>
     public void Dispose()
     {
-        _stop.Cancel();
-        Adjust();
+        _isStopped = true;
+        Array.ForEach(_messengers, messenger => messenger.Dispose());
     }
 
-    private async Task RunAsync()
+    private ShardWriter? NextEntry(ShardTable table)
     {
-        while (!_stop.IsCancellationRequested)
+        // Other groups redirect clients to the first node of this list.
+        List<ShardNode> nodes = _services.Host.Group.Nodes;
+        if (_services.Options.Sharding is { IsEnabled: true, IsExternal: false } && nodes.Count > 0
+            && table.Find(table.Own.Id) is { } own && (own.Version == EntryId.None || !nodes.SequenceEqual(own.Nodes)))
         {
-            Adjust();
-            if (_state.Table is { } table)
-            {
-                _application.Post(() => _state.Messages.Forget(_application.ClusterTime));
-                if (_messengers.Length > 0 && _noting.IsCompleted)
-                    _noting = NoteNodesAsync(table.Own);
-            }
+            return new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes).Entry(EntryId.None);
+        }
 
-            await Platform.Delay(_options.Sharding.IsEnabled ? LookInterval : IdleInterval, _stop.Token)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!Coordination.IsGossiping && !Coordination.IsOrdered && _messengers.Any(one => one.Digest is { Position: null }))
+            return new ShardWriter(ShardAction.BeginGossip).Text(table.Own.Id);
+
+        if (_state.IsRestored ? HasHeardAll(table)
+            : _state.Fence == Fence.Joining && (_services.Options.Sharding.IsExternal || HasJoined(table)))
+        {
+            // Release 0.2.0 lifts the fence at any table entry.
+            return IsOrderingSupported ? new ShardWriter(ShardAction.Resume).Flag(false) : new ShardWriter(ShardAction.Table).Table(table);
+        }
+
+        return IsOrderingSupported && !_state.IsRestored ? NextRoleChange(table, Coordination.Position) : null;
+    }
+
+    /// <summary>The role belongs to a group that serves slots: by default, the one with the lowest slot.</summary>
+    private ShardWriter? NextRoleChange(ShardTable table, MetadataPosition own)
+    {
+        if (own.Owner == table.Own.Id)
+        {
+            string? next = own.Coordinator.Length == 0
+                ? (_messengers.All(one => one.HasReached(own) || one.IsExempt) ? table.Own.Id : null)
+                : table.Own.ServesSlots ? null
+                : Array.Find(_messengers, one => one.Failure.Length == 0 && one.HasReached(own)
+                    && table.Find(one.Group)!.ServesSlots)?.Group;
+            return next is null ? null : new ShardWriter(ShardAction.HandOver).Text(next);
+        }
+
+        return table.Find(own.Owner) is null && table.DefaultCoordinator?.Id == table.Own.Id && _messengers.All(MayFollow)
+            ? new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own)
+                .Number(_messengers.Max(one => one.Digest?.Position?.Epoch ?? 0))
+            : null;
+
+        // An unreachable group may still run release 0.2.0, which must keep gossiping.
+        bool MayFollow(GroupMessenger one) => one.Digest is { Position: { } theirs } digest
+            ? !theirs.IsAfter(own) || (theirs.Lineage != own.Lineage && !digest.ServesSlots)
+            : one.IsExempt && !Coordination.IsGossiping;
+    }
+
+    /// <summary>
+    /// Whether a restored group knows all that the others know. It must ask all of them: a slot may have moved to any
+    /// group since the snapshot, and those that answer may have been restored too.
+    /// </summary>
+    private bool HasHeardAll(ShardTable table)
+    {
+        return !_services.Options.Sharding.IsExternal && _messengers.All(one => one.Digest is { } theirs
+            ? theirs.Nodes.ContainsKey(table.Own.Id) && theirs.Position?.IsAfter(Coordination.Position) != true
+                && !_state.Items.IsBehind(theirs) && !TableMerge.IsBehind(table, theirs)
+            : one.IsExempt && _messengers.Any(other => HasForgotten(other.Digest, one.Group)));
+
+        bool HasForgotten(GroupDigest? digest, string group) =>
+            digest is { IsRestored: false, Nodes.Count: > 0 } && !digest.Nodes.ContainsKey(group);
+    }
+
+    /// <summary>
+    /// Whether a group that gets its first slots has all acknowledged changes, and the coordinator will wait for it
+    /// before acknowledging more.
+    /// </summary>
+    private bool HasJoined(ShardTable table) => Coordination.IsGossiping
+        ? _messengers.All(one => one.IsExempt || one.Digest is { IsGossiping: true })
+        : Coordination.IsCoordinator || _messengers.Any(one => one is { IsFresh: true, Digest.Position: { } theirs }
+            && theirs.Owner == one.Group && Coordination.Position.Includes(theirs)
+            && one.Digest.GroupsWithSlots.Contains(table.Own.Id));
+
+    private async Task<string?> AskLeaderToWaitAsync(MetadataPosition position)
+    {
+        await Platform.Yield();
+        try
+        {
+            using CancellationTokenSource timeout = Platform.NewTimeout(2 * Timeout);
+            RespReply reply = await _services.Host.NodeClient.AskAsync(
+                _services.Host.Consensus.LeaderAddress ?? throw new IOException("no leader is known"),
+                ["RAFT.SHARDGROUP", "AWAIT", new ShardWriter().Position(position).ToBase64()], timeout.Token)
+                .ConfigureAwait(false);
+            return reply.IsError ? throw new IOException(reply.Text) : reply.Text.Length > 0 ? reply.Text : null;
+        }
+        catch (IOException exception)
+        {
+            return $"the others ({exception.Message})";
         }
     }
 
-    /// <summary>Notes the own group's nodes where they have changed: others send clients to the first one.</summary>
-    private async Task NoteNodesAsync(ShardGroup own)
+    /// <summary>Completes with null once there is no obstacle, or with the obstacle at the timeout.</summary>
+    private Task<string?> WaitAsync(TimeSpan timeout, Func<string?> obstacle)
     {
-        List<ShardNode> nodes = GroupView.Of(_consensus, _self).Nodes;
-        if (_options.Sharding.IsEnabled && !_options.Sharding.IsExternal && nodes.Count > 0
-            && (own.Version == EntryId.None || !nodes.SequenceEqual(own.Nodes)))
-        {
-            await _proposals.RunAsync(new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes)
-                .Entry(EntryId.None)).ConfigureAwait(false);
-            Wake();
-        }
+        Waiter waiter = new(obstacle, Platform.TickCount + (long)timeout.TotalMilliseconds);
+        _waiters.Add(waiter);
+        _services.Host.Application.Post(Reconcile);
+        Array.ForEach(_messengers, messenger => messenger.Wake());
+        return waiter.Result.Task;
     }
 
-    private async Task AnswerAsync(RequestStream stream, byte[] reply, long change)
+    /// <summary>Names the matching groups and why they lag; null if there is none.</summary>
+    private string? Describe(Func<GroupMessenger, bool> isMissing) => !_messengers.Any(isMissing) ? null
+        : string.Join(", ", _messengers.Where(isMissing).Select(one => $"{one.Group} ({(one.Failure.Length > 0
+            ? one.Failure : one.Digest is { Position: null } && Coordination.IsOrdered ? "it must be upgraded"
+            : "it does not answer")})"));
+
+    private void UpdateMessengers()
     {
-        GroupMessenger[] messengers = _messengers;
-        string?[] objections = await Task.WhenAll(messengers.Select(one => one.ToldAsync(change))).ConfigureAwait(false);
-        string missing = string.Join(", ", messengers.Zip(objections).Where(pair => pair.Second is not null)
-            .Select(pair => $"{pair.First.Group} ({pair.Second})"));
-        _application.Complete(stream, writer =>
-        {
-            if (missing.Length == 0)
-                writer.Raw(reply);
-            else
-                writer.Error($"ERR done in this shard group, but not yet in {missing}: it follows as soon as possible");
-        });
+        string[] groups = !_isStopped && _services.Host.Consensus.IsCurrent && _state.Table is { } table
+            ? [.. table.Groups.Select(group => group.Id).Where(id => id != table.Own.Id)] : [];
+        GroupMessenger[] before = _messengers;
+        if (groups.SequenceEqual(before.Select(one => one.Group)))
+            return;
+
+        _messengers = [.. groups.Select(id =>
+            Array.Find(before, one => one.Group == id) ?? new GroupMessenger(id, _services, this, _logger))];
+        foreach (GroupMessenger removed in before.Except(_messengers))
+            removed.Dispose();
+
+        foreach (GroupMessenger added in _messengers.Except(before))
+            added.Start();
     }
 
-    /// <summary>Makes the messengers those to the groups that there are now.</summary>
-    private void Adjust()
+    private sealed record Waiter(Func<string?> Obstacle, long Deadline)
     {
-        lock (_lock)
-        {
-            bool isWanted = !_stop.IsCancellationRequested && _consensus.State.Role == RaftRole.Leader;
-            string[] others = !isWanted || _state.Table is not { } table ? []
-                : [.. table.Groups.Select(group => group.Id).Where(id => id != table.Own.Id)];
-            if (others.SequenceEqual(_messengers.Select(one => one.Group)))
-                return;
+        public Completion<string?> Result { get; } = new();
 
-            GroupMessenger[] before = _messengers;
-            _messengers =
-            [
-                .. others.Select(id => Array.Find(before, one => one.Group == id)
-                    ?? _create(id)),
-            ];
-            foreach (GroupMessenger gone in before.Except(_messengers))
-                gone.Dispose();
-        }
-    }
-
-    private void Wake()
-    {
-        foreach (GroupMessenger messenger in _messengers)
-            messenger.Wake();
+        public bool TryComplete() =>
+            Obstacle() is var obstacle && (obstacle is null || Platform.TickCount >= Deadline) && Result.TrySetResult(obstacle);
     }
 }

@@ -1,118 +1,121 @@
 namespace Redis.Server.Modules.Sharding;
 
+/// <summary>A message given to PUBLISH, and the cluster time of its entry.</summary>
+internal readonly record struct PublishedMessage(long Time, byte[] Channel, byte[] Message)
+{
+    // Two array headers and a place in the list.
+    private const int Overhead = 80;
+
+    public int Size => Channel.Length + Message.Length + Overhead;
+}
+
 /// <summary>
-/// What was published in this group lately, for the leader to tell the other groups, and how far each of those was heard
-/// here: a message that comes twice is delivered once. The numbers are part of the replicated state; all nodes keep the
-/// messages for a while, so that another leader can go on with them. Application's turn only.
+/// Carries pub/sub messages between groups. Messages are numbered, and each group records the last number it has
+/// delivered from each other group, which deduplicates resends. The numbers are replicated state. Every node also
+/// buffers recent messages, so that a new leader can continue sending them. Apply thread only.
 /// </summary>
 internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
 {
-    // A group without a leader hears the rest later, but nothing older or more than this.
-    private const long KeptMilliseconds = 10_000;
-    private const long KeptBytes = 16 * 1024 * 1024;
+    // A group that is unreachable for longer, or lags by more, misses messages.
+    private const long RetentionMilliseconds = 10_000;
+    private const long RetentionBytes = 16 * 1024 * 1024;
 
     private const string Field = "raft-announcements";
 
-    private readonly SortedDictionary<string, long> _heard = new(StringComparer.Ordinal);
-    private readonly List<PublishedMessage> _kept = [];
+    private readonly SortedDictionary<string, long> _delivered = new(StringComparer.Ordinal);
+    private readonly List<PublishedMessage> _buffer = [];
     private int _first;
     private long _bytes;
 
-    /// <summary>The number of the latest message of this group.</summary>
+    /// <summary>The number of this group's latest message.</summary>
     public long Latest { get; private set; }
 
-    /// <summary>Told that there is one more.</summary>
-    public Action Added { get; set; } = () => { };
+    /// <summary>The number of the last message delivered from a group; null if there was none.</summary>
+    public long? DeliveredFrom(string group) => _delivered.TryGetValue(group, out long number) ? number : null;
 
-    /// <summary>The last message of another group that was delivered here; null: none ever was.</summary>
-    public long? HeardOf(string group) => _heard.TryGetValue(group, out long number) ? number : null;
-
-    /// <summary>PUBLISH in this group.</summary>
     public void Add(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message)
     {
         Latest++;
-        _kept.Add(new PublishedMessage(context.Now, channel.ToArray(), message.ToArray()));
-        _bytes += _kept[^1].Size;
-        Forget(context.Now);
-        Added();
+        _buffer.Add(new PublishedMessage(context.Now, channel.ToArray(), message.ToArray()));
+        _bytes += _buffer[^1].Size;
+        Trim(context.Now);
     }
 
-    /// <summary>Messages behind a number, at least one if there are any.</summary>
-    /// <param name="after">The last one that is known there; raised to the one before the first of these.</param>
-    /// <param name="mostBytes">How much to take at once.</param>
-    public IReadOnlyList<PublishedMessage> After(ref long after, long mostBytes)
+    /// <summary>The buffered messages after a number: at least one if there is any, even above the limit.</summary>
+    /// <param name="after">The last number that the receiver has; raised if later messages have been dropped.</param>
+    /// <param name="maxBytes">The size of the batch.</param>
+    public IReadOnlyList<PublishedMessage> After(ref long after, long maxBytes)
     {
-        long before = Latest - (_kept.Count - _first); // the last one that is forgotten
-        after = Math.Max(after, before);
-        List<PublishedMessage> found = [];
-        for (int i = _first + (int)(after - before); i < _kept.Count && mostBytes > 0; i++)
+        long lastDropped = Latest - (_buffer.Count - _first);
+        after = Math.Max(after, lastDropped);
+        List<PublishedMessage> batch = [];
+        for (int i = _first + (int)(after - lastDropped); i < _buffer.Count && maxBytes > 0; i++)
         {
-            found.Add(_kept[i]);
-            mostBytes -= _kept[i].Size;
+            batch.Add(_buffer[i]);
+            maxBytes -= _buffer[i].Size;
         }
 
-        return found;
+        return batch;
     }
 
     /// <summary>
-    /// Delivers messages of another group, as far as they are new here. The own group's are a number alone: others have
-    /// heard so many, and this group was put back to an older state.
+    /// Delivers the new messages in another group's batch. An entry that names this group has no messages, and only
+    /// raises its counter.
     /// </summary>
-    public void Hear(ref ShardReader reader)
+    public string Apply(ref ShardReader reader)
     {
         string group = reader.Text();
         long number = reader.Number();
         if (group == context.Shards.Table?.Own.Id)
         {
             Latest = Math.Max(Latest, number);
-            return;
+            return "";
         }
 
-        long heard = HeardOf(group) ?? number;
+        long delivered = DeliveredFrom(group) ?? number;
         for (int left = reader.Count(); left > 0; left--)
         {
             ReadOnlySpan<byte> channel = reader.Bytes();
             ReadOnlySpan<byte> message = reader.Bytes();
-            if (++number > heard)
+            if (++number > delivered)
                 context.Channels.Publish(channel, message);
         }
 
-        _heard[group] = Math.Max(number, heard);
+        _delivered[group] = Math.Max(number, delivered);
+        return "";
     }
 
-    /// <summary>Drops messages that no group will be sent any more.</summary>
-    public void Forget(long now)
+    /// <summary>Drops messages beyond the retention limits.</summary>
+    public void Trim(long now)
     {
-        while (_first < _kept.Count && (_bytes > KeptBytes || _kept[_first].Time < now - KeptMilliseconds))
+        while (_first < _buffer.Count && (_bytes > RetentionBytes || _buffer[_first].Time < now - RetentionMilliseconds))
         {
-            _bytes -= _kept[_first].Size;
-            _kept[_first++] = default;
+            _bytes -= _buffer[_first].Size;
+            _buffer[_first++] = default;
         }
 
-        if (_first > _kept.Count / 2)
+        if (_first > _buffer.Count / 2)
         {
-            _kept.RemoveRange(0, _first);
+            _buffer.RemoveRange(0, _first);
             _first = 0;
         }
     }
 
     public void Clear()
     {
-        _heard.Clear();
-        _kept.Clear();
+        _delivered.Clear();
+        _buffer.Clear();
         (_first, _bytes, Latest) = (0, 0, 0);
     }
 
     public void Save(RdbExtras extras)
     {
-        if (Latest == 0 && _heard.Count == 0)
+        if (Latest == 0 && _delivered.Count == 0)
             return;
 
-        ShardWriter writer = new ShardWriter().Number(Latest).Count(_heard.Count);
-        foreach ((string group, long number) in _heard)
-        {
+        ShardWriter writer = new ShardWriter().Number(Latest).Count(_delivered.Count);
+        foreach ((string group, long number) in _delivered)
             writer.Text(group).Number(number);
-        }
 
         extras.Add(Field, writer.ToArray());
     }
@@ -124,19 +127,7 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
         {
             Latest = reader.Number();
             for (int left = reader.Count(); left > 0; left--)
-                _heard.Add(reader.Text(), reader.Number());
+                _delivered.Add(reader.Text(), reader.Number());
         });
     }
-}
-
-/// <summary>A published message.</summary>
-/// <param name="Time">Of its entry.</param>
-/// <param name="Channel">Where.</param>
-/// <param name="Message">What.</param>
-internal readonly record struct PublishedMessage(long Time, byte[] Channel, byte[] Message)
-{
-    // Three objects and their place in a list.
-    private const int Overhead = 80;
-
-    public int Size => Channel.Length + Message.Length + Overhead;
 }

@@ -2,190 +2,178 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Modules.Sharding;
 
+/// <summary>A user, library or script as it is sent between groups.</summary>
+/// <param name="Kind">What it is.</param>
+/// <param name="Name">Its name.</param>
+/// <param name="Version">The coordinator's version of its last change; in gossip, a <see cref="Stamp"/>.</param>
+/// <param name="Value">Its rules or code; null if it was deleted.</param>
+internal readonly record struct SharedItem(CommonKind Kind, string Name, long Version, byte[]? Value);
+
 /// <summary>
-/// Users, functions and scripts that clients gave to one group, and which the others are to have, too. Each has the time
-/// of its last change, and the latest change wins everywhere: so groups can tell each other at any time, in any order,
-/// and as often as they like. Part of the replicated state; application's turn only.
+/// Records the last change of each user, library and script, and copies their values between groups. The record of a
+/// deleted user or library remains as a tombstone. Replicated state; apply thread only.
 /// </summary>
-/// <remarks>
-/// SCRIPT FLUSH concerns one group, so the others must not send the scripts back. The group replaces their versions by
-/// one flush mark, and accepts only scripts with a later version. Every SCRIPT LOAD gets a version above all known
-/// ones. A mark travels as a script without a body, which release 0.2.0 stores and forwards without effect.
-/// </remarks>
 internal sealed class SharedItems(CommandContext context, ShardState state) : ICommonItems, ISnapshotPart
 {
     private const string Field = "raft-common";
-    private const string MarkPrefix = "flushed-by-";
 
-    // by their kind's number and their name
+    // The stamp of an ordered change, which no gossiped or merged one may replace.
+    private const long Ordered = long.MaxValue;
+
+    // The key is the kind's digit followed by the name.
     private readonly SortedDictionary<string, Change> _changes = new(StringComparer.Ordinal);
 
-    // The highest version of a script or flush mark in _changes.
-    private long _latestScript;
-
-    /// <summary>The users of the cluster; null where nobody has any.</summary>
-    public SharedUsers? Users { get; set; }
-
-    /// <summary>How many changes clients of this group have made.</summary>
+    /// <summary>See <see cref="MetadataPosition.Version"/>.</summary>
     public long Latest { get; private set; }
 
-    /// <summary>The number of the change that the current reply is about; 0: none.</summary>
-    public long Awaited { get; set; }
-
-    /// <summary>Told that there is one more.</summary>
-    public Action Added { get; set; } = () => { };
-
-    /// <summary>Of each the time of its last change, as <see cref="GroupDigest"/> has it.</summary>
-    public IReadOnlyCollection<(string Key, long Time)> Times => [.. _changes.Select(pair => (pair.Key, pair.Value.Time))];
+    /// <summary>The stamp of each record, for the digest of a gossiping group.</summary>
+    public Dictionary<string, long> Stamps => _changes.ToDictionary(pair => pair.Key, pair => pair.Value.Stamp);
 
     private Scripts Scripts => context.Scripts;
 
-    private bool HasFlushMarks => context.Version >= GroupVersion.ScriptFlushMarks;
+    private Coordination Coordination => state.Coordination;
 
-    /// <summary>
-    /// There are other groups from now on, or a backup was restored: all that is here is news, and so is what is gone.
-    /// </summary>
-    /// <param name="isFirst">Whether this group was there first; what one that joins had before yields.</param>
-    public void Begin(bool isFirst)
+    private IEnumerable<string> AllKeys => context.Users.Names.Select(name => KeyOf(CommonKind.User, name))
+        .Concat(Scripts.Libraries.All.Select(library => KeyOf(CommonKind.Library, library.Name)))
+        .Concat(Scripts.Cache.KeptNames.Order(StringComparer.Ordinal).Select(name => KeyOf(CommonKind.Script, name)))
+        .Union(_changes.Keys);
+
+    public void Changed(CommonKind kind, string name)
     {
-        foreach ((CommonKind kind, string name) in All().Union(_changes.Keys.Select(key => (KindOf(key), key[1..])))
-            .ToArray())
+        string key = KeyOf(kind, name);
+        if (Coordination.IsOrdered ? Coordination.AcceptsChanges
+            : state.HasOthers && Coordination.IsGossiping && (kind != CommonKind.Script || !_changes.ContainsKey(key)))
         {
-            // Scripts never conflict, so those of a joining group need not yield.
-            if (kind != CommonKind.Script || !HasFlushMarks)
-                Note(kind, name, isFirst ? context.Now : 0);
-            else if (Scripts.Cache.Find(name) is not null)
-                Note(kind, name, context.Now);
+            Record(key, context.Now, repeats: Coordination.IsOrdered ? (state.Table?.Groups.Count ?? 1) - 1 : 0);
         }
     }
 
-    /// <summary>A client of this group has changed something.</summary>
-    public void Changed(CommonKind kind, string name)
-    {
-        if (!state.HasOthers)
-            return;
-
-        // A script never changes, but another group may have flushed it since it was last loaded.
-        if (kind != CommonKind.Script || HasFlushMarks || !_changes.ContainsKey(KeyOf(kind, name)))
-            Note(kind, name, context.Now);
-
-        Awaited = Math.Max(Awaited, _changes[KeyOf(kind, name)].Number);
-    }
-
+    /// <summary>SCRIPT FLUSH concerns one group. Its version stays, so no other group sends the scripts back.</summary>
     public void OnScriptsFlushed()
     {
-        string[] scripts = [.. _changes.Keys.Where(IsScript)];
-        if (!HasFlushMarks || scripts.Length == 0)
-            return;
-
-        foreach (string key in scripts)
+        foreach (string key in _changes.Keys.Where(key => Coordination.IsOrdered && IsScript(key)).ToArray())
             _changes.Remove(key);
+    }
 
-        Put(MarkOf(state.Table!.Own.Id), new Change(_latestScript, ++Latest, IsForeign: false));
-        Added();
+    /// <summary>The coordinator's backup counts for all groups, so any other group needs its whole state again.</summary>
+    public void OnBackupRestored()
+    {
+        if (state.Table is not null || Coordination.IsOrdered)
+            RecordAll(context.Now);
+
+        if (Coordination.IsOrdered && state.HasOthers && Coordination.Position.Owner != state.Table!.Own.Id)
+            Latest = 0;
     }
 
     /// <summary>
-    /// Whether something is as another group has made it, and no client of this one has said it yet. Cluster clients
-    /// give all groups the same command: the ones behind the first find it done, and are to succeed all the same.
+    /// Cluster clients send the same FUNCTION command to every group. The first one changes all groups, and the others
+    /// must still succeed.
     /// </summary>
     public bool IsDoneAlready(CommonKind kind, string name)
     {
         string key = KeyOf(kind, name);
-        if (!_changes.TryGetValue(key, out Change change) || !change.IsForeign)
+        if (!_changes.TryGetValue(key, out Change change) || change.Repeats == 0)
             return false;
 
-        _changes[key] = change with { IsForeign = false };
+        _changes[key] = change with { Repeats = change.Repeats - 1 };
         return true;
     }
 
-    /// <summary>The entry that gives another group what it does not have, or not as it is here; null: it has all.</summary>
-    /// <param name="knowledge">What it has; updated as if the entry had arrived.</param>
-    public ShardWriter? TellTo(GroupDigest knowledge)
+    /// <summary>Marks every item and tombstone as changed. In gossip, items with time 0 lose all conflicts.</summary>
+    public void RecordAll(long time)
     {
-        Dictionary<string, long> theirs = knowledge.Items;
-        long flushed = theirs.GetValueOrDefault(MarkOf(knowledge.Group), -1);
-        List<CommonItem> missing = [];
-        foreach ((string key, Change change) in _changes)
-        {
-            if (theirs.TryGetValue(key, out long known) && known >= change.Time)
-                continue;
-
-            if (IsScript(key) && (change.Time <= flushed || Scripts.Cache.Find(key[1..]) is null))
-                continue;
-
-            missing.Add(new CommonItem(KindOf(key), key[1..], change.Time, ValueOf(KindOf(key), key[1..])));
-            theirs[key] = change.Time;
-        }
-
-        if (missing.Count == 0)
-            return null;
-
-        ShardWriter entry = new ShardWriter(ShardAction.Common).Text(state.Table!.Own.Id).Number(Latest)
-            .Count(missing.Count);
-        foreach (CommonItem item in missing.OrderBy(item => item.Value is not null))
-            entry.Item(item); // what is gone comes first: its functions may be in another library
-
-        return entry;
+        foreach (string key in AllKeys.ToArray())
+            Record(key, time, repeats: 0);
     }
 
-    /// <summary>Takes over what another group says; an error reply where something cannot be had here, or nothing.</summary>
-    public string Hear(ref ShardReader reader)
+    /// <summary>Counts a change that the other groups must receive.</summary>
+    public void Advance()
     {
-        _ = (reader.Text(), reader.Number());
-        string error = "";
-        for (int left = reader.Count(); left > 0; left--)
-        {
-            CommonItem item = reader.Item();
-            if (!IsNew(item))
-                continue;
+        Latest++;
+        state.OnLocalChange();
+    }
 
-            Put(KeyOf(item.Kind, item.Name), new Change(item.Time, 0, IsForeign: true));
-            error = Set(item) is { Length: > 0 } objection ? objection : error;
+    /// <summary>The items that changed after a version; all items for version 0.</summary>
+    public List<SharedItem> ChangesAfter(long version) => Export(
+        version == 0 ? AllKeys : _changes.Where(pair => pair.Value.Version > version).Select(pair => pair.Key),
+        change => change.Version);
+
+    /// <summary>All items, for the coordinator that this group joins. Only gossiped ones can win a conflict.</summary>
+    public List<SharedItem> Offer() => Export(AllKeys, change => Coordination.IsGossiping ? change.Stamp : 0);
+
+    /// <summary>The items whose stamps are later than those of a gossiping group.</summary>
+    public List<SharedItem> GossipFor(GroupDigest theirs) => Export(
+        _changes.Keys.Where(key => _changes[key].Stamp > theirs.Stamps.GetValueOrDefault(key, -1)),
+        change => change.Stamp);
+
+    /// <summary>Whether a gossiping group has a later change of a user or library.</summary>
+    public bool IsBehind(GroupDigest theirs) =>
+        theirs.Stamps.Any(pair => !IsScript(pair.Key) && IsLater(pair.Key, pair.Value));
+
+    /// <summary>Takes the items that are unknown here or have a later stamp. Returns the last error, if any.</summary>
+    public string Merge(List<SharedItem> items, bool isOrdered)
+    {
+        string error = "";
+        foreach (SharedItem item in items.Where(item => IsLater(KeyOf(item.Kind, item.Name), item.Version)))
+        {
+            _changes[KeyOf(item.Kind, item.Name)] = new Change(item.Version, 0, Repeats: 1);
+            error = Store(item) is { Length: > 0 } failure ? failure : error;
+        }
+
+        // Resolving a conflict between libraries also changes records, and leaves their version at 0.
+        foreach (string key in _changes.Keys.Where(key => isOrdered && _changes[key].Version == 0).ToArray())
+        {
+            Advance();
+            _changes[key] = _changes[key] with { Version = Latest, Repeats = 0 };
         }
 
         return error;
     }
 
-    /// <summary>
-    /// Whether an entry from another group would change nothing, and need not be logged. Release 0.2.0 does not know
-    /// flush marks, and offers the flushed scripts at every comparison.
-    /// </summary>
-    public bool IsRedundant(ReadOnlySpan<byte> entry)
+    /// <summary>Applies the coordinator's changes. Returns the last error, if any.</summary>
+    /// <param name="items">The changed items.</param>
+    /// <param name="version">The version that they lead to.</param>
+    /// <param name="isComplete">Whether users and libraries that are not among them must be removed.</param>
+    public string Sync(List<SharedItem> items, long version, bool isComplete)
     {
-        ShardReader reader = new(entry[1..]);
-        if (!HasFlushMarks || !state.HasOthers || (ShardAction)reader.Byte() != ShardAction.Common)
-            return false;
-
-        _ = (reader.Text(), reader.Number());
-        for (int left = reader.Count(); left > 0; left--)
+        Latest = version;
+        IEnumerable<string> known = isComplete ? AllKeys.Where(key => !IsScript(key)) : [];
+        foreach (string key in known.Except(items.Select(item => KeyOf(item.Kind, item.Name))).ToArray())
         {
-            if (IsNew(reader.Item()))
-                return false;
+            _changes.Remove(key);
+            if (KindOf(key) == CommonKind.User)
+                context.Users.Forget(key[1..]);
+            else
+                Scripts.Libraries.Delete(key[1..]);
         }
 
-        return true;
+        foreach (SharedItem item in items)
+            _changes[KeyOf(item.Kind, item.Name)] = new Change(Ordered, item.Version, Repeats: 0);
+
+        // Old libraries are deleted first, because a function may have moved from one to another.
+        items.RemoveAll(item => item.Value is { } value && ValueOf(item.Kind, item.Name)?.SequenceEqual(value) == true);
+        foreach (SharedItem item in items.Where(item => item.Kind == CommonKind.Library))
+            Scripts.Libraries.Delete(item.Name);
+
+        return items.Aggregate("", (error, item) => Store(item) is { Length: > 0 } failure ? failure : error);
     }
 
     public void Clear()
     {
         _changes.Clear();
-        (Latest, _latestScript) = (0, 0);
+        Latest = 0;
     }
 
     public void Save(RdbExtras extras)
     {
-        if (_changes.Count == 0)
+        if (_changes.Count == 0 && Latest == 0)
             return;
 
         ShardWriter writer = new ShardWriter().Number(Latest).Count(_changes.Count);
         foreach ((string key, Change change) in _changes)
-        {
-            writer.Text(key).Number(change.Time).Number(change.Number).Byte(change.IsForeign ? (byte)1 : (byte)0);
-        }
+            writer.Text(key).Number(change.Stamp).Number(change.Version).Byte((byte)change.Repeats);
 
-        writer.Count(0); // here the release before has noted what it had heard
-        extras.Add(Field, writer.ToArray());
+        extras.Add(Field, writer.Count(0).ToArray()); // release 0.1.0 had another list here
     }
 
     public void Restore(RdbExtras extras)
@@ -195,7 +183,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
         {
             Latest = reader.Number();
             for (int left = reader.Count(); left > 0; left--)
-                Put(reader.Text(), new Change(reader.Number(), reader.Number(), reader.Byte() != 0));
+                _changes[reader.Text()] = new Change(reader.Number(), reader.Number(), reader.Byte());
         });
     }
 
@@ -203,71 +191,55 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
 
     private static CommonKind KindOf(string key) => (CommonKind)(key[0] - '0');
 
-    private static string MarkOf(string group) => KeyOf(CommonKind.Script, MarkPrefix + group);
+    private static bool IsScript(string key) => KindOf(key) == CommonKind.Script;
 
-    /// <summary>Whether a key is that of a script, and not of a flush mark.</summary>
-    private static bool IsScript(string key) =>
-        KindOf(key) == CommonKind.Script && !key.AsSpan(1).StartsWith(MarkPrefix, StringComparison.Ordinal);
+    private bool IsLater(string key, long stamp) => !_changes.TryGetValue(key, out Change known) || stamp > known.Stamp;
 
-    private bool IsNew(in CommonItem item)
+    private void Record(string key, long time, int repeats)
     {
-        string key = KeyOf(item.Kind, item.Name);
-        if (_changes.TryGetValue(key, out Change known) && item.Time <= known.Time)
-            return false;
-
-        // A version without a body, from a group that has flushed the script, would hide the same one with a body.
-        return !HasFlushMarks || !IsScript(key) || (item.Value is not null
-            && !(_changes.TryGetValue(MarkOf(state.Table!.Own.Id), out Change mark) && item.Time <= mark.Time));
+        long stamp = Coordination.IsOrdered ? Ordered
+            : Stamp.FromClock(_changes.TryGetValue(key, out Change known) ? known.Stamp : null, time, state.Table!.Own.Id);
+        Advance();
+        _changes[key] = new Change(stamp, Latest, Math.Min(repeats, byte.MaxValue));
     }
 
-    private void Put(string key, Change change)
-    {
-        _changes[key] = change;
-        if (KindOf(key) == CommonKind.Script)
-            _latestScript = Math.Max(_latestScript, change.Time);
-    }
-
-    private IEnumerable<(CommonKind Kind, string Name)> All() =>
+    /// <summary>Deletions come first, because a deleted library's functions may now be in another one.</summary>
+    private List<SharedItem> Export(IEnumerable<string> keys, Func<Change, long> versionOf) =>
     [
-        .. Users?.Names.Select(name => (CommonKind.User, name)) ?? [],
-        .. Scripts.Libraries.All.Select(library => (CommonKind.Library, library.Name)),
-        .. Scripts.Cache.KeptNames.Order(StringComparer.Ordinal).Select(name => (CommonKind.Script, name)),
+        .. from key in keys
+           let value = ValueOf(KindOf(key), key[1..])
+           where value is not null || !IsScript(key)
+           orderby value is not null
+           select new SharedItem(KindOf(key), key[1..], versionOf(_changes.GetValueOrDefault(key)), value),
     ];
-
-    private void Note(CommonKind kind, string name, long now)
-    {
-        string key = KeyOf(kind, name);
-        long? before = _changes.TryGetValue(key, out Change known) ? known.Time : null;
-        string group = state.Table!.Own.Id;
-        long time = kind == CommonKind.Script && HasFlushMarks
-            ? Math.Max(Stamp.Next(null, now, group), _latestScript + 1) : Stamp.Next(before, now, group);
-        Put(key, new Change(time, ++Latest, IsForeign: false));
-        Added();
-    }
 
     private byte[]? ValueOf(CommonKind kind, string name) => kind switch
     {
-        CommonKind.User => Users?.RulesOf(name) is { } rules ? AclText.Bytes(rules) : null,
+        CommonKind.User => context.Users.TryFind(name, out AclRights? rights) && rights is not null
+            ? AclText.Bytes(Coordination.IsGossiping ? AclText.PortableRules(rights) : AclText.Rules(rights)) : null,
         CommonKind.Library => Scripts.Libraries.All.FirstOrDefault(library => library.Name == name)?.Code,
         _ => Scripts.Cache.Find(name)?.Body,
     };
 
-    private string Set(in CommonItem item)
+    private string Store(SharedItem item)
     {
         string error = "";
         switch (item.Kind)
         {
+            case CommonKind.User when item is { Name: UserDirectory.DefaultName, Value: null } && Coordination.IsOrdered:
+                context.Users.Forget(item.Name); // a restored backup did not have it, and it cannot be deleted
+                break;
             case CommonKind.User:
-                Users?.Adopt(item.Name, item.Value is { } rules ? AclText.Of(rules) : null);
+                context.Users.Adopt(item.Name, item.Value is { } rules ? AclText.Of(rules) : null);
                 break;
             case CommonKind.Library when item.Value is null:
                 Scripts.Libraries.Delete(item.Name);
                 break;
             case CommonKind.Library:
-                error = Load(item);
+                error = LoadLibrary(item);
                 break;
-            case CommonKind.Script when item.Value is { } text && ScriptHeader.TryRead(text, out ScriptHeader header,
-                out error):
+            case CommonKind.Script when item.Value is { } text
+                && ScriptHeader.TryRead(text, out ScriptHeader header, out error):
                 Scripts.Cache.Keep(new CachedScript(item.Name, text, header));
                 break;
         }
@@ -276,20 +248,20 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
     }
 
     /// <summary>
-    /// Loads a library. Of two with a function of the same name, which clients gave to two groups at a time, the older
-    /// one is gone: every group that hears of both says that in the same way, and so all learn of it.
+    /// If libraries from two groups define the same function, the one with the earlier stamp is deleted. Every group
+    /// gives that deletion the same stamp.
     /// </summary>
-    private string Load(in CommonItem item)
+    private string LoadLibrary(SharedItem item)
     {
         while (Scripts.Libraries.Load(item.Value!, replaces: true, out string error, out string? rival) is null)
         {
             if (rival is null || context.Version < GroupVersion.ShardAgreement)
                 return error;
 
-            long time = _changes.GetValueOrDefault(KeyOf(CommonKind.Library, rival)).Time;
-            string loser = time < item.Time ? rival : item.Name;
+            long stamp = _changes.GetValueOrDefault(KeyOf(CommonKind.Library, rival)).Stamp;
+            string loser = stamp < item.Version ? rival : item.Name;
             Scripts.Libraries.Delete(loser);
-            _changes[KeyOf(CommonKind.Library, loser)] = new Change(Math.Min(time, item.Time) + 1, 0, IsForeign: true);
+            _changes[KeyOf(CommonKind.Library, loser)] = new Change(Math.Min(stamp, item.Version) + 1, 0, Repeats: 1);
             if (loser == item.Name)
                 break;
         }
@@ -297,15 +269,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
         return "";
     }
 
-    /// <param name="Time">When it was made, comparable between groups.</param>
-    /// <param name="Number">Which of this group's changes it is, for replies that wait; 0: another group's.</param>
-    /// <param name="IsForeign">Another group made it, and no client of this one has said the same since.</param>
-    private readonly record struct Change(long Time, long Number, bool IsForeign);
+    /// <param name="Stamp">Decides conflicts in gossip, and when a group joins.</param>
+    /// <param name="Version">The value of <see cref="Latest"/> after the change; 0 for a gossiped one.</param>
+    /// <param name="Repeats">How many identical commands may still succeed (<see cref="IsDoneAlready"/>).</param>
+    private readonly record struct Change(long Stamp, long Version, int Repeats);
 }
-
-/// <summary>A user, library or script as groups tell each other.</summary>
-/// <param name="Kind">Which of them.</param>
-/// <param name="Name">Its name.</param>
-/// <param name="Time">Of its last change.</param>
-/// <param name="Value">What it is; null: it was deleted.</param>
-internal readonly record struct CommonItem(CommonKind Kind, string Name, long Time, byte[]? Value);

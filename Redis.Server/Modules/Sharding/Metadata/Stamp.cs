@@ -1,17 +1,20 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The number of a change that all groups are to learn of: a time, so that the later of two changes wins in every group.
-/// It is above that of the change before, whatever clocks say, and those of two groups are never the same.
+/// Versions that groups assign independently. Each exceeds its predecessor, and its low bits are a hash of the group's
+/// id, which breaks ties between concurrent changes.
 /// </summary>
 internal static class Stamp
 {
-    private const int Shares = 1024;
+    private const int ClockTieBreakers = 1024;
+    private const long TieBreakers = 1L << 30;
 
-    /// <param name="before">That of the change before; null: there was none.</param>
-    /// <param name="now">Cluster time.</param>
-    /// <param name="group">Whose change it is.</param>
-    public static long Next(long? before, long now, string group) =>
-        (Math.Max(now, before is { } known ? (known / Shares) + 1 : 0) * Shares)
-            + group.Aggregate(0L, (sum, letter) => ((sum * 31) + letter) % Shares);
+    /// <summary>A Lamport clock, which continues above the timestamps of release 0.2.0.</summary>
+    public static long Next(long previous, string group) => (((previous / TieBreakers) + 1) * TieBreakers)
+        + group.Aggregate(0L, (hash, letter) => ((hash * 1_000_003) + letter) % TieBreakers);
+
+    /// <summary>The timestamp of release 0.2.0, used while any group runs it.</summary>
+    public static long FromClock(long? previous, long now, string group) =>
+        (Math.Max(now, previous is { } known ? (known / ClockTieBreakers) + 1 : 0) * ClockTieBreakers)
+            + group.Aggregate(0L, (hash, letter) => ((hash * 31) + letter) % ClockTieBreakers);
 }

@@ -1,3 +1,5 @@
+using Raft.Storage;
+
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>What came of an import.</summary>
@@ -52,17 +54,17 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
     /// </summary>
     public async Task<ImportOutcome> SendAsync(ShardGroup group, ReadOnlyMemory<byte> request, TimeSpan patience)
     {
-        long end = Environment.TickCount64 + (long)patience.TotalMilliseconds;
+        long end = Platform.TickCount + (long)patience.TotalMilliseconds;
         bool isInDoubt = false;
         string reason = "ERR connection dropped importing keys into remote cluster, try again";
         int next = group.Nodes.TakeWhile(node => node.Address != _address).Count();
-        while (end - Environment.TickCount64 is > 0 and long left)
+        while (end - Platform.TickCount is > 0 and long left)
         {
             TimeSpan rest = TimeSpan.FromMilliseconds(left);
             if (_client is null && await TryConnectAsync(group.Nodes[++next % group.Nodes.Count].Address, rest)
                 .ConfigureAwait(false) is not null)
             {
-                await Task.Delay(Pause).ConfigureAwait(false);
+                await Platform.Delay(Pause).ConfigureAwait(false);
                 continue;
             }
 
@@ -83,7 +85,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
                 return new ImportOutcome(false, isInDoubt, reason);
 
             Dispose();
-            await Task.Delay(Pause).ConfigureAwait(false);
+            await Platform.Delay(Pause).ConfigureAwait(false);
         }
 
         return new ImportOutcome(false, isInDoubt, reason) { HasTimedOut = true };
@@ -97,7 +99,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
 
     private async Task<string?> TryConnectAsync(string address, TimeSpan patience)
     {
-        using CancellationTokenSource cancellation = new(patience);
+        using CancellationTokenSource cancellation = Platform.NewTimeout(patience);
         try
         {
             _client = await nodeClient.ConnectAsync(address, login, cancellation.Token).ConfigureAwait(false);
@@ -113,7 +115,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
     /// <summary>Null when the connection ended first.</summary>
     private async Task<RespReply?> CallAsync(ReadOnlyMemory<byte> request, TimeSpan patience)
     {
-        using CancellationTokenSource cancellation = new(patience);
+        using CancellationTokenSource cancellation = Platform.NewTimeout(patience);
         try
         {
             return await _client!.CallAsync(request, cancellation.Token).ConfigureAwait(false);

@@ -66,7 +66,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
     }
 
     /// <summary>Forgets what it knows of slots that no keys arrive in any more.</summary>
-    public void KeepWithin(ShardTable table)
+    public void RetainImporting(ShardTable table)
     {
         foreach (int slot in _latest.Keys.Where(slot => table.PlaceOf(slot) != SlotPlace.Importing).ToArray())
             _latest.Remove(slot);
@@ -129,6 +129,10 @@ internal sealed class Imports(CommandContext context, ShardState state)
     {
         if (state.Table is not { } table || Array.Exists(slots, slot => table.PlaceOf(slot) != SlotPlace.Importing))
             return "ERR not an importing slot";
+
+        // A fenced group cannot serve the keys, so they stay at the source.
+        if (state.Fence is Fence.Restored or Fence.Joining && context.Version >= GroupVersion.OrderedMetadata)
+            return state.IsRestored ? ShardState.RestoredError : ShardState.JoiningError;
 
         if (Array.Exists(slots, slot => table.Own.RangeOf(slot, SlotRole.Importing).Session != session))
             return "ERR invalid migration_session_key";

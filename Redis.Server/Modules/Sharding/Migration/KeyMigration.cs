@@ -1,6 +1,6 @@
-using System.Diagnostics;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
@@ -20,6 +20,7 @@ internal sealed class KeyMigration(
     GroupClocks clocks, ServerOptions options, ILogger logger)
 {
     public const string BusyError = "ERR RedisRaft only supports one concurrent migration currently";
+    public const string UnlockError = "ERR Unable to unlock/delete migrated keys, try again";
 
     // Keys are locked for as long as their bytes travel, and three entries are written for each batch.
     private const long BatchBytes = 256 * 1024;
@@ -47,7 +48,7 @@ internal sealed class KeyMigration(
     public static TimeSpan HoldTime { get; } = TimeSpan.FromSeconds(2);
 
     /// <summary>How many callers have begun, since start. Application's turn.</summary>
-    public long Begun { get; private set; }
+    public long Started { get; private set; }
 
     /// <summary>Whether one of them has not ended.</summary>
     public bool IsBusy => Volatile.Read(ref _busy) != 0;
@@ -63,13 +64,13 @@ internal sealed class KeyMigration(
     /// <summary>Whether this caller may begin; only one at a time may. Application's turn.</summary>
     public bool TryBegin()
     {
-        bool begins = Environment.TickCount64 >= _heldUntil && Interlocked.Exchange(ref _busy, 1) == 0;
-        Begun += begins ? 1 : 0;
+        bool begins = Platform.TickCount >= _heldUntil && Interlocked.Exchange(ref _busy, 1) == 0;
+        Started += begins ? 1 : 0;
         return begins;
     }
 
     /// <summary>Nobody may begin for <see cref="HoldTime"/>; who has, goes on. Application's turn.</summary>
-    public void Hold() => _heldUntil = Environment.TickCount64 + (long)HoldTime.TotalMilliseconds;
+    public void Hold() => _heldUntil = Platform.TickCount + (long)HoldTime.TotalMilliseconds;
 
     public void End() => Volatile.Write(ref _busy, 0);
 
@@ -166,7 +167,7 @@ internal sealed class KeyMigration(
             bool isBroken = false;
             for (int part = 1; !isReady; part++)
             {
-                await OnTurnAsync(() =>
+                await application.RunAsync(() =>
                     (piece, isBroken, isReady) =
                         (copy.Next(), copy.IsBroken, copy.IsWhole && copy.Changes == 0)).ConfigureAwait(false);
                 if (isBroken)
@@ -222,7 +223,7 @@ internal sealed class KeyMigration(
             if (!outcome.HasTimedOut || ++late == MostLate)
                 return outcome;
 
-            await Task.Delay(Respite).ConfigureAwait(false);
+            await Platform.Delay(Respite).ConfigureAwait(false);
             target = state.Table?.Find(target.Id) ?? target; // it may have another leader by now
             await link.ConnectAsync(target).ConfigureAwait(false); // if not, it is tried again while the keys are locked
             int half = keys.Count / 2;
@@ -262,24 +263,23 @@ internal sealed class KeyMigration(
             : await SendAsync(link, target, request).ConfigureAwait(false);
         if (outcome.IsImported && Wanted == MigrationFailure.Unlock)
         {
-            outcome = new ImportOutcome(false, IsInDoubt: true,
-                "ERR Unable to unlock/delete migrated keys, try again");
+            outcome = new ImportOutcome(false, IsInDoubt: true, UnlockError);
         }
 
         ShardWriter end = outcome.IsImported
             ? new ShardWriter(ShardAction.Moved).Entry(number).Keys(keys)
-            : new ShardWriter(ShardAction.Release).Entry(number).Byte(outcome.IsInDoubt ? (byte)1 : (byte)0);
+            : new ShardWriter(ShardAction.Release).Entry(number).Flag(outcome.IsInDoubt);
         bool isNoted = await proposals.RunAsync(end, _ => Unlocked(outcome.IsImported ? keys.Count : 0))
             .ConfigureAwait(false)
             is null;
         return isNoted || !outcome.IsImported ? outcome
             // whoever leads has unlocked them
-            : ImportOutcome.Refused("ERR Unable to unlock/delete migrated keys, try again (not leader)");
+            : ImportOutcome.Refused($"{UnlockError} (not leader)");
 
         void Locked(EntryId entry)
         {
             number = entry;
-            lockedAt = Stopwatch.GetTimestamp();
+            lockedAt = Platform.Timestamp;
             keys.RemoveAll(key => !state.Moving.IsLockedBy(key, entry));
             try
             {
@@ -295,30 +295,19 @@ internal sealed class KeyMigration(
         void Unlocked(int moved)
         {
             Volatile.Write(ref _moved, _moved + moved);
-            Volatile.Write(ref _longestLock, Math.Max(_longestLock, Stopwatch.GetElapsedTime(lockedAt).Ticks));
+            Volatile.Write(ref _longestLock, Math.Max(_longestLock, Platform.ElapsedSince(lockedAt).Ticks));
         }
     }
 
     /// <summary>Sends keys that are locked.</summary>
     private async Task<ImportOutcome> SendAsync(ImportLink link, ShardGroup target, byte[] request)
     {
-        long start = Stopwatch.GetTimestamp();
+        long start = Platform.Timestamp;
         TimeSpan travel = TimeSpan.FromMilliseconds(request.Length / BytesAMillisecond);
         ImportOutcome outcome = await link.SendAsync(target, request, _patience + travel).ConfigureAwait(false);
-        TimeSpan needed = outcome.HasTimedOut ? 2 * _patience : Leeway * (Stopwatch.GetElapsedTime(start) - travel);
+        TimeSpan needed = outcome.HasTimedOut ? 2 * _patience : Leeway * (Platform.ElapsedSince(start) - travel);
         _patience = TimeSpan.FromMilliseconds(Math.Clamp(needed.TotalMilliseconds, LockMilliseconds,
             Math.Max(LockMilliseconds, options.Raft.ConnectionTimeout.TotalMilliseconds)));
         return outcome;
-    }
-
-    private async Task OnTurnAsync(Action action)
-    {
-        TaskCompletionSource done = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        application.Post(() =>
-        {
-            action();
-            done.SetResult();
-        });
-        await done.Task.ConfigureAwait(false);
     }
 }

@@ -45,7 +45,7 @@ internal sealed class MovingKeys
     }
 
     /// <summary>The other group may have a copy of the key from now on.</summary>
-    public void Doubt(ReadOnlySpan<byte> key) => _keys.GetOrAdd(key, out _).IsInDoubt = true;
+    public void MarkInDoubt(ReadOnlySpan<byte> key) => _keys.GetOrAdd(key, out _).IsInDoubt = true;
 
     /// <summary>The key has gone, or is to be forgotten.</summary>
     public void Remove(ReadOnlySpan<byte> key)
@@ -71,6 +71,13 @@ internal sealed class MovingKeys
             if (!fate.IsInDoubt)
                 _keys.RemoveAt(i);
         }
+    }
+
+    /// <summary>Forgets the keys of slots that are no longer migrating.</summary>
+    public void RetainMigrating(ShardTable table)
+    {
+        foreach (byte[] key in Names.Where(key => table.PlaceOf(KeySlot.Of(key)) != SlotPlace.Migrating).ToArray())
+            Remove(key);
     }
 
     public void Clear()

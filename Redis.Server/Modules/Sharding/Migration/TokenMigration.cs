@@ -1,37 +1,34 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Tells the group that takes slots over what requests with a token (RAFT.ONCE) were answered there. Once all keys have
-/// gone, when this group gives no new answers. It keeps its own: clients may ask it until they know better.
+/// Copies the stored RAFT.ONCE replies of migrating slots to the target group. It runs after the last key has moved,
+/// when the source stores no new ones. The source keeps its copies, because clients may still retry there.
 /// </summary>
-internal sealed class TokenMigration(
-    IApplyLoop application, NodeClient nodeClient, OnceAnswers answers, GroupClocks clocks, ServerOptions options)
+internal sealed class TokenMigration(ClientServices services)
 {
-    private const int MostBytes = 256 * 1024;
+    private const int MaxBatchBytes = 256 * 1024;
 
-    /// <summary>Null when the other group has them; otherwise an error reply.</summary>
+    /// <summary>Returns null once the target has them, or an error reply.</summary>
     public async Task<string?> RunAsync(ShardGroup target, IReadOnlyList<(int First, int Last)> slots)
     {
-        TaskCompletionSource<Queue<ReadOnlyMemory<byte>>> blocks =
-            new(TaskCreationOptions.RunContinuationsAsynchronously);
-        application.Post(() => blocks.SetResult(answers.Blocks()));
-        using ImportLink link = new(nodeClient, login: null, options.Raft.ConnectionTimeout);
-        using MemoryStream found = new();
-        Queue<ReadOnlyMemory<byte>> left = await blocks.Task.ConfigureAwait(false);
-        while (left.TryDequeue(out ReadOnlyMemory<byte> block))
+        using ImportLink link = new(services.Host.NodeClient, login: null, services.Options.Raft.ConnectionTimeout);
+        using MemoryStream batch = new();
+        Queue<ReadOnlyMemory<byte>> blocks =
+            await services.Host.Application.RunAsync(() => services.Databases.Answers.Blocks()).ConfigureAwait(false);
+        while (blocks.TryDequeue(out ReadOnlyMemory<byte> block))
         {
-            Find(block.Span, slots, found);
-            if (found.Length > 0 && (found.Length >= MostBytes || left.Count == 0)
-                && await SendAsync(link, target, found).ConfigureAwait(false) is { } failure)
+            Collect(block.Span, slots, batch);
+            if (batch.Length > 0 && (batch.Length >= MaxBatchBytes || blocks.Count == 0)
+                && await SendAsync(link, target, batch).ConfigureAwait(false) is { } failure)
             {
                 return failure;
             }
         }
 
-        return found.Length == 0 ? null : await SendAsync(link, target, found).ConfigureAwait(false);
+        return null;
     }
 
-    private static void Find(ReadOnlySpan<byte> block, IReadOnlyList<(int First, int Last)> slots, MemoryStream found)
+    private static void Collect(ReadOnlySpan<byte> block, IReadOnlyList<(int First, int Last)> slots, MemoryStream batch)
     {
         while (!block.IsEmpty)
         {
@@ -39,29 +36,29 @@ internal sealed class TokenMigration(
             foreach ((int first, int last) in slots)
             {
                 if (answer.Slot >= first && answer.Slot <= last)
-                    found.Write(block[..answer.Length]);
+                    batch.Write(block[..answer.Length]);
             }
 
             block = block[answer.Length..];
         }
     }
 
-    private async Task<string?> SendAsync(ImportLink link, ShardGroup target, MemoryStream found)
+    private async Task<string?> SendAsync(ImportLink link, ShardGroup target, MemoryStream batch)
     {
         if (await link.ConnectAsync(target).ConfigureAwait(false) is { } reason)
             return $"ERR failed to connect to cluster for migrate: {reason}";
 
-        (TimeShift shift, string? failure) = await clocks.CompareAsync(link, target).ConfigureAwait(false);
+        (TimeShift shift, string? failure) = await services.Sharding.Clocks.CompareAsync(link, target).ConfigureAwait(false);
         if (failure is not null)
             return failure;
 
-        OnceAnswers.ChangeExpiry(found.GetBuffer().AsSpan(0, (int)found.Length), until => shift.Apply(until));
+        OnceAnswers.ChangeExpiry(batch.GetBuffer().AsSpan(0, (int)batch.Length), until => shift.Apply(until));
         using RespWriter request = new();
         request.ArrayHeader(2);
         request.BulkString(AnswersCommand.Row.OwnName);
-        request.BulkString(found.GetBuffer().AsSpan(0, (int)found.Length));
-        found.SetLength(0);
-        ImportOutcome outcome = await link.SendAsync(target, request.WrittenMemory, options.Raft.ResponseTimeout)
+        request.BulkString(batch.GetBuffer().AsSpan(0, (int)batch.Length));
+        batch.SetLength(0);
+        ImportOutcome outcome = await link.SendAsync(target, request.WrittenMemory, services.Options.Raft.ResponseTimeout)
             .ConfigureAwait(false);
         return outcome.IsImported ? null : outcome.Reason;
     }

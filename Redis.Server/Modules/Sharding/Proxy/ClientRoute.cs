@@ -35,7 +35,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         if (command is null or LocalCommand || (client.Transaction.IsOpen && !isExec))
             return true;
 
-        if (!isIdle && client.Requests.Routing.Pursuit is { } pursuit && pursuit.Number > client.Requests.Taken)
+        if (!isIdle && client.Requests.Routing.Redirect is { } redirect && redirect.Number > client.Requests.Taken)
             return false;
 
         if (shards.Table is not { } table)

@@ -92,11 +92,11 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     }
 
     /// <summary>Notifies the other groups about a client; true if a command of it is blocked there.</summary>
-    public bool Tell(RequestStream stream, ProxyNote note)
+    public bool Notify(RequestStream stream, ProxyNote note)
     {
         bool isWaiting = false;
         foreach (ProxyLink link in _links)
-            isWaiting |= link.Tell(stream, note);
+            isWaiting |= link.Notify(stream, note);
 
         return isWaiting;
     }

@@ -118,7 +118,7 @@ internal sealed class ProxyLink : IPeerReceiver
     }
 
     /// <summary>Tells the leader something about a client; false when it has no session here.</summary>
-    public bool Tell(RequestStream stream, ProxyNote note)
+    public bool Notify(RequestStream stream, ProxyNote note)
     {
         bool isWaiting;
         lock (_lock)

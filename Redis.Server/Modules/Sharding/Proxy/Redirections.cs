@@ -1,85 +1,87 @@
+using System.Text;
+using Raft.Storage;
+
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// raft.follower-proxy with several groups: what one refuses because another has the key, or because the key is on its
-/// way, is asked again there, or a little later. So a client that knows one Redis notices nothing. Each request is
-/// asked again when all before it are answered. Application's turn.
+/// Follows MOVED, ASK and TRYAGAIN on a client's behalf, so that with raft.follower-proxy it needs no cluster support.
+/// Changes of users and functions are forwarded to the coordinator in the same way, whatever that option says. A
+/// request is retried only when all earlier ones are answered. Apply thread only.
 /// </summary>
 internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandTable table, RaftSection options,
     IApplyLoop application, Func<string?> ownLeader)
 {
-    // So often in a row it goes on at once; then the groups disagree for a moment.
-    private const int Quick = 3;
-    private const int ShortestPause = 20;
-    private const int LongestPause = 200;
+    // After this many redirects in a row, the groups' tables disagree, and retries back off.
+    private const int ImmediateHops = 3;
+    private const int MinDelayMilliseconds = 20;
+    private const int MaxDelayMilliseconds = 200;
+
+    private static readonly byte[] NoCoordinator = Encoding.ASCII.GetBytes($"-{SlotGuard.ForCoordinator}\r\n");
 
     private readonly PayloadCommands _commands = new(table);
 
-    /// <summary>
-    /// Asks the request whose turn it is again; false when its refusal is the reply.
-    /// </summary>
-    /// <param name="stream">Whose.</param>
-    /// <param name="refusal">The error reply.</param>
-    /// <param name="asked">The payload that was refused.</param>
-    public bool TryFollow(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> asked)
+    /// <inheritdoc cref="IShardRouter.TryRedirect"/>
+    public bool TryFollow(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload)
     {
-        long number = stream.Taken + 1;
-        long now = Environment.TickCount64;
-        if (!proxy.IsOn || stream.Client.IsProxied || stream.IsMuted || !SlotRefusal.IsOne(refusal)
-            || stream.Head is not { } head || (IsWatch(head) && !stream.Routing.IsFirstWatch))
-        {
-            return false; // what is watched has to be in one place
-        }
-
-        Pursuit pursuit = stream.Routing.Pursuit is { } known && known.Number == number ? known
-            : new Pursuit(number, now + (long)options.ProxyResponseTimeout.TotalMilliseconds);
-        string? address = SlotRefusal.AddressIn(refusal);
-        pursuit.Hops = address is null ? 0 : pursuit.Hops + 1;
-        bool isQuick = pursuit.Hops is > 0 and <= Quick;
-        if (now >= pursuit.Until && !isQuick)
+        if (stream.Client.IsProxied || stream.IsMuted || !SlotRefusal.IsOne(refusal) || stream.Head is not { } head)
             return false;
 
-        stream.Routing.Pursuit = pursuit;
+        RoutingState routing = stream.Routing;
+        RedirectState? earlier = routing.Redirect?.Number == head.Number ? routing.Redirect : null;
+        bool isForCoordinator = earlier?.IsForCoordinator ?? refusal.SequenceEqual(NoCoordinator);
+
+        // A transaction and all its watched keys must be in one group.
+        if (isForCoordinator ? head.Watches is not null : !proxy.IsOn || (IsWatch(head) && !routing.IsFirstWatch))
+            return false;
+
+        TimeSpan timeout = isForCoordinator ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout;
+        RedirectState state = routing.Redirect = earlier
+            ?? new RedirectState(head.Number, Platform.TickCount + (long)timeout.TotalMilliseconds, isForCoordinator);
+        string? address = SlotRefusal.AddressIn(refusal);
+        state.Hops = address is null ? 0 : state.Hops + 1;
+        bool isImmediate = state.Hops is > 0 and <= ImmediateHops || (isForCoordinator && earlier is null);
+        bool hasExpired = !isImmediate && Platform.TickCount >= state.Deadline;
+        if (hasExpired && (!isForCoordinator || refusal.SequenceEqual(NoCoordinator)))
+            return false;
+
         bool isAsk = SlotRefusal.IsAsk(refusal);
-        ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(asked.Span);
+        ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(payload.Span);
         AskingPayload.Take(ref plain);
-        byte[] payload = isAsk ? AskingPayload.Wrap(plain) : plain.ToArray();
-        head.MarkRelayed(payload);
-        if (isQuick)
+        head.MarkRelayed(isAsk ? AskingPayload.Wrap(plain) : plain.ToArray());
+        if (hasExpired)
         {
-            Send(stream, address);
-            return true;
+            Refuse(stream, NoCoordinator); // clearer than the last attempt's error
+        }
+        else if (isImmediate)
+        {
+            Send(stream, state, address);
+        }
+        else
+        {
+            state.Delay = Math.Clamp(2 * state.Delay, MinDelayMilliseconds, MaxDelayMilliseconds);
+            Platform.Delay(TimeSpan.FromMilliseconds(state.Delay)).ConfigureAwait(false).GetAwaiter()
+                .OnCompleted(() => application.Post(() => Send(stream, state, isAsk ? address : null)));
         }
 
-        pursuit.Pause = Math.Clamp(2 * pursuit.Pause, ShortestPause, LongestPause);
-        _ = Task.Delay(pursuit.Pause).ContinueWith(_ => application.Post(() => SendLater(stream, number, isAsk ? address : null)),
-            TaskScheduler.Default);
         return true;
     }
 
     private static bool IsWatch(ClientRequest request) => request.Command?.Has(CommandTraits.Watches) == true;
 
-    private void SendLater(RequestStream stream, long number, string? address)
+    /// <summary>Sends the request to an address, or without one to the group that this node's table names.</summary>
+    private void Send(RequestStream stream, RedirectState state, string? address)
     {
-        if (stream.Head is { State: RequestState.Relayed } head && head.Number == number)
-            Send(stream, address);
-    }
+        if (stream.Head is not { State: RequestState.Relayed } head || head.Number != state.Number)
+            return;
 
-    /// <param name="stream">Whose head goes.</param>
-    /// <param name="address">Where to; null: to the group that serves the key, as far as is known here.</param>
-    private void Send(RequestStream stream, string? address)
-    {
-        ClientRequest head = stream.Head!;
         ShardTable? groups = shards.Table;
         ShardGroup? group = groups is null ? null
+            : state.IsForCoordinator ? (shards.Coordination.AcceptsChanges ? groups.Own : shards.Coordination.Coordinator)
             : address is not null ? groups.GroupAt(address) ?? groups.Own
             : _commands.FirstSlot(head.Payload.Span) is { } slot ? groups.Serving(slot) : groups.Own;
-        address ??= group == groups?.Own ? ownLeader() : null;
-        ProxyLink? link = group is null ? null : proxy.LinkTo(group, address);
-        if (link is null)
+        if (group is null || proxy.LinkTo(group, address ?? (group == groups!.Own ? ownLeader() : null)) is not { } link)
         {
-            application.Add(Work.Resolve(stream, stream.Taken + 1, Admission.NoLeader));
-            application.Signal();
+            Refuse(stream, Admission.NoLeader);
             return;
         }
 
@@ -87,16 +89,22 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (watches)
         {
             stream.Routing.WatchedAt = link;
-            stream.Watches = new WatchSet(); // the one that was sent elsewhere before counts as changed
+            stream.Watches = new WatchSet(); // the set that was sent to the first group is marked as changed
             stream.Watches.OnWatchSent();
         }
 
         ProxyTraits traits = (watches ? ProxyTraits.None : ProxyTraits.Writes)
             | (head.Watches is null ? ProxyTraits.None : ProxyTraits.EndsWatch);
-        link.Send(stream, [new ProxyCandidate(traits, head.Payload, stream.Taken + 1, head.MayBlock,
+        link.Send(stream, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
             watches ? stream.Watches : null, head.Watches)]);
         link.Flush();
         if (stream.HasEnded)
-            link.Tell(stream, ProxyNote.End); // otherwise its end is still to come, and told then
+            link.Notify(stream, ProxyNote.End); // the disconnection was reported before this session existed
+    }
+
+    private void Refuse(RequestStream stream, byte[] reply)
+    {
+        application.Add(Work.Resolve(stream, stream.Taken + 1, reply));
+        application.Signal();
     }
 }

@@ -6,7 +6,7 @@ internal sealed class RoutingState
     public ClientRoute? Route { get; set; }
 
     /// <summary>The latest request that was redirected. Written on the apply thread.</summary>
-    public Pursuit? Pursuit { get; set; }
+    public RedirectState? Redirect { get; set; }
 
     /// <summary>
     /// The link to which the client's WATCH was redirected, or null. Set on the apply thread before the WATCH is
@@ -18,14 +18,15 @@ internal sealed class RoutingState
     public bool IsFirstWatch { get; set; }
 }
 
-/// <summary>A request that has to find its group.</summary>
+/// <summary>A request that is being redirected.</summary>
 /// <param name="Number">Its number in the client's stream.</param>
-/// <param name="Until">When it gives up (<see cref="Environment.TickCount64"/>).</param>
-internal sealed record Pursuit(long Number, long Until)
+/// <param name="Deadline">The tick count at which retries end.</param>
+/// <param name="IsForCoordinator">Whether it changes metadata, and goes to the coordinator instead of a key's owner.</param>
+internal sealed record RedirectState(long Number, long Deadline, bool IsForCoordinator)
 {
-    /// <summary>How often it was sent from one node to another in a row.</summary>
+    /// <summary>The number of consecutive redirects.</summary>
     public int Hops { get; set; }
 
-    /// <summary>The last pause before it was asked again, in milliseconds.</summary>
-    public int Pause { get; set; }
+    /// <summary>The last delay before a retry, in milliseconds.</summary>
+    public int Delay { get; set; }
 }

@@ -14,7 +14,7 @@ internal sealed class GroupLink : IDisposable
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
     private readonly LeaderLink _leader;
-    private IReadOnlyDictionary<string, string>? _successors;
+    private GroupDigest? _digest;
 
     /// <param name="access">How to log in.</param>
     /// <param name="address">Of one of its nodes.</param>
@@ -86,7 +86,7 @@ internal sealed class GroupLink : IDisposable
                 if (found.Exists(one => one.Group.Id == other.Id))
                     continue;
 
-                if (found.Find(one => one.IsSuccessorOf(other.Id)) is { } successor)
+                if (found.Find(one => one.IsSuccessorOf(other.Id, found[i])) is { } successor)
                     found[i].Meet(successor);
                 else
                     Add(new GroupLink(access, other, mayBeGone: withoutDead || other.Ranges.Count == 0));
@@ -166,12 +166,11 @@ internal sealed class GroupLink : IDisposable
     public void Dispose() => _leader.Dispose();
 
     /// <summary>Whether it was restored from the data of another group, and takes the place of that.</summary>
-    private bool IsSuccessorOf(string id)
-    {
-        _successors ??= !IsGone && Call("RAFT.SHARDGROUP", "KNOWN") is { IsError: false } reply
-            ? GroupDigest.Read(reply.Text).Successors : new Dictionary<string, string>();
-        return _successors.GetValueOrDefault(id) == Group.Id;
-    }
+    private bool IsSuccessorOf(string id, GroupLink other) =>
+        Digest().Succeeds(id, other.Digest().Successors);
+
+    private GroupDigest Digest() => _digest ??= !IsGone && Call("RAFT.SHARDGROUP", "KNOWN") is { IsError: false } reply
+        ? GroupDigest.Read(reply.Text) : new GroupDigest(Group.Id);
 
     /// <summary>
     /// Tells the group of another one, which may be about to get another leader, or have introduced itself meanwhile.

@@ -12,7 +12,7 @@ internal sealed class Reshard
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
-    private static readonly TimeSpan AgreementLimit = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan AgreementLimit = TimeSpan.FromSeconds(15);
 
     private readonly ReshardArguments _wanted;
     private readonly TextWriter _output;
@@ -72,8 +72,14 @@ internal sealed class Reshard
             bool isLast = Stopwatch.GetElapsedTime(_start) >= AgreementLimit;
             try
             {
-                if (isLast || !_groups.Exists(group => group.IsRestored))
+                if (_groups.Find(group => group.IsRestored) is not { } restored)
                     return new SlotPlan([.. _groups.Select(group => group.Group)]);
+
+                if (isLast)
+                {
+                    throw new IOException($"{restored.Name} was restored, and has not heard from all other groups. Start "
+                        + "them, or send it RAFT.SHARDGROUP RESUME if they are lost");
+                }
             }
             catch (FormatException exception)
             {
@@ -214,7 +220,7 @@ internal sealed class Reshard
                 if (reply.Text == KeyMigration.BusyError)
                     progress = start;
 
-                if (Stopwatch.GetElapsedTime(progress) > Patience)
+                if (reply.Text == ShardState.UnfinishedMoveError || Stopwatch.GetElapsedTime(progress) > Patience)
                     throw new IOException($"{Name(group)} answers: {reply.Text}");
 
                 // The other group may have no leader yet.

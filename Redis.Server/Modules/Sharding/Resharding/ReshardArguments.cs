@@ -78,7 +78,7 @@ internal sealed record ReshardArguments(string Command)
         }, context.Output, stop)));
     }
 
-    private static int[] ParseSlots(string text) => SlotScanCommand.TryParseSlots(text, out var ranges)
+    private static int[] ParseSlots(string text) => SlotRanges.TryParseDashed(text, out var ranges)
         ? [.. ranges.SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1)).Distinct()]
         : throw new FormatException("expected slots such as 0-99,200");
 

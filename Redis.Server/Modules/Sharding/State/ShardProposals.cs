@@ -1,5 +1,6 @@
 using System.Text;
 using Raft.Core;
+using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
@@ -21,7 +22,7 @@ internal sealed class ShardProposals(IConsensus consensus, NodeIdentity self, Sh
 
         byte[] payload = entry.ToArray();
         EntryId id = default;
-        TaskCompletionSource<string?> done = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        Completion<string?> done = new();
         ProposeResult result = consensus.Propose((RaftServer server, out EntryId proposed) =>
         {
             ProposeResult accepted = server.Propose(payload, out proposed);

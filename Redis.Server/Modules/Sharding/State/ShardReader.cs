@@ -4,18 +4,21 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Takes what was written.</summary>
 internal delegate void ShardReading(ref ShardReader reader);
 
-/// <summary>
-/// Reads what <see cref="ShardWriter"/> wrote; a <see cref="FormatException"/> where it ends too early.
-/// </summary>
+internal delegate T ShardReading<T>(ref ShardReader reader);
+
+/// <summary>Reads what <see cref="ShardWriter"/> has written.</summary>
 internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
 {
     private PayloadReader _reader = new(bytes, 0);
 
-    /// <summary>Reads a part of a snapshot, if it is there.</summary>
-    /// <exception cref="FormatException">It is damaged.</exception>
+    /// <summary>Whether an exception from a reader means that its input is truncated or invalid.</summary>
+    public static bool IsMalformed(Exception exception) =>
+        exception is FormatException or ArgumentException or IndexOutOfRangeException;
+
+    /// <summary>Reads a field of a snapshot, if it is present.</summary>
+    /// <exception cref="FormatException">The field is malformed.</exception>
     public static void Restore(RdbExtras extras, string field, ShardReading read)
     {
         if (extras.Find(field) is not { } bytes)
@@ -26,9 +29,24 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
             ShardReader reader = new(bytes);
             read(ref reader);
         }
-        catch (Exception exception) when (exception is FormatException or ArgumentException)
+        catch (Exception exception) when (IsMalformed(exception))
         {
             throw new FormatException($"{field} cannot be read", exception);
+        }
+    }
+
+    /// <summary>Reads what another node has sent as text.</summary>
+    /// <exception cref="IOException">The text is malformed.</exception>
+    public static T FromBase64<T>(string text, ShardReading<T> read)
+    {
+        try
+        {
+            ShardReader reader = new(Convert.FromBase64String(text));
+            return read(ref reader);
+        }
+        catch (Exception exception) when (IsMalformed(exception))
+        {
+            throw new IOException("invalid shard group message", exception);
         }
     }
 
@@ -48,57 +66,26 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
 
     public string Text() => Encoding.Latin1.GetString(Bytes());
 
-    public CommonItem Item() =>
-        new((CommonKind)Byte(), Text(), Number(), Byte() != 0 ? Bytes().ToArray() : null);
+    public bool Flag() => Byte() != 0;
 
-    public List<byte[]> Keys()
-    {
-        List<byte[]> keys = [];
-        for (int left = Count(); left > 0; left--)
-            keys.Add(Bytes().ToArray());
+    public MetadataPosition Position() => new(Text(), Number(), Text(), Number(), Text());
 
-        return keys;
-    }
+    public List<SharedItem> Items() => List(static (ref ShardReader r) =>
+        new SharedItem((CommonKind)r.Byte(), r.Text(), r.Number(), r.Flag() ? r.Bytes().ToArray() : null));
 
-    public List<SlotRange> Ranges()
-    {
-        List<SlotRange> ranges = [];
-        for (int left = Count(); left > 0; left--)
-            ranges.Add(new SlotRange(Count(), Count(), (SlotRole)Byte(), Number()));
+    public List<byte[]> Keys() => List(static (ref ShardReader r) => r.Bytes().ToArray());
 
-        return ranges;
-    }
+    public List<SlotRange> Ranges() =>
+        List(static (ref ShardReader r) => new SlotRange(r.Count(), r.Count(), (SlotRole)r.Byte(), r.Number()));
 
-    public List<ShardNode> Nodes()
-    {
-        List<ShardNode> nodes = [];
-        for (int left = Count(); left > 0; left--)
-            nodes.Add(new ShardNode(Text(), Text()));
-
-        return nodes;
-    }
+    public List<ShardNode> Nodes() => List(static (ref ShardReader r) => new ShardNode(r.Text(), r.Text()));
 
     public ShardGroup Group() => new(Text(), Ranges(), Nodes()) { Version = Entry() };
 
-    public List<ShardGroup> Groups()
-    {
-        List<ShardGroup> groups = [];
-        for (int left = Count(); left > 0; left--)
-            groups.Add(Group());
+    public List<ShardGroup> Groups() => List(static (ref ShardReader r) => r.Group());
 
-        return groups;
-    }
+    public Dictionary<string, string> Successors() => List(static (ref ShardReader r) => (r.Text(), r.Text())).ToDictionary();
 
-    public Dictionary<string, string> Successors()
-    {
-        Dictionary<string, string> successors = [];
-        for (int left = Count(); left > 0; left--)
-            successors.Add(Text(), Text());
-
-        return successors;
-    }
-
-    /// <summary>The version of each slot.</summary>
     public void Versions(Span<long> versions)
     {
         for (int next = 0; next < versions.Length;)
@@ -109,7 +96,6 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
         }
     }
 
-    /// <summary>A table as its group has it.</summary>
     public ShardTable Table()
     {
         string ownId = Text();
@@ -117,5 +103,14 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
         long[] versions = new long[KeySlot.Count];
         Versions(versions);
         return ShardTable.Restore(ownId, groups, versions, Successors());
+    }
+
+    private List<T> List<T>(ShardReading<T> read)
+    {
+        List<T> items = [];
+        for (int left = Count(); left > 0; left--)
+            items.Add(read(ref this));
+
+        return items;
     }
 }

@@ -1,141 +1,161 @@
 using Raft.Core;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
+/// <summary>Why a group refuses requests for its slots. The numbers are stored in snapshots.</summary>
+internal enum Fence : byte
+{
+    None = 0,
+
+    /// <summary>It was restored from an old snapshot, and has not heard from all other groups.</summary>
+    Restored = 1,
+
+    /// <summary>It imports its first slots, and has not caught up with the coordinator.</summary>
+    Joining = 2,
+
+    /// <summary>It was restored while slots were migrating away, and cannot tell which of their keys had moved.</summary>
+    MigratingSlots = 3,
+}
+
 /// <summary>
-/// What the log says of the groups that share the slots, and of keys that move between them: the same on every replica.
-/// Application's turn only, but for <see cref="Table"/>.
+/// The module's replicated state: the table of groups, the keys in migration, and the metadata that groups share.
+/// Apply thread only, unless a member says otherwise.
 /// </summary>
 internal sealed class ShardState : ISnapshotPart
 {
-    /// <summary>Somebody else has changed who has which slots.</summary>
     public const string OutdatedError = "ERR the slots have changed: read them again with RAFT.SHARDGROUP STATE";
-
-    /// <summary>Whoever knows no other group does not listen to any.</summary>
     public const string AloneError = "ERR this shard group knows no other one yet";
+    public const string NotMigratingError = "ERR keys are not migratable";
+    public const string JoiningError = "TRYAGAIN This shard group is catching up with the coordinator";
 
-    /// <summary>The answer while <see cref="IsRestored"/>.</summary>
     public const string RestoredError =
-        "CLUSTERDOWN This shard group was restored, and waits to hear from another one who has which slots";
+        "CLUSTERDOWN This shard group was restored, and waits for all other groups: see RAFT.SHARDGROUP RESUME";
+
+    public const string UnfinishedMoveError =
+        "ERR this shard group was restored while the slot was migrating: run reshard --back";
 
     private const string Field = "raft-shards";
-    private const string NotLeaving = "ERR keys are not migratable";
 
     private readonly CommandContext _context;
-    private readonly SlotGuard _guard;
     private readonly Imports _imports;
     private volatile ShardTable? _table;
-    private volatile bool _isRestored;
-    private long _revision;
 
     public ShardState(CommandContext context)
     {
         _context = context;
-        _guard = new SlotGuard(context, this);
         _imports = new Imports(context, this);
-        Items = new SharedItems(context, this);
-        context.Common = Items;
-        context.Channels.Beyond = Announce;
+        Guard = new SlotGuard(context, this);
+        Coordination = new Coordination(context, this);
+        context.Common = Items = new SharedItems(context, this);
         Messages = new PublishedMessages(context);
+        context.Channels.Beyond = OnPublished;
     }
 
-    /// <summary>The groups; null: this one alone has all slots. Any thread.</summary>
+    /// <summary>Raised when there is something to send to the other groups.</summary>
+    public event Action? Changed;
+
+    /// <summary>Null while this group is alone and has all slots. Any thread.</summary>
     public ShardTable? Table => _table;
 
-    /// <summary>
-    /// A number that grows with each change of who has which slots; 0: there was none. Whoever changes them says which
-    /// state he knows, so that a request that comes late changes nothing. Any thread.
-    /// </summary>
-    public long Revision => Volatile.Read(ref _revision);
-
-    /// <summary>
-    /// Whether the group was restored, and has not heard from another one yet who has which slots. Any thread.
-    /// </summary>
-    public bool IsRestored => _isRestored;
-
-    /// <summary>How often this group has changed something of which the others are to hear. Application's turn.</summary>
-    public long Changes { get; private set; }
-
-    /// <summary>Keys that are on their way to another group.</summary>
-    public MovingKeys Moving { get; } = new();
-
-    /// <summary>What all groups are to have.</summary>
-    public SharedItems Items { get; }
-
-    /// <summary>What is published for the subscribers of all groups.</summary>
-    public PublishedMessages Messages { get; }
-
-    /// <summary>What was wrong with the last entry about groups: an error reply, or empty.</summary>
-    public string Refusal { get; private set; } = "";
-
-    /// <summary>Whether there are other groups. Any thread.</summary>
+    /// <summary>Whether the table has other groups. Any thread.</summary>
     public bool HasOthers => _table is { Groups.Count: > 1 };
 
-    /// <summary>Several groups have only database 0, as with Redis Cluster.</summary>
+    /// <summary>Rises with each change of the slots. REPLACEIF compares it, so a delayed request changes nothing.</summary>
+    public long Revision { get; private set; }
+
+    public Fence Fence { get; private set; }
+
+    public bool IsRestored => Fence == Fence.Restored;
+
+    /// <summary>Why no key may be sent to another group; null if keys may.</summary>
+    public string? MigrationRefusal => IsRestored ? RestoredError : Fence == Fence.MigratingSlots ? UnfinishedMoveError : null;
+
+    /// <summary>Counts the changes of the table and the metadata that originated in this group.</summary>
+    public long Changes { get; private set; }
+
+    public SlotGuard Guard { get; }
+
+    public MovingKeys Moving { get; } = new();
+
+    public Coordination Coordination { get; }
+
+    public SharedItems Items { get; }
+
+    public PublishedMessages Messages { get; }
+
+    /// <summary>The error reply of the last entry that <see cref="Apply"/> applied; empty if it succeeded.</summary>
+    public string Refusal { get; private set; } = "";
+
+    /// <summary>A sharded cluster has only database 0, like Redis Cluster.</summary>
     private Keyspace Keyspace => _context.Databases[0];
 
-    /// <summary>Applies an entry that <see cref="ShardWriter"/> made.</summary>
+    private bool IsMigrating => _table?.Own.Ranges.Any(range => range.Role == SlotRole.Migrating) == true;
+
+    private bool HasFences => _context.Version >= GroupVersion.OrderedMetadata;
+
+    /// <summary>Applies an entry written by <see cref="ShardWriter"/>.</summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
         ShardReader reader = new(payload[1..]);
         ShardAction action = (ShardAction)reader.Byte();
         Refusal = action switch
         {
-            ShardAction.Found => Change(ShardTable.Of(reader.Text(), reader.Ranges())),
+            ShardAction.Found => SetTable(ShardTable.Of(reader.Text(), reader.Ranges())),
             ShardAction.Add => Add(reader.Text(), reader.Group()),
-            ShardAction.Nodes => ChangeNodes(reader.Text(), reader.Nodes(), reader.Entry()),
-            ShardAction.Replace => Replace(ref reader, isOrder: true),
-            ShardAction.ReplaceIf => reader.Number() == _revision ? Replace(ref reader, isOrder: false) : OutdatedError,
-            ShardAction.Table when _table is { } known => HearTable(known, reader.Table()),
+            ShardAction.Nodes => SetNodes(reader.Text(), reader.Nodes(), reader.Entry()),
+            ShardAction.Replace => Replace(ref reader, isForced: true),
+            ShardAction.ReplaceIf => reader.Number() == Revision ? Replace(ref reader, isForced: false) : OutdatedError,
+            ShardAction.Table when _table is { } known => MergeTable(known, reader.Table()),
             ShardAction.Succeed when _table is { } known => Succeed(known, reader.Text(), reader.Text()),
-            ShardAction.Lock => Lock(reader.Keys()),
-            ShardAction.Copy => Copy(reader.Keys()),
-            ShardAction.Moved => Remove(ref reader),
-            ShardAction.Release => Release(ref reader),
+            ShardAction.Resume => Resume(isForced: reader.Flag()),
+            ShardAction.Lock => MarkKeys(reader.Keys(), key => Moving.Lock(key, _context.Entry.Id)),
+            ShardAction.Copy => MarkKeys(reader.Keys(), key => Moving.MarkInDoubt(key)),
+            ShardAction.Moved => RemoveMoved(reader.Entry(), reader.Keys()),
+            ShardAction.Release => Release(reader.Entry(), isInDoubt: reader.Flag()),
             ShardAction.Import => _imports.Apply(ref reader),
-            ShardAction.Published or ShardAction.Common or ShardAction.Table or ShardAction.Succeed when !HasOthers => AloneError,
-            ShardAction.Published => Hear(ref reader),
-            ShardAction.Common => Items.Hear(ref reader),
-            _ => throw new InvalidDataException($"An entry about groups of unknown kind {(byte)action}: a newer version wrote it."),
+            _ when !Enum.IsDefined(action) =>
+                throw new InvalidDataException($"A sharding entry of unknown kind {(byte)action}: a newer version wrote it."),
+            _ when !HasOthers => AloneError,
+            ShardAction.Published => Messages.Apply(ref reader),
+            _ => Coordination.Apply(action, ref reader),
         };
     }
 
-    /// <summary>PUBLISH: the subscribers of other groups are to hear it, too.</summary>
-    public void Announce(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message)
+    public void OnLocalChange()
     {
-        if (HasOthers && _context.IsApplying)
-            Messages.Add(channel, message);
+        Changes++;
+        Changed?.Invoke();
     }
 
-    /// <summary>Another leader: whoever moved keys cannot go on with it.</summary>
+    /// <summary>The previous leader cannot finish its migration, so its keys are unlocked.</summary>
     public void BeginTerm() => Moving.Release(null, isInDoubt: true);
+
+    /// <summary>Begins to copy a large value as of the last entry. Null if it is absent or cannot be split.</summary>
+    public LiveCopy? BeginCopy(byte[] key) => LiveCopy.TryBegin(_context, key);
 
     public void Save(RdbExtras extras)
     {
-        if (_table is null && _revision == 0)
+        if (_table is null && Revision == 0)
             return;
 
-        ShardWriter writer = new();
-        writer.Number(_revision).Text(_table?.Own.Id ?? "").Groups([.. _table?.Groups ?? []]);
+        ShardWriter writer = new ShardWriter().Number(Revision).Text(_table?.Own.Id ?? "").Groups([.. _table?.Groups ?? []]);
         Moving.Write(writer);
         _imports.Write(writer);
         if (_table is { } table && _context.Version >= GroupVersion.ShardAgreement)
-            writer.Table(table).Byte(_isRestored ? (byte)1 : (byte)0);
+            writer.Table(table).Byte((byte)Fence);
 
         extras.Add(Field, writer.ToArray());
     }
 
     public void Restore(RdbExtras extras)
     {
-        (long revision, ShardTable? table, _isRestored) = Read(extras);
-        Volatile.Write(ref _revision, revision);
-        Adopt(table);
+        (Revision, ShardTable? table, Fence) = Read(extras);
+        Install(table);
     }
 
     /// <summary>
-    /// The slots are as the restore has assigned them. Of those that were leaving, the other group may have keys that
-    /// are out of date: the file says which.
+    /// The restore tool has assigned the slots already. The backup adds which keys of migrating slots may have an
+    /// outdated copy at the target.
     /// </summary>
     public void RestoreBackup(RdbExtras extras)
     {
@@ -143,107 +163,115 @@ internal sealed class ShardState : ISnapshotPart
             return;
 
         Read(extras);
-        _imports.Clear(); // their numbers may be those of a group that is no more
+        _imports.Clear(); // the import numbers come from the log of a group that may no longer exist
         Moving.Release(null, isInDoubt: true);
-        KeepMovingWithin(table);
+        Moving.RetainMigrating(table);
     }
 
-    /// <summary>
-    /// Begins to copy a large value to another group, as of the last entry; null: it cannot be divided, or is none.
-    /// </summary>
-    public LiveCopy? BeginCopy(byte[] key) => LiveCopy.TryBegin(_context, key);
+    private static ShardTable WithAllSlots(string ownId) =>
+        ShardTable.Of(ownId, [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)]);
 
-    /// <summary>Takes the keys that move and the imports from a file, and answers the rest.</summary>
-    private (long Revision, ShardTable? Table, bool IsRestored) Read(RdbExtras extras)
+    /// <summary>Loads the migration state from a file, and returns the rest of the field.</summary>
+    private (long Revision, ShardTable? Table, Fence Fence) Read(RdbExtras extras)
     {
+        (long, ShardTable?, Fence) read = default;
         Moving.Clear();
         _imports.Clear();
-        if (extras.Find(Field) is not { } bytes)
-            return default;
-
-        try
+        ShardReader.Restore(extras, Field, (ref ShardReader reader) =>
         {
-            ShardReader reader = new(bytes);
-            long revision = reader.Number();
-            string ownId = reader.Text();
-            List<ShardGroup> groups = reader.Groups();
-            ShardTable? table = ownId.Length > 0 ? ShardTable.Restore(ownId, groups) : null;
+            (long revision, string ownId, List<ShardGroup> groups) = (reader.Number(), reader.Text(), reader.Groups());
             Moving.Read(ref reader);
             _imports.Read(ref reader);
-            return reader.IsAtEnd ? (revision, table, false) : (revision, reader.Table(), reader.Byte() != 0);
-        }
-        catch (Exception exception)
-            when (exception is FormatException or ArgumentException or IndexOutOfRangeException)
+            read = reader.IsAtEnd ? (revision, ownId.Length > 0 ? ShardTable.Restore(ownId, groups) : null, Fence.None)
+                : (revision, reader.Table(), (Fence)reader.Byte());
+        });
+        return read;
+    }
+
+    private void OnPublished(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message)
+    {
+        if (HasOthers && _context.IsApplying)
         {
-            throw new FormatException("the groups cannot be read", exception);
+            Messages.Add(channel, message);
+            Changed?.Invoke();
         }
     }
 
-    private void KeepMovingWithin(ShardTable table)
-    {
-        foreach (byte[] key in Moving.Names.Where(key => table.PlaceOf(KeySlot.Of(key)) != SlotPlace.Migrating).ToArray())
-            Moving.Remove(key);
-    }
+    private string Add(string ownId, ShardGroup group) =>
+        (_table ?? WithAllSlots(ownId)).TryAdd(group, out string error) is { } next ? SetTable(next) : error;
 
-    private string Replace(ref ShardReader reader, bool isOrder)
+    /// <summary>An operator's REPLACE is forced, and lifts any fence. The reshard tool's REPLACEIF does neither.</summary>
+    private string Replace(ref ShardReader reader, bool isForced)
     {
-        if (ShardTable.TryMake(reader.Text(), reader.Groups(), out string error)?.WithKnownNodes(_table) is not { } table)
+        if (ShardTable.TryCreate(reader.Text(), reader.Groups(), out string error)?.WithKnownNodes(_table) is not { } given)
             return error;
 
         if (_context.Version < GroupVersion.ShardAgreement)
-            return Change(table);
+            return SetTable(given);
 
-        _isRestored = false;
-        ShardTable known = _table ?? OfOne(table.Own.Id);
-        long version = Stamp.Next(Math.Max(known.Latest, reader.IsAtEnd ? 0 : reader.Number()), _context.Now, known.Own.Id);
-        return Change(isOrder ? TableMerge.Obey(known, table, version) : TableMerge.Follow(known, table, version));
+        ShardTable known = _table ?? WithAllSlots(given.Own.Id);
+        long latest = Math.Max(known.Latest, reader.IsAtEnd ? 0 : reader.Number());
+        long version = Coordination.IsGossiping
+            ? Stamp.FromClock(latest, _context.Now, known.Own.Id) : Stamp.Next(latest, known.Own.Id);
+        ShardTable next = isForced ? TableMerge.Force(known, given, version) : TableMerge.Request(known, given, version);
+        if (HasFences && !isForced
+            && (IsRestored || (Fence == Fence.Joining && next.Own.Ranges.Any(range => range.Role == SlotRole.Stable))))
+        {
+            return IsRestored ? RestoredError : JoiningError;
+        }
+
+        error = SetTable(next);
+        if (!HasFences || (isForced && error.Length == 0))
+            Fence = Fence.None;
+        else if (error.Length == 0 && HasOthers && known.Own.Ranges.Count == 0 && next.Own is { Ranges.Count: > 0, ServesSlots: false })
+            Fence = Fence.Joining;
+
+        return error;
     }
 
-    private string HearTable(ShardTable known, ShardTable told)
+    private string MergeTable(ShardTable known, ShardTable received)
     {
-        _isRestored = false;
-        ShardTable next = TableMerge.Hear(known, told);
-        return next == known ? "" : Change(next, isNews: true);
+        Fence = HasFences ? Fence : Fence.None;
+        ShardTable next = TableMerge.Merge(known, received, resetsNodes: HasFences);
+        return next == known ? "" : SetTable(next, isRemote: true);
     }
 
     private string Succeed(ShardTable known, string id, string successor)
     {
         if (id == known.Own.Id && HasOthers)
         {
-            // It may hear that such a slot has come since, and would serve keys that were out of date even then.
-            _isRestored = true;
+            // Leftover keys of other groups' slots would be served if such a slot has come back since the snapshot.
+            Fence = Fence.Restored;
             RemoveKeysOf(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && known.Serving(slot) is not null);
+            if (HasFences)
+                Moving.Clear(); // keys in doubt would keep the migration from being reverted
         }
 
-        return Change(TableMerge.Succeed(known, id, successor), isNews: true);
+        return SetTable(TableMerge.Succeed(known, id, successor, resetsNodes: HasFences), isRemote: true);
     }
 
-    private string Add(string ownId, ShardGroup group)
+    private string Resume(bool isForced)
     {
-        ShardTable table = _table ?? OfOne(ownId);
-        return table.TryAdd(group, out string error) is { } next ? Change(next) : error;
+        Fence = !isForced && Fence is Fence.Restored or Fence.MigratingSlots && IsMigrating ? Fence.MigratingSlots : Fence.None;
+        return "";
     }
 
-    private static ShardTable OfOne(string ownId) =>
-        ShardTable.Of(ownId, [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)]);
-
-    private string ChangeNodes(string id, List<ShardNode> nodes, EntryId version)
+    private string SetNodes(string id, List<ShardNode> nodes, EntryId version)
     {
         if (id == _table?.Own.Id)
         {
-            Say();
-            // a group that was restored has fewer terms and entries than others remember
-            version = _context.Version < GroupVersion.ShardAgreement ? _context.Entry.Id
-                : new EntryId(Math.Max(_context.Now, _table.Own.Version.Term + 1), _context.Entry.Index);
+            OnLocalChange();
+            version = _context.Version < GroupVersion.ShardAgreement ? _context.Entry.Id : new EntryId(
+                Math.Max(Coordination.IsGossiping ? _context.Now : 0, _table.Own.Version.Term + 1), _context.Entry.Index);
         }
 
         _table = _table?.WithNodes(id, nodes, version);
         return "";
     }
 
-    /// <param name="next">The table from now on.</param>
-    /// <param name="isNews">Whether it is what other groups say, and true whatever is the case here.</param>
-    private string Change(ShardTable next, bool isNews = false)
+    /// <param name="next">The new table.</param>
+    /// <param name="isRemote">Whether other groups have made the change already, so that it cannot be refused.</param>
+    private string SetTable(ShardTable next, bool isRemote = false)
     {
         ShardTable? before = _table;
         if (!next.IsTrivial && _context.IsCopy)
@@ -252,61 +280,51 @@ internal sealed class ShardState : ISnapshotPart
         if (!next.IsTrivial && HasOtherDatabases())
             return "ERR several groups can use only database 0, but another database has keys";
 
-        foreach (byte[] key in Moving.Names)
-        {
-            if (!isNews && next.PlaceOf(KeySlot.Of(key)) is SlotPlace.Elsewhere or SlotPlace.Importing)
-            {
-                return $"ERR keys of slot {KeySlot.Of(key)} are being moved: repeat MIGRATE for what RAFT.SCAN lists, then give the slot away";
-            }
-        }
+        if (!isRemote && Moving.Names.FirstOrDefault(key => !next.Serves(KeySlot.Of(key))) is { } moving)
+            return $"ERR keys of slot {KeySlot.Of(moving)} are being moved: repeat MIGRATE for what RAFT.SCAN lists, then give the slot away";
 
-        KeepMovingWithin(next);
-        if (!isNews || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
-            Volatile.Write(ref _revision, NextRevision());
+        // A restored group keeps the revision of its snapshot, but its log indexes start again.
+        if (!isRemote || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
+            Revision = Math.Max(_context.Entry.Index, _context.Version < GroupVersion.ShardAgreement ? 0 : Revision + 1);
 
-        Adopt(next.IsTrivial ? null : next);
-        _imports.KeepWithin(next);
+        Install(next.IsTrivial ? null : next);
+        Moving.RetainMigrating(next);
+        _imports.RetainImporting(next);
         if (HasOthers && before is not { Groups.Count: > 1 })
         {
-            Items.Begin(isFirst: next.Own.Ranges.Any(range => range.Role != SlotRole.Importing));
+            Coordination.OnJoined(next.Own.ServesSlots);
         }
         else if (!HasOthers)
         {
             Messages.Clear();
-            Items.Clear();
+            Coordination.OnAlone(next.Own, mayBeStale: Fence is Fence.Restored or Fence.Joining || next.Own.Ranges.Count == 0);
         }
 
-        if (!isNews)
-            Say();
+        if (Fence == Fence.Joining ? !HasOthers || next.Own.Ranges.Count == 0 : Fence == Fence.MigratingSlots && !IsMigrating)
+            Fence = Fence.None;
 
-        // Keys that were here when their slot was given away are out of date once it comes back with its keys.
-        if (before is not null)
-        {
-            RemoveKeysOf(slot =>
-                next.PlaceOf(slot) == SlotPlace.Importing && before.PlaceOf(slot) == SlotPlace.Elsewhere);
-        }
+        if (!isRemote)
+            OnLocalChange();
+
+        OnSlotsChanged(before, next);
+        return "";
+    }
+
+    private void OnSlotsChanged(ShardTable? before, ShardTable next)
+    {
+        // Keys left behind when a slot was given away are outdated once the slot is imported again.
+        RemoveKeysOf(slot => before?.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);
 
         // This node will not see changes to a slot that leaves, and clients also cache that a key does not exist.
         if (_context.Invalidations.IsActive && Enumerable.Range(0, KeySlot.Count).Any(Departs))
             _context.Invalidations.InvalidateAll();
 
-        RedirectWaiting();
+        RedirectBlockedClients();
         _context.Channels.EndShardChannels(channel => next.PlaceOf(KeySlot.Of(channel)) == SlotPlace.Elsewhere);
-        return "";
 
         bool Departs(int slot) => (before?.PlaceOf(slot) ?? SlotPlace.Here, next.PlaceOf(slot))
             is (not SlotPlace.Elsewhere, SlotPlace.Elsewhere) or (SlotPlace.Here, SlotPlace.Migrating)
             or (SlotPlace.Here or SlotPlace.Migrating, SlotPlace.Importing);
-    }
-
-    /// <summary>A restored group has the revision of its snapshot, and a log whose indexes begin anew.</summary>
-    private long NextRevision() => _context.Version < GroupVersion.ShardAgreement
-        ? _context.Entry.Index : Math.Max(_context.Entry.Index, _revision + 1);
-
-    private void Say()
-    {
-        Changes++;
-        Items.Added();
     }
 
     private bool HasOtherDatabases()
@@ -320,10 +338,10 @@ internal sealed class ShardState : ISnapshotPart
         return false;
     }
 
-    private void Adopt(ShardTable? table)
+    private void Install(ShardTable? table)
     {
         _table = table;
-        _context.Slots = table is null ? null : _guard;
+        _context.Slots = table is null ? null : Guard;
         Keyspace.IndexSlots(table is not null);
     }
 
@@ -333,60 +351,32 @@ internal sealed class ShardState : ISnapshotPart
             return;
 
         List<int> entries = [];
-        for (int slot = 0; slot < KeySlot.Count; slot++)
+        foreach (int slot in Enumerable.Range(0, KeySlot.Count).Where(isOutdated))
         {
-            if (isOutdated(slot))
-            {
-                index.Complete();
-                entries.AddRange(index.Of(slot));
-            }
+            index.Complete();
+            entries.AddRange(index.Of(slot));
         }
 
-        // The last first, in the order that all replicas have: another would leave the keys that stay in other places.
-        entries.Sort();
-        for (int i = entries.Count - 1; i >= 0; i--)
-            RemoveKey(Keyspace.KeyAt(entries[i]).ToArray());
+        // Removing a key moves the last one into its place, so all replicas remove in descending order.
+        foreach (int entry in entries.OrderDescending())
+            RemoveKey(Keyspace.KeyAt(entry).ToArray());
     }
 
-    private string Hear(ref ShardReader reader)
+    private string MarkKeys(List<byte[]> keys, Action<byte[]> mark)
     {
-        Messages.Hear(ref reader);
-        return "";
-    }
+        if (!keys.TrueForAll(key => _table?.PlaceOf(KeySlot.Of(key)) == SlotPlace.Migrating))
+            return NotMigratingError;
 
-    private string Lock(List<byte[]> keys)
-    {
-        if (!AreLeaving(keys))
-            return NotLeaving;
-
-        foreach (byte[] key in keys.Where(IsHere))
-            Moving.Lock(key, _context.Entry.Id);
+        foreach (byte[] key in keys.Where(key => !Keyspace.Peek(key).IsNone || Moving.Includes(key)))
+            mark(key);
 
         return "";
     }
 
-    private string Copy(List<byte[]> keys)
+    private string RemoveMoved(EntryId locking, List<byte[]> keys)
     {
-        if (!AreLeaving(keys))
-            return NotLeaving;
-
-        foreach (byte[] key in keys.Where(IsHere))
-            Moving.Doubt(key);
-
-        return "";
-    }
-
-    private bool AreLeaving(List<byte[]> keys) =>
-        keys.TrueForAll(key => _table?.PlaceOf(KeySlot.Of(key)) == SlotPlace.Migrating);
-
-    private bool IsHere(byte[] key) => !Keyspace.Peek(key).IsNone || Moving.Includes(key);
-
-    private string Remove(ref ShardReader reader)
-    {
-        EntryId locking = reader.Entry();
-        List<byte[]> keys = reader.Keys();
         if (!keys.TrueForAll(key => Moving.IsLockedBy(key, locking)))
-            return "ERR Unable to unlock/delete migrated keys, try again";
+            return KeyMigration.UnlockError;
 
         foreach (byte[] key in keys)
         {
@@ -394,13 +384,13 @@ internal sealed class ShardState : ISnapshotPart
             RemoveKey(key);
         }
 
-        RedirectWaiting();
+        RedirectBlockedClients();
         return "";
     }
 
-    private string Release(ref ShardReader reader)
+    private string Release(EntryId locking, bool isInDoubt)
     {
-        Moving.Release(reader.Entry(), isInDoubt: reader.Byte() != 0);
+        Moving.Release(locking, isInDoubt);
         return "";
     }
 
@@ -410,10 +400,10 @@ internal sealed class ShardState : ISnapshotPart
             Keyspace.Modified(key, EventClass.Generic, "del"u8);
     }
 
-    /// <summary>What they wait for will come elsewhere: they are told where.</summary>
-    private void RedirectWaiting()
+    /// <summary>Ends the waits for keys that are now served by another group.</summary>
+    private void RedirectBlockedClients()
     {
         if (_table is not null)
-            _context.Waiting.EndWhere(_guard.RefusalOf);
+            _context.Waiting.EndWhere(Guard.RefusalOf);
     }
 }

@@ -51,6 +51,10 @@ internal sealed class ShardTable : ITopology
     /// <summary>Slots that some group answers for.</summary>
     public int Assigned => _owners.Assigned;
 
+    /// <summary>The group that takes a vacant coordinator role: the one that serves the lowest slot.</summary>
+    public ShardGroup? DefaultCoordinator => Enumerable.Range(0, KeySlot.Count).Select(Serving).OfType<ShardGroup>()
+        .FirstOrDefault() ?? _groups.MinBy(group => group.Id, StringComparer.Ordinal);
+
     /// <summary>The latest version of a slot.</summary>
     public long Latest => Enumerable.Range(0, KeySlot.Count).Max(VersionOf);
 
@@ -84,7 +88,7 @@ internal sealed class ShardTable : ITopology
     /// <summary>
     /// RAFT.SHARDGROUP REPLACE: a table of these groups; null with the error reply when they contradict each other.
     /// </summary>
-    public static ShardTable? TryMake(string ownId, List<ShardGroup> groups, out string error)
+    public static ShardTable? TryCreate(string ownId, List<ShardGroup> groups, out string error)
     {
         SlotOwners owners = new();
         error = groups.DistinctBy(group => group.Id).Count() < groups.Count

@@ -5,71 +5,92 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>What an entry about groups does. On disk and on the wire: the numbers never change.</summary>
+/// <summary>The kinds of the module's log entries. The numbers are stored in the log and sent between groups.</summary>
 internal enum ShardAction : byte
 {
-    /// <summary>A new cluster begins with these slots.</summary>
+    /// <summary>Gives a new cluster its slots.</summary>
     Found = 1,
 
-    /// <summary>One more group.</summary>
+    /// <summary>Adds a group to the table.</summary>
     Add = 2,
 
-    /// <summary>A group has other nodes.</summary>
+    /// <summary>Sets a group's node list.</summary>
     Nodes = 3,
 
-    /// <summary>Other groups than before.</summary>
+    /// <summary>Replaces the table.</summary>
     Replace = 4,
 
-    /// <summary>Keys are about to go: nobody changes them meanwhile.</summary>
+    /// <summary>Locks keys against writes while they are sent.</summary>
     Lock = 5,
 
-    /// <summary>They have arrived.</summary>
+    /// <summary>Deletes locked keys that the target has imported.</summary>
     Moved = 6,
 
-    /// <summary>They have not, or nobody knows.</summary>
+    /// <summary>Unlocks keys whose import has failed, or has an unknown outcome.</summary>
     Release = 7,
 
-    /// <summary>Keys of another group arrive.</summary>
+    /// <summary>Stores keys from another group.</summary>
     Import = 8,
 
-    /// <summary>A copy of keys goes to another group, while they are used here.</summary>
+    /// <summary>Records that unlocked keys are being copied to the target.</summary>
     Copy = 9,
 
-    /// <summary>As <see cref="Replace"/>, if nobody has done so since.</summary>
+    /// <summary><see cref="Replace"/>, if the revision is unchanged.</summary>
     ReplaceIf = 10,
 
-    /// <summary>Another group tells what was published there.</summary>
+    /// <summary>Delivers messages published in another group.</summary>
     Published = 11,
 
-    /// <summary>Another group tells what all are to have.</summary>
-    Common = 12,
+    /// <summary>Merges another group's users, libraries and scripts by their timestamps, as in release 0.2.0.</summary>
+    Gossip = 12,
 
-    /// <summary>Another group tells who has which slots, and where all are.</summary>
+    /// <summary>Merges another group's table.</summary>
     Table = 13,
 
-    /// <summary>A group goes on under another id.</summary>
+    /// <summary>Gives a restored group its new id.</summary>
     Succeed = 14,
+
+    /// <summary>Lifts the <see cref="Fence"/>. This and all following kinds need group version 4.</summary>
+    Resume = 15,
+
+    /// <summary>Applies changes that the coordinator has ordered.</summary>
+    Sync = 16,
+
+    /// <summary>Adds a joining group's users, libraries and scripts to the coordinator's.</summary>
+    Merge = 17,
+
+    /// <summary>Begins an epoch with this group as the coordinator.</summary>
+    TakeOver = 18,
+
+    /// <summary>Names another coordinator within the epoch.</summary>
+    HandOver = 19,
+
+    /// <summary>Switches to <see cref="Gossip"/>, because another group runs release 0.2.0.</summary>
+    BeginGossip = 20,
 }
 
 /// <summary>
-/// Writes entries about groups, and their part of a snapshot: numbers little-endian, bytes behind their length (4).
+/// Serializes the module's entries, snapshot fields and digests. Integers are little-endian; byte strings and lists
+/// follow a 4-byte length.
 /// </summary>
 internal sealed class ShardWriter
 {
     private readonly ArrayBufferWriter<byte> _bytes = new();
 
-    /// <summary>For a snapshot.</summary>
     public ShardWriter()
     {
     }
 
-    /// <summary>For an entry.</summary>
+    /// <summary>Begins an entry.</summary>
     public ShardWriter(ShardAction action) => Byte(EntryPayload.Shards).Byte((byte)action);
 
-    /// <summary>For an entry that another group has written.</summary>
+    /// <summary>Copies an entry that another group has written.</summary>
     public ShardWriter(ReadOnlySpan<byte> entry) => _bytes.Write(entry);
 
     public byte[] ToArray() => _bytes.WrittenSpan.ToArray();
+
+    /// <summary>For a RESP reply, which <see cref="RespClient"/> reads as text.</summary>
+    public string ToBase64() => Convert.ToBase64String(_bytes.WrittenSpan);
 
     public ShardWriter Byte(byte value)
     {
@@ -104,60 +125,40 @@ internal sealed class ShardWriter
 
     public ShardWriter Text(string value) => Bytes(Encoding.Latin1.GetBytes(value));
 
-    public ShardWriter Item(in CommonItem item)
+    public ShardWriter Flag(bool value) => Byte(value ? (byte)1 : (byte)0);
+
+    public ShardWriter Position(MetadataPosition value) =>
+        Text(value.Lineage).Number(value.Epoch).Text(value.Author).Number(value.Version).Text(value.Coordinator);
+
+    public ShardWriter Items(IReadOnlyCollection<SharedItem> items) => List(items, item =>
     {
-        Byte((byte)item.Kind).Text(item.Name).Number(item.Time);
-        return item.Value is { } value ? Byte(1).Bytes(value) : Byte(0);
-    }
+        Byte((byte)item.Kind).Text(item.Name).Number(item.Version).Flag(item.Value is not null);
+        return item.Value is { } value ? Bytes(value) : this;
+    });
 
-    public ShardWriter Keys(IReadOnlyCollection<byte[]> keys)
-    {
-        Count(keys.Count);
-        foreach (byte[] key in keys)
-            Bytes(key);
+    public ShardWriter Keys(IReadOnlyCollection<byte[]> keys) => List(keys, key => Bytes(key));
 
-        return this;
-    }
+    public ShardWriter Ranges(IReadOnlyCollection<SlotRange> ranges) =>
+        List(ranges, range => Count(range.First).Count(range.Last).Byte((byte)range.Role).Number(range.Session));
 
-    public ShardWriter Ranges(IReadOnlyCollection<SlotRange> ranges)
-    {
-        Count(ranges.Count);
-        foreach (SlotRange range in ranges)
-            Count(range.First).Count(range.Last).Byte((byte)range.Role).Number(range.Session);
-
-        return this;
-    }
-
-    public ShardWriter Nodes(IReadOnlyCollection<ShardNode> nodes)
-    {
-        Count(nodes.Count);
-        foreach (ShardNode node in nodes)
-            Text(node.Id).Text(node.Address);
-
-        return this;
-    }
+    public ShardWriter Nodes(IReadOnlyCollection<ShardNode> nodes) => List(nodes, node => Text(node.Id).Text(node.Address));
 
     public ShardWriter Group(ShardGroup group) =>
         Text(group.Id).Ranges(group.Ranges).Nodes(group.Nodes).Entry(group.Version);
 
-    public ShardWriter Successors(IReadOnlyDictionary<string, string> successors)
-    {
-        Count(successors.Count);
-        foreach ((string id, string successor) in successors)
-            Text(id).Text(successor);
+    public ShardWriter Groups(IReadOnlyCollection<ShardGroup> groups) => List(groups, Group);
 
-        return this;
-    }
+    public ShardWriter Successors(IReadOnlyDictionary<string, string> successors) =>
+        List(successors, pair => Text(pair.Key).Text(pair.Value));
 
-    /// <summary>The version of each slot: how many have the same, and which.</summary>
+    /// <summary>The slots' versions, run-length encoded.</summary>
     public ShardWriter Versions(ShardTable table)
     {
-        for (int first = 0, next; first < KeySlot.Count; first = next)
+        for (int first = 0, next = 1; first < KeySlot.Count; first = next++)
         {
             long version = table.VersionOf(first);
-            for (next = first + 1; next < KeySlot.Count && table.VersionOf(next) == version; next++)
-            {
-            }
+            while (next < KeySlot.Count && table.VersionOf(next) == version)
+                next++;
 
             Count(next - first).Number(version);
         }
@@ -165,16 +166,9 @@ internal sealed class ShardWriter
         return this;
     }
 
-    public ShardWriter Groups(IReadOnlyCollection<ShardGroup> groups)
-    {
-        Count(groups.Count);
-        foreach (ShardGroup group in groups)
-            Group(group);
-
-        return this;
-    }
-
-    /// <summary>A table as another group is to read it.</summary>
     public ShardWriter Table(ShardTable table) =>
-        Text(table.Own.Id).Groups([.. table.Groups]).Versions(table).Successors(table.Successors);
+        Text(table.Own.Id).Groups(table.Groups).Versions(table).Successors(table.Successors);
+
+    private ShardWriter List<T>(IReadOnlyCollection<T> items, Func<T, ShardWriter> write) =>
+        items.Aggregate(Count(items.Count), (_, item) => write(item));
 }

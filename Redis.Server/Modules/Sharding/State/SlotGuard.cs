@@ -11,6 +11,13 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 {
     public const string CrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";
 
+    /// <summary>
+    /// Refuses a change that only the coordinator may order. <see cref="Redirections"/> forwards it, so a client sees
+    /// this error only if that fails.
+    /// </summary>
+    public const string ForCoordinator =
+        "CLUSTERDOWN The coordinator of the shard groups cannot be reached: see RAFT.SHARDGROUP COORDINATOR";
+
     private const string TryAgain = "TRYAGAIN";
     private const int None = -1;
 
@@ -24,9 +31,25 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private bool _isAsking;
     private bool _writes;
     private bool _changesLocked;
+    private CommandKinds _kinds;
+
+    /// <summary>The kinds of commands in a request, apart from their keys.</summary>
+    [Flags]
+    private enum CommandKinds : byte
+    {
+        None = 0,
+        UserOrFunction = 1,
+        Script = 2,
+        Metadata = UserOrFunction | Script,
+        Data = 4,
+        Other = 8,
+    }
 
     /// <summary>Why the last request was refused, as an error reply; empty: it was not.</summary>
     public byte[] LastRefusal { get; private set; } = [];
+
+    /// <summary>Whether the last request was admitted to change users, functions or scripts for all groups.</summary>
+    public bool HasChangedMetadata { get; private set; }
 
     private ShardTable Table => state.Table!;
 
@@ -34,14 +57,17 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     public void Forget()
     {
         LastRefusal = [];
-        state.Items.Awaited = 0;
+        HasChangedMetadata = false;
     }
+
+    public void OnMetadataChangeRepeated() => HasChangedMetadata = true;
 
     /// <summary>Whether a command runs here; if not, the reply says why.</summary>
     public bool Admits(Command command, CommandArgs args)
     {
         // Nearly every request is about one key of a slot that is here.
-        if (command.OnlyKeyAt > 0 && !state.IsRestored && Table.PlaceOf(KeySlot.Of(args[command.OnlyKeyAt])) == SlotPlace.Here)
+        if (command.OnlyKeyAt > 0 && state.Fence == Fence.None
+            && Table.PlaceOf(KeySlot.Of(args[command.OnlyKeyAt])) == SlotPlace.Here)
         {
             context.Keyspace.Slots?.Step();
             return true;
@@ -49,6 +75,14 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
         Begin(context.IsAsking);
         Add(command, args);
+        if (IsScriptLoad(command) && !state.Coordination.AcceptsChanges)
+        {
+            // Cached here before it is forwarded, so that EVALSHA works even while the coordinator is unreachable.
+            int replyAt = context.Reply.Length;
+            context.Run(command, args);
+            context.Reply.Truncate(replyAt);
+        }
+
         return IsAdmitted();
     }
 
@@ -127,6 +161,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     {
         (_slot, _present, _absent) = (None, 0, 0);
         (_isCrossing, _isAsking, _writes, _changesLocked) = (false, isAsking, false, false);
+        _kinds = CommandKinds.None;
         _declared.Clear();
     }
 
@@ -134,6 +169,10 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     {
         _isAsking |= command.Has(CommandFlags.Asking);
         _writes |= command.IsWrite;
+        _kinds |= IsScriptLoad(command) ? CommandKinds.Script : command.IsForAllGroups ? CommandKinds.UserOrFunction
+            : (command.Categories & (AclCategories.Keyspace | AclCategories.Scripting)) != 0 && command.Name != "dbsize"
+                ? CommandKinds.Data
+            : command == OnceCommand.Row ? CommandKinds.None : CommandKinds.Other;
         _found.Clear();
         if (!KeyFinder.TryFind(command, args, _found, context.Version))
             return; // the command itself says what is wrong
@@ -160,7 +199,10 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     {
         context.Keyspace.Slots?.Step();
         if (Refusal() is not { } refusal)
+        {
+            HasChangedMetadata = (_kinds & CommandKinds.Metadata) != 0 && state.Coordination.AcceptsChanges;
             return true;
+        }
 
         context.Reply.Error(refusal);
         LastRefusal = Encoding.ASCII.GetBytes($"-{refusal}\r\n");
@@ -172,19 +214,34 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         if (_isCrossing)
             return CrossSlot;
 
+        // A restored group may still have deleted users, and keys of slots that have moved.
+        if (state.IsRestored && (_slot != None
+            || (context.Version >= GroupVersion.OrderedMetadata && (_kinds & ~CommandKinds.Other) != 0)))
+        {
+            return ShardState.RestoredError;
+        }
+
+        if ((_kinds & CommandKinds.Metadata) != 0 && !state.Coordination.AcceptsChanges)
+        {
+            if ((_kinds & ~CommandKinds.Metadata) == 0)
+                return ForCoordinator;
+
+            if (_kinds.HasFlag(CommandKinds.UserOrFunction))
+                return "EXECABORT Transaction discarded because of: users and functions are changed in the coordinator's shard group, so they need a transaction of their own";
+        }
+
         if (_slot == None)
         {
             // FLUSHALL would miss keys that are on their way
             return _writes && state.Moving.Locked > 0 ? TryAgain : null;
         }
 
-        if (state.IsRestored)
-            return ShardState.RestoredError;
-
         return Table.PlaceOf(_slot) switch
         {
+            not SlotPlace.Elsewhere when state.Fence == Fence.Joining && (_isAsking || Table.Serves(_slot)) => TryAgain,
             SlotPlace.Here => null,
             SlotPlace.Importing when _isAsking => null,
+            SlotPlace.Migrating when state.Fence == Fence.MigratingSlots => ShardState.UnfinishedMoveError,
             SlotPlace.Migrating => RefusalOfLeaving(),
             _ => Redirection(Table, _slot),
         };
@@ -199,6 +256,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             : Table.Owner(_slot, SlotRole.Importing) is { Address: { } address } ? $"ASK {_slot} {Plain(address)}"
             : "ERR no importing shard group to ask";
     }
+
+    private static bool IsScriptLoad(Command command) => command is { IsForAllGroups: true, FullName: "script|load" };
 
     private static string Plain(string address) => HostPort.Plain(address);
 

@@ -1,97 +1,97 @@
+using Raft.Core;
+
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Puts together what groups know of each other, so that all say the same once they have told each other: of each slot
-/// the later change counts, and of a group's nodes the later list. It does not matter who tells whom, in which order, how
-/// often, or what somebody has forgotten.
+/// Merges slot tables. Each slot and each node list has a version, and the higher one wins, so tables converge in
+/// whatever order and however often they are exchanged.
 /// </summary>
+/// <remarks>
+/// A slot's changes are ordered by the logs of its owners: the source begins a migration, and the target ends it. Each
+/// gives the slot a version above the previous one (<see cref="Stamp"/>). Only operators' commands can conflict.
+/// </remarks>
 internal static class TableMerge
 {
     private static readonly SlotRole[] Roles = [SlotRole.Stable, SlotRole.Importing, SlotRole.Migrating];
 
-    /// <summary>An operator's order: it counts for all slots that the group has or had.</summary>
-    /// <param name="known">What the group knew.</param>
-    /// <param name="told">What it is to know.</param>
-    /// <param name="version">That of this change.</param>
-    public static ShardTable Obey(ShardTable known, ShardTable told, long version) => Combine(told, told, slot =>
-        (false, !HasSameOwners(known, told, slot) && (IsConcerned(known, slot) || IsConcerned(told, slot))
+    /// <summary>REPLACE: takes the given table. Changed slots that this group has or had get the new version.</summary>
+    public static ShardTable Force(ShardTable known, ShardTable given, long version) => Combine(given, given, slot =>
+        (false, !HasSameOwners(known, given, slot) && (IsInvolved(known, slot) || IsInvolved(given, slot))
             ? version : known.VersionOf(slot)));
 
     /// <summary>
-    /// What a program that moves slots says. It may know less than the groups: only who has a slot can give it away, who
-    /// takes it over can say that it has arrived, and the rest counts where nobody knows better.
+    /// REPLACEIF, whose sender may know less than this group. Only a slot's owner may give it away, and only its target
+    /// may complete a migration. Other slots are taken over only if they have no version yet.
     /// </summary>
-    /// <param name="known">What the group knew.</param>
-    /// <param name="told">What the program says.</param>
-    /// <param name="version">That of this change.</param>
-    public static ShardTable Follow(ShardTable known, ShardTable told, long version) => Combine(told, known, slot =>
+    public static ShardTable Request(ShardTable known, ShardTable given, long version) => Combine(given, known, slot =>
     {
-        SlotPlace was = known.PlaceOf(slot);
-        SlotPlace becomes = told.PlaceOf(slot);
-        bool isEntitled = was is SlotPlace.Here or SlotPlace.Migrating
-            || (was == SlotPlace.Importing && becomes == SlotPlace.Here)
+        SlotPlace becomes = given.PlaceOf(slot);
+        bool decides = known.Serves(slot)
+            || (known.PlaceOf(slot) == SlotPlace.Importing && becomes == SlotPlace.Here)
             || (becomes != SlotPlace.Elsewhere && known.Serving(slot) is null);
-        bool isRight = isEntitled || known.VersionOf(slot) == 0
-            || (becomes == SlotPlace.Importing && known.Serving(slot)?.Id == told.Serving(slot)?.Id);
-        return (!isRight, isEntitled && !HasSameOwners(known, told, slot) ? version : known.VersionOf(slot));
+        bool accepts = decides || known.VersionOf(slot) == 0
+            || (becomes == SlotPlace.Importing && known.Serving(slot)?.Id == given.Serving(slot)?.Id);
+        return (!accepts, decides && !HasSameOwners(known, given, slot) ? version : known.VersionOf(slot));
     });
 
-    /// <summary>What a group knows once another has told it all; the same table where that is nothing new.</summary>
-    public static ShardTable Hear(ShardTable known, ShardTable told)
+    /// <summary>Merges another group's table. Returns the same instance if it has nothing new.</summary>
+    public static ShardTable Merge(ShardTable known, ShardTable received, bool resetsNodes)
     {
-        ShardTable before = known;
-        foreach ((string id, string successor) in told.Successors)
+        foreach ((string id, string successor) in received.Successors)
         {
             if (!known.Successors.ContainsKey(id) && !known.Successors.ContainsKey(successor))
-                known = Succeed(known, id, successor);
+                known = Succeed(known, id, successor, resetsNodes);
         }
 
         foreach ((string id, string successor) in known.Successors)
-            told = Succeed(told, id, successor);
+            received = Succeed(received, id, successor, resetsNodes);
 
-        return !IsNews(told, known.VersionOf, id => known.Find(id)?.Version ?? default) ? known
-            : Combine(known, told, slot =>
-        {
-            long version = told.VersionOf(slot);
-            bool isNews = version > known.VersionOf(slot);
-            // Nobody has it, they say: then they do not know that this group serves it.
-            bool isWrong = isNews && told.Serving(slot) is null
-                && known.PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating;
-            return (isNews && !isWrong, isWrong ? version + 1 : isNews ? version : known.VersionOf(slot));
-        });
+        return !IsAhead(received, known.VersionOf, id => known.Find(id)?.Version ?? default) ? known
+            : Combine(known, received, slot =>
+            {
+                // A slot that this group serves never becomes unassigned: it keeps the slot, with a higher version.
+                long version = received.VersionOf(slot);
+                return version <= known.VersionOf(slot) ? (false, known.VersionOf(slot))
+                    : received.Serving(slot) is null && known.Serves(slot) ? (false, version + 1) : (true, version);
+            });
     }
 
-    /// <summary>Whether a table has something that another group does not know.</summary>
-    public static bool IsNews(ShardTable table, GroupDigest theirs) =>
-        IsNews(table, slot => theirs.Slots[slot], id => theirs.Nodes.GetValueOrDefault(id))
+    /// <summary>Whether a table has something that another group lacks.</summary>
+    public static bool IsAhead(ShardTable table, GroupDigest theirs) =>
+        IsAhead(table, slot => theirs.Slots[slot], id => theirs.Nodes.GetValueOrDefault(id))
             || table.Successors.Keys.Any(id => !theirs.Successors.ContainsKey(id));
 
-    /// <summary>Whether another group knows a later change of a slot.</summary>
+    /// <summary>Whether another group has a later version of some slot.</summary>
     public static bool IsBehind(ShardTable table, GroupDigest theirs) =>
         Enumerable.Range(0, KeySlot.Count).Any(slot => theirs.Slots[slot] > table.VersionOf(slot));
 
-    /// <summary>A group goes on under another id, since it was restored or recovered.</summary>
-    public static ShardTable Succeed(ShardTable table, string id, string successor)
+    /// <summary>Gives a restored or recovered group its new id.</summary>
+    /// <param name="table">The table to change.</param>
+    /// <param name="id">The old id.</param>
+    /// <param name="successor">The new id.</param>
+    /// <param name="resetsNodes">Whether the versions of its node list start again, as its log does.</param>
+    public static ShardTable Succeed(ShardTable table, string id, string successor, bool resetsNodes)
     {
         Dictionary<string, string> successors = table.Successors.Where(pair => pair.Key != successor)
             .ToDictionary(pair => pair.Key, pair => pair.Value == id ? successor : pair.Value);
         successors[id] = successor;
         ShardGroup? known = table.Find(successor);
         List<ShardGroup> groups = [.. table.Groups.Where(group => known is null || group.Id != id).Select(
-            group => group.Id == id ? group with { Id = successor }
+            group => group.Id == id ? group with { Id = successor, Version = resetsNodes ? EntryId.None : group.Version }
                 : group == known && table.Find(id) is { } old ? group with { Ranges = [.. old.Ranges, .. group.Ranges] }
                 : group)];
-        return ShardTable.Restore(table.Own.Id == id ? successor : table.Own.Id, groups, VersionsOf(table), successors);
+        return ShardTable.Restore(table.Own.Id == id ? successor : table.Own.Id, groups,
+            [.. Enumerable.Range(0, KeySlot.Count).Select(table.VersionOf)], successors);
     }
 
-    private static bool IsNews(ShardTable table, Func<int, long> versionOf, Func<string, Raft.Core.EntryId> nodesOf) =>
+    private static bool IsAhead(ShardTable table, Func<int, long> versionOf, Func<string, EntryId> nodesOf) =>
         Enumerable.Range(0, KeySlot.Count).Any(slot => table.VersionOf(slot) > versionOf(slot))
             || table.Groups.Any(group => group.Version > nodesOf(group.Id));
 
-    /// <summary>The groups of one table, with what another knows better: the nodes, and some of the slots.</summary>
-    /// <param name="table">Whose groups these are.</param>
-    /// <param name="other">The other one.</param>
-    /// <param name="decide">Of a slot whether the other one is right, and the version from now on.</param>
+    /// <summary>The groups of one table, with later node lists and selected slots from another.</summary>
+    /// <param name="table">The base.</param>
+    /// <param name="other">The other table.</param>
+    /// <param name="decide">For each slot, whether the other table's owners win, and the new version.</param>
     private static ShardTable Combine(ShardTable table, ShardTable other, Func<int, (bool IsOther, long Version)> decide)
     {
         List<ShardGroup> groups = [.. table.Groups.Select(group => other.Find(group.Id) is { } known
@@ -113,7 +113,7 @@ internal static class TableMerge
 
         return ShardTable.Restore(table.Own.Id, groups, owners.Versions, table.Successors);
 
-        // Whoever has a slot is known from then on.
+        // An unknown group that has a slot is added to the table.
         int NumberOf(ShardGroup? group)
         {
             if (group is null)
@@ -130,10 +130,7 @@ internal static class TableMerge
         }
     }
 
-    private static long[] VersionsOf(ShardTable table) =>
-        [.. Enumerable.Range(0, KeySlot.Count).Select(table.VersionOf)];
-
-    private static bool IsConcerned(ShardTable table, int slot) => table.PlaceOf(slot) != SlotPlace.Elsewhere;
+    private static bool IsInvolved(ShardTable table, int slot) => table.PlaceOf(slot) != SlotPlace.Elsewhere;
 
     private static bool HasSameOwners(ShardTable one, ShardTable other, int slot) =>
         one.Owner(slot, SlotRole.Stable)?.Id == other.Owner(slot, SlotRole.Stable)?.Id

@@ -1,0 +1,270 @@
+using NUnit.Framework;
+using Redis.Server.Modules.Sharding;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Shards;
+
+/// <summary>One group orders the changes of users and functions, and restored or joining groups catch up first.</summary>
+internal sealed class CoordinatorTests
+{
+    private const string Bob = "ACL SETUSER bob on >secret +@all ~*";
+    private const int SlotOfB = 3300;
+
+    private SimulatedShards _shards = null!;
+
+    [TearDown]
+    public void Stop() => _shards.Dispose();
+
+    [Test]
+    public void AChangeAtAnyNodeIsInAllGroupsWhenItIsAcknowledged([Values("yes", "no")] string proxy)
+    {
+        _shards = SimulatedShards.Start(new ClusterSettings { Options = $"--raft.follower-proxy {proxy}" });
+        _shards.Cluster.Network.Delay(1, 7, TimeSpan.FromMilliseconds(300));
+        foreach (SimulatedNode node in _shards.Cluster.Nodes.Where(node => proxy == "yes" || node.IsLeader))
+        {
+            Assert.That(node.Call($"ACL SETUSER user{node.Id} on"), Is.EqualTo("OK"));
+            Assert.That(_shards.Groups.Select(group => group.Leader!.Server.Context.Users.Names),
+                Is.All.Contains($"user{node.Id}"));
+        }
+    }
+
+    [Test]
+    public void AChangeThatCannotBeOrderedIsRefusedAndTheOtherGroupsKeepServing()
+    {
+        Start();
+        _shards[0].Stop();
+
+        Assert.That(_shards[1].Call("ACL DELUSER bob"), Is.EqualTo($"-{SlotGuard.ForCoordinator}"));
+        Assert.That(_shards[1].Call("SET c 1"), Is.EqualTo("OK"));
+        _shards[0].Start();
+        _shards.Settle();
+        Assert.That(Logins(), Is.All.EqualTo("OK"));
+    }
+
+    [Test]
+    public void ARevocationOutlastsAnEarlierChangeByALaterClock()
+    {
+        Start();
+        _shards[0].Nodes[0].ClockSkew = TimeSpan.FromMinutes(5);
+        _shards.Cut(0, 1);
+        _shards.Cut(0, 2);
+        Assert.That(_shards[0].Call("ACL SETUSER bob &*"), Does.StartWith("-ERR done in this shard group, but not yet in b"));
+        _shards[0].Stop();
+        _shards.Cluster.Network.Reset(1, 2);
+        _shards.Cluster.Network.Heal();
+
+        Assert.That(_shards[1].Call("RAFT.SHARDGROUP TAKEOVER"), Is.EqualTo("OK").Or.StartWith("-TRYAGAIN"));
+        _shards.Cluster.RunFor(6000);
+        Assert.That(_shards[1].Call("RAFT.SHARDGROUP TAKEOVER"), Is.EqualTo("OK"));
+        Assert.That(_shards[1].Call("ACL DELUSER bob"), Does.StartWith("-ERR done in this shard group, but not yet in a"));
+        _shards[0].Start();
+        _shards.Settle();
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void ARetryIsNotAcknowledgedWhileAGroupLacksTheChange([Values("", "RAFT.ONCE token ")] string prefix)
+    {
+        Start();
+        _shards[2].Stop();
+
+        for (int i = 0; i < 2; i++)
+            Assert.That(_shards[1].Call($"{prefix}ACL DELUSER bob"), Does.StartWith("-ERR done in this shard group"));
+
+        _shards[2].Start();
+        Assert.That(_shards[1].Call($"{prefix}ACL DELUSER bob"), Is.EqualTo(prefix.Length > 0 ? "1" : "0"));
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void TheRoleMovesByCommand()
+    {
+        Start();
+
+        Assert.That(_shards[1].Call("RAFT.SHARDGROUP TAKEOVER"), Does.StartWith("-ERR the coordinator aaaa"));
+        Assert.That(_shards[1].Call("RAFT.SHARDGROUP HANDOVER c"), Does.StartWith("-ERR this shard group is not the coordinator"));
+        Assert.That(_shards[0].Call("RAFT.SHARDGROUP HANDOVER x"), Does.StartWith("-ERR 'x' does not name"));
+        Assert.That(_shards[0].Call("RAFT.SHARDGROUP HANDOVER c"), Is.EqualTo("OK"));
+        Assert.That(_shards.Groups.Select(group => group.Call("RAFT.SHARDGROUP COORDINATOR")), Is.All.StartWith($"[{_shards[2].Id}, 1, "));
+        Assert.That(_shards[0].Call("ACL DELUSER bob"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void ATransactionIsForwardedOnlyIfItChangesNothingElse()
+    {
+        Start();
+        using SimulatedClient client = _shards[1].Leader!.Connect();
+
+        Assert.That(client.Pipeline("MULTI", "SET c 1", "ACL DELUSER bob", "EXEC")[^1], Does.StartWith("-EXECABORT"));
+        Assert.That(client.Pipeline("MULTI", "ACL SETUSER ann on", "ACL DELUSER bob", "EXEC", "GET c")[^2..], Is.EqualTo(["[OK, 1]", "nil"]));
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void FunctionsMoveBetweenLibrariesWhileAGroupIsAway()
+    {
+        Start();
+        _shards[0].Call(Load("z", "f"));
+        _shards[2].Stop();
+        _shards[0].Call(Load("z", "g"));
+        _shards[0].Call(Load("y", "f"));
+        _shards[2].Start();
+        _shards.Settle();
+
+        Assert.That(_shards[2].Call("FCALL f 0") + _shards[2].Call("FCALL g 0"), Is.EqualTo("yz"));
+    }
+
+    [Test]
+    public void AJoiningGroupAddsItsOwnItemsAndYieldsInConflicts()
+    {
+        _shards = new SimulatedShards(new ClusterSettings { Nodes = 1 }, "0:99", "100:16383");
+        _shards[1].Nodes[0].ClockSkew = TimeSpan.FromDays(1);
+        _shards[0].Call("ACL SETUSER bob off");
+        _shards[0].Call(Load("first", "f"));
+        foreach (string line in (string[])[Bob, "ACL SETUSER ann on", Load("second", "f"), Load("third", "g")])
+            _shards[1].Call(line);
+
+        _shards.LinkAll();
+
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+        Assert.That(_shards.Groups.Select(group => group.Call("ACL USERS") + group.Call("FCALL f 0") + group.Call("FCALL g 0")),
+            Is.All.EqualTo("[ann, bob, default]firstthird"));
+    }
+
+    [Test]
+    public void ADeletedUserDoesNotReturnWithARemovedGroup([Values(0, 1)] int removed, [Values] bool isToldOfRemoval)
+    {
+        _shards = new SimulatedShards(new ClusterSettings { Nodes = 1 }, "0:99", "100:16383");
+        _shards.LinkAll();
+        (SimulatedShard leaving, SimulatedShard staying) = (_shards[removed], _shards[1 - removed]);
+        leaving.Call(Bob);
+        Assert.That(_shards.Reshard(Enumerable.Range(0, 16384), to: 1 - removed));
+        _shards.Cluster.RunFor(500);
+        Assert.That(staying.State.Coordination.IsCoordinator, "the role has left the emptied group");
+        if (isToldOfRemoval)
+            Assert.That(leaving.Call($"RAFT.SHARDGROUP REPLACE 1 {leaving.Id} 0 0"), Is.EqualTo("OK"));
+
+        leaving.Stop();
+        Assert.That(staying.Call($"RAFT.SHARDGROUP REPLACE 1 {staying.Id} 1 0 0 16383 1 0"), Is.EqualTo("OK"));
+        Assert.That(staying.Call("ACL DELUSER bob"), Is.EqualTo("1"));
+        staying.TakeSnapshot();
+        staying.Nodes[0].Restart();
+        leaving.Start();
+        _shards.Cluster.RunFor(2000);
+
+        Assert.That(_shards.Reshard([SlotOfB], to: removed));
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void AGroupServesItsFirstSlotsOnlyOnceItHasCaughtUp()
+    {
+        _shards = new SimulatedShards(new ClusterSettings { Nodes = 1 }, "0:99", "100:16383", "");
+        _shards.LinkAll();
+        _shards[1].Call("SET b 1");
+        _shards[0].Stop();
+        _shards.Cut(0, 2);
+        _shards[0].Start();
+
+        Assert.That(_shards.Reshard([SlotOfB], to: 2), Is.False);
+        Assert.That(_shards[2].Nodes[0].Connect().Pipeline("ASKING", "SET {b}new 1")[1], Is.EqualTo("-TRYAGAIN"));
+        Assert.That(_shards[1].Call("GET b"), Is.EqualTo("1"));
+        _shards.Cluster.Network.Heal();
+        _shards.Settle();
+        Assert.That(_shards.Reshard([SlotOfB], to: 2));
+        Assert.That(_shards[2].Call("GET b"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void RestoredGroupsWaitForAllOthers([Values] bool isRestoredTwice)
+    {
+        Start();
+        _shards[0].Call("SET b old");
+        byte[][] snapshots = [_shards[0].TakeSnapshot()!, _shards[1].TakeSnapshot()!];
+        Assert.That(_shards.Reshard([SlotOfB], to: 2));
+        _shards[2].Call("SET b moved");
+        Assert.That(_shards[2].Call("ACL DELUSER bob"), Is.EqualTo("1"));
+        if (isRestoredTwice)
+        {
+            _shards.Restore(0, snapshots[0]);
+            _shards.Settle();
+        }
+
+        _shards[2].Stop();
+        _shards.Restore(0, snapshots[0]);
+        _shards.Restore(1, snapshots[1]);
+        _shards.Cluster.RunFor(8000);
+
+        foreach (string line in (string[])["SET b new", "KEYS *", "EVAL 'return 1' 0", "ACL SETUSER ann on"])
+            Assert.That(_shards[0].Call(line), Is.EqualTo($"-{ShardState.RestoredError}"));
+
+        _shards[2].Start();
+        _shards.Settle();
+        Assert.That(_shards[0].Call("GET b"), Is.EqualTo("moved"));
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+        Assert.That(_shards[1].Call("ACL SETUSER ann on"), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void AGroupThatIsForcedToServeDoesNotUndoARevocation([Values] bool isAlone)
+    {
+        Start();
+        byte[] snapshot = _shards[0].TakeSnapshot()!;
+        _shards[1].Call("ACL DELUSER bob");
+        _shards[1].Stop();
+        _shards[2].Stop();
+        _shards.Restore(0, snapshot);
+
+        Assert.That(_shards[0].Call(isAlone ? $"RAFT.SHARDGROUP REPLACE 1 {_shards[0].Id} 1 0 0 4999 1 0" : "RAFT.SHARDGROUP RESUME"), Is.EqualTo("OK"));
+        Assert.That(_shards[0].Call("SET b 1"), Is.EqualTo("OK"));
+        _shards[1].Start();
+        _shards[2].Start();
+        _shards.Cluster.RunFor(3000);
+        _shards.LinkAll();
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void AGroupRestoredDuringAMigrationDoesNotServeKeysThatHadMoved()
+    {
+        Start();
+        _shards[0].Call("SET b old");
+        byte[] snapshot = _shards[0].TakeSnapshot()!;
+        Assert.That(_shards.Reshard([SlotOfB], to: 2, isInterrupted: () => _shards[0].Call("DBSIZE") == "0"), Is.False);
+        Assert.That(_shards[1].Call("SET b new"), Is.EqualTo("OK"));
+        _shards.Restore(0, snapshot);
+        _shards.Settle();
+
+        Assert.That(_shards[0].Call("SET b lost"), Is.EqualTo($"-{ShardState.UnfinishedMoveError}"));
+        Assert.That(_shards[0].Call($"RAFT.SHARDGROUP MIGRATE {SlotOfB}"), Is.EqualTo($"-{ShardState.UnfinishedMoveError}"));
+        Assert.That(_shards[0].Call("SET key3 1"), Is.EqualTo("OK"));
+        Assert.That(_shards.Reshard([], to: 0, reverts: true));
+        Assert.That(_shards[0].Call("GET b"), Is.EqualTo("new"));
+    }
+
+    /// <summary>Its log begins anew, so an entry may have the index that the last change had in the log before.</summary>
+    [Test]
+    public void ARestoredGroupRefusesAPlanFromBeforeItCaughtUp()
+    {
+        Start();
+        byte[] snapshot = _shards[1].TakeSnapshot()!;
+        long revision = _shards[1].State.Revision;
+        Assert.That(_shards.Reshard([SlotOfB], to: 1));
+        _shards.Restore(1, snapshot);
+        _shards.Settle();
+
+        Assert.That(_shards[1].Call($"RAFT.SHARDGROUP REPLACEIF {revision} 1 {_shards[1].Id} 1 0 5000 9999 1 0"), Is.EqualTo($"-{ShardState.OutdatedError}"));
+        Assert.That(_shards[1].State.Table!.PlaceOf(SlotOfB), Is.EqualTo(SlotPlace.Here));
+    }
+
+    private static string Load(string library, string function) =>
+        $"FUNCTION LOAD REPLACE \"#!lua name={library}\\nredis.register_function('{function}', function() return '{library}' end)\"";
+
+    private void Start()
+    {
+        _shards = SimulatedShards.Start(new ClusterSettings { Nodes = 1 });
+        Assert.That(_shards[1].Call(Bob), Is.EqualTo("OK"));
+    }
+
+    private string[] Logins() => [.. _shards.Groups.Select(group => group.Call("AUTH bob secret"))];
+}

@@ -1,0 +1,296 @@
+using System.Globalization;
+using System.Text;
+using Redis.Server.Engine;
+using Redis.Server.Modules.Sharding;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Shards;
+
+/// <summary>
+/// Three simulated groups under skewed clocks, partitions, crashes, restores, slot moves and changes of coordinator,
+/// while clients increment counters and users are created and deleted.
+/// </summary>
+/// <remarks>
+/// The rules: at most one group owns a slot; a counter never goes back, unless a group that held its slot was restored;
+/// a user whose deletion was acknowledged never reads again; and once the faults end, all groups agree.
+/// </remarks>
+internal sealed class ShardedRun : IDisposable
+{
+    private const int Steps = 30;
+
+    private static readonly string[] Keys = ["a", "b", "c", "d"];
+    private static readonly int[] Slots = [.. Keys.Select(key => KeySlot.Of(Encoding.ASCII.GetBytes(key)))];
+    private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(6);
+
+    private readonly SimulatedShards _shards;
+    private readonly SimulatedCluster _cluster;
+    private readonly Random _random;
+    private readonly byte[][] _snapshots;
+
+    // The most advanced table that any node of each group has applied; null while the group is fenced.
+    private readonly (long Index, ShardTable? Table)[] _tables = new (long, ShardTable?)[3];
+    private readonly long[] _counters = new long[Keys.Length];
+    private readonly int[] _losses = new int[Keys.Length];
+    private readonly List<string> _users = [];
+    private readonly List<string> _revoked = [];
+    private int _nextUser;
+    private bool _isEnding;
+
+    private ShardedRun(int seed, Action<string>? trace)
+    {
+        _random = new Random(seed);
+        _shards = SimulatedShards.Start(new ClusterSettings
+        {
+            Seed = seed,
+            Nodes = _random.Next(3) == 0 ? 3 : 1,
+            Options = $"--raft.follower-proxy {(_random.Next(2) == 0 ? "yes" : "no")} --raft.shardgroup-update-interval 2000",
+            Trace = trace,
+        });
+        _cluster = _shards.Cluster;
+        _snapshots = [.. _shards.Groups.Select(group => group.TakeSnapshot()!)];
+        _cluster.Stepped += CheckOwners;
+    }
+
+    /// <summary>What a run has exercised.</summary>
+    public Dictionary<string, int> Counts { get; } = [];
+
+    private SimulatedNode AnyNode => _cluster.Nodes[_random.Next(_cluster.Nodes.Count)];
+
+    /// <exception cref="SimulationException">A rule was broken.</exception>
+    public static Dictionary<string, int> Run(int seed, Action<string>? trace = null)
+    {
+        using ShardedRun run = new(seed, trace);
+        for (int key = 0; key < Keys.Length; key++)
+            run.Increment(key, run.AnyNode, isAsking: false);
+
+        run.ChangeUser();
+        run.TryRevokedUser();
+        for (int step = 0; step < Steps; step++)
+        {
+            run.Disturb(run._random.Next(3));
+            run._cluster.RunFor(run._random.Next(1500));
+        }
+
+        run.CheckAgreement();
+        return run.Counts;
+    }
+
+    public void Dispose() => _shards.Dispose();
+
+    private void Disturb(int group)
+    {
+        int other = (group + 1 + _random.Next(2)) % 3;
+        switch (_random.Next(14))
+        {
+            case < 4:
+                Count("moves", _shards.Reshard([Slots[_random.Next(Slots.Length)]], group, reverts: _random.Next(3) == 0,
+                    () => _random.Next(15) == 0));
+                break;
+            case < 6:
+                _cluster.Trace($"groups {group} and {other} are partitioned");
+                _shards.Cut(group, other);
+                After(8000, _cluster.Network.Heal);
+                break;
+            case 6:
+                SimulatedNode node = _shards[group].Leader ?? AnyNode;
+                node.Crash();
+                After(4000, node.Start);
+                break;
+            case 7:
+                TimeSpan skew = TimeSpan.FromSeconds(_random.Next(-600, 600));
+                _shards[group].Nodes.ToList().ForEach(one => one.ClockSkew = skew);
+                break;
+            case 8:
+                _snapshots[group] = _shards[group].TakeSnapshot() ?? _snapshots[group];
+                break;
+            case 9:
+                Count("handovers", _shards[group].Call($"RAFT.SHARDGROUP HANDOVER {_shards[other].Id}") == "OK");
+                break;
+            case 10:
+                _shards.Cut(group, other);
+                After(8000, _cluster.Network.Heal);
+                long epoch = _shards[group].Leader?.Server.Context.Shards.Coordination.Position.Epoch ?? 0;
+                Count("takeovers", _shards[group].Call("RAFT.SHARDGROUP TAKEOVER") == "OK"
+                    && _shards[group].Leader?.Server.Context.Shards.Coordination.Position.Epoch > epoch);
+                break;
+            case 11:
+                Restore(group);
+                break;
+            case 12:
+                Restore(group);
+                Restore(other);
+                break;
+            default:
+                _cluster.Network.Heal();
+                break;
+        }
+    }
+
+    /// <summary>If all groups lose their state at once, acknowledged changes are lost, so one always keeps it.</summary>
+    private void Restore(int group)
+    {
+        if (Enumerable.Range(0, 3).All(other => other == group || _tables[other].Table is null))
+            return;
+
+        _cluster.Trace($"group {group} is restored");
+        for (int key = 0; key < Keys.Length; key++)
+        {
+            if (_tables[group].Table?.PlaceOf(Slots[key]) != SlotPlace.Elsewhere && !IsOwnedByOther(key))
+                (_counters[key], _losses[key]) = (0, _losses[key] + 1);
+        }
+
+        _shards[group].Stop();
+        _tables[group] = default;
+        _shards.Restore(group, _snapshots[group]);
+        _snapshots[group] = _shards[group].Nodes[0].ReadSnapshot();
+        Count("restores");
+
+        bool IsOwnedByOther(int key) => Enumerable.Range(0, 3).Any(
+            other => other != group && _tables[other].Table?.PlaceOf(Slots[key]) == SlotPlace.Here);
+    }
+
+    private void CheckOwners(SimulatedNode node)
+    {
+        int group = (node.Id - 1) / _shards[0].Nodes.Count;
+        ShardState state = node.Server.Context.Shards;
+        ShardTable? table = state is { IsRestored: false, Table: { } known } && known.Own.Id == _shards[group].Id ? known : null;
+        if (node.AppliedIndex <= _tables[group].Index || node.HasBlockedThread)
+            return;
+
+        _tables[group] = (node.AppliedIndex, table);
+        foreach (int slot in Slots.Where(slot => _tables.Count(one => one.Table?.PlaceOf(slot) == SlotPlace.Here) > 1))
+            Fail("one owner", $"two groups own slot {slot}");
+    }
+
+    /// <summary>One client for each key, which follows redirects.</summary>
+    private void Increment(int key, SimulatedNode node, bool isAsking)
+    {
+        int losses = _losses[key];
+        Send(node, isAsking ? ["ASKING", $"INCR {Keys[key]}"] : [$"INCR {Keys[key]}"], replies =>
+        {
+            if (replies is [.., { Kind: ':' } reply] && losses == _losses[key])
+            {
+                long value = long.Parse(reply.AsString, CultureInfo.InvariantCulture);
+                if (value <= _counters[key])
+                    Fail("lost write", $"INCR {Keys[key]} returns {value} after {_counters[key]}");
+
+                _counters[key] = value;
+                Count("writes");
+            }
+
+            string[] words = replies is [.., { Kind: '-' } error] ? error.AsString.Split(' ') : [];
+            SimulatedNode? named = words is ["MOVED" or "ASK", _, var address]
+                ? _cluster.Nodes.First(one => SimulatedShard.AddressOf(one) == address) : null;
+            After(named is null ? 400 : 20, () => Increment(key, named ?? AnyNode, words is ["ASK", ..]));
+        });
+    }
+
+    /// <summary>
+    /// Only a user whose creation was acknowledged is deleted, because a request with an unknown outcome may still take
+    /// effect later. Granting a channel copies a user's other rules without enabling a deleted one.
+    /// </summary>
+    private void ChangeUser()
+    {
+        int action = _users.Count == 0 ? 0 : _random.Next(3);
+        string user = action == 0 ? $"user{_nextUser++}" : _users[_random.Next(_users.Count)];
+        string line = action == 0 ? $"ACL SETUSER {user} on >secret +@all ~*"
+            : action == 1 ? $"ACL SETUSER {user} &news" : $"ACL DELUSER {user}";
+        Send(AnyNode, [line], replies =>
+        {
+            bool isAcknowledged = replies is [{ Kind: not '-' }];
+            if (isAcknowledged && action == 0)
+                _users.Add(user);
+
+            if (isAcknowledged && action == 2 && _users.Remove(user))
+            {
+                _revoked.Add(user);
+                Count("revocations");
+            }
+
+            After(300, ChangeUser);
+        });
+    }
+
+    private void TryRevokedUser()
+    {
+        string? user = _revoked.Count == 0 ? null : _revoked[^Math.Min(_revoked.Count, 1 + _random.Next(4))];
+        Send(AnyNode, user is null ? ["PING"] : [$"AUTH {user} secret", "KEYS *"], replies =>
+        {
+            if (replies is [{ Kind: not '-' }, { Kind: not '-' }])
+                Fail("revocation undone", $"{user} reads after its deletion was acknowledged");
+
+            After(200, TryRevokedUser);
+        });
+    }
+
+    private void CheckAgreement()
+    {
+        _cluster.Network.Heal();
+        _shards.Groups.ToList().ForEach(group => group.Start());
+        _cluster.RunFor(10_000);
+        _isEnding = true;
+        _cluster.RunFor(2 * ClientTimeout);
+        _shards.Settle();
+        if (!_shards.Reshard(Slots, to: 0, reverts: true) && !_shards.Reshard(Slots, to: 0, reverts: true))
+            Fail("liveness", "slots cannot be moved");
+
+        if (_shards[2].Call("ACL SETUSER last on") is not "OK" and var refusal)
+            Fail("liveness", refusal);
+
+        _cluster.RunFor(5000);
+        string[] states = [.. _shards.Groups.Select(group => group.Call("ACL LIST") + string.Join(' ',
+            Enumerable.Range(0, KeySlot.Count).Select(group.State.Table!.Serving).CountBy(owner => owner?.Id ?? "")))];
+        if (states.Distinct().Count() > 1)
+            Fail("agreement", string.Join('\n', states));
+
+        foreach (string user in _revoked.Where(user => states[0].Contains($"user {user} on", StringComparison.Ordinal)))
+            Fail("revocation undone", $"{user} exists in the end");
+
+        for (int key = 0; key < Keys.Length; key++)
+        {
+            string reply = _shards[0].Call($"INCR {Keys[key]}");
+            if (!long.TryParse(reply, CultureInfo.InvariantCulture, out long value) || value <= _counters[key])
+                Fail("lost write", $"INCR {Keys[key]} returns {reply} after {_counters[key]}");
+        }
+
+        _cluster.RunFor(1); // reports a failure
+    }
+
+    /// <summary>Sends commands on a new connection. The callback gets all their replies, or none.</summary>
+    private void Send(SimulatedNode node, string[] lines, Action<List<Reply>> onDone)
+    {
+        if (_isEnding)
+            return;
+
+        SimulatedClient client = node.Connect();
+        List<Reply> replies = [];
+        bool isDone = false;
+        client.Ended = Finish;
+        client.Received = reply =>
+        {
+            replies.Add(reply);
+            if (replies.Count == lines.Length)
+                Finish();
+        };
+        client.Send(lines);
+        _cluster.Scheduler.After(client.IsClosed ? TimeSpan.Zero : ClientTimeout, null, Finish);
+
+        void Finish()
+        {
+            if (isDone)
+                return;
+
+            isDone = true;
+            client.Dispose();
+            onDone(replies.Count == lines.Length ? replies : []);
+        }
+    }
+
+    private void After(int maxMilliseconds, Action action) =>
+        _cluster.Scheduler.After(TimeSpan.FromMilliseconds(1 + _random.Next(maxMilliseconds)), null, action);
+
+    private void Count(string what, bool hasHappened = true) =>
+        Counts[what] = Counts.GetValueOrDefault(what) + (hasHappened ? 1 : 0);
+
+    private void Fail(string rule, string detail) => _cluster.Scheduler.Fail(new SimulationException(rule, detail));
+}

@@ -1,0 +1,212 @@
+using System.Globalization;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
+using Redis.Server.Modules.Sharding;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Shards;
+
+/// <summary>One Raft group of complete simulated nodes.</summary>
+internal sealed class SimulatedShard(SimulatedCluster cluster, IReadOnlyList<SimulatedNode> nodes)
+{
+    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(15);
+
+    public string Id { get; private set; } = "";
+
+    public IReadOnlyList<SimulatedNode> Nodes => nodes;
+
+    public SimulatedNode? Leader => nodes.Where(node => node.IsLeader).MaxBy(node => node.Term);
+
+    /// <summary>The replicated state of the leader. Time passes until there is one.</summary>
+    public ShardState State
+    {
+        get
+        {
+            cluster.RunUntil(() => Leader is not null);
+            return Leader!.Server.Context.Shards;
+        }
+    }
+
+    public ShardGroup Describe() => new(Id, [], [.. nodes.OrderBy(node => node != Leader).Select(
+        node => new ShardNode($"{Id}{node.Id:x8}", AddressOf(node)))]);
+
+    public static string AddressOf(SimulatedNode node) => $"{node.Host}:{SimulatedNode.Port}";
+
+    /// <summary>Forms the group on empty disks, or from a snapshot as when it is restored.</summary>
+    public void Form(string id, byte[]? snapshot = null)
+    {
+        Id = id;
+        foreach (SimulatedNode node in nodes)
+            node.ReplaceDisk(node == nodes[0] ? snapshot : null);
+
+        Start();
+        cluster.RunFor(100);
+        foreach (SimulatedNode node in nodes)
+        {
+            string reply = node.Call(node == nodes[0] ? $"RAFT.CLUSTER INIT {id}" : $"RAFT.CLUSTER JOIN {AddressOf(nodes[0])}");
+            if (!reply.StartsWith("OK", StringComparison.Ordinal))
+                throw new SimulationException("forming", reply);
+        }
+
+        cluster.RunUntil(() => nodes.All(node => node.Voters == nodes.Count && node.Server.Context.Version == GroupVersion.Newest));
+    }
+
+    public void Start() => nodes.ToList().ForEach(node => node.Start());
+
+    public void Stop() => nodes.ToList().ForEach(node => node.Crash());
+
+    /// <summary>The leader's reply; null if there is none in time.</summary>
+    public Reply? TryCall(string line)
+    {
+        if (Leader is null && !cluster.Scheduler.RunUntil(() => Leader is not null, Limit))
+            return null;
+
+        using SimulatedClient client = Leader!.Connect();
+        client.Send(line);
+        cluster.Scheduler.RunUntil(() => client.Available > 0 || client.IsClosed, Limit);
+        return client.Available > 0 ? client.ReadReply() : null;
+    }
+
+    public string Call(string line) => TryCall(line) is { } reply ? SimulatedClient.Format(reply) : "no reply";
+
+    /// <summary>A new snapshot of the leader; null if it cannot take one.</summary>
+    public byte[]? TakeSnapshot() => Call("RAFT.DEBUG COMPACT") == "OK" ? Leader?.ReadSnapshot() : null;
+}
+
+/// <summary>Several simulated groups that share the slots, and an operator who moves slots as the reshard tool does.</summary>
+internal sealed class SimulatedShards : IDisposable
+{
+    private int _restores;
+    private long _session;
+
+    /// <summary>Forms groups that do not know each other yet.</summary>
+    /// <param name="settings">Its number of nodes is that of each group.</param>
+    /// <param name="slots">The value of raft.slot-config for each group; empty for none.</param>
+    public SimulatedShards(ClusterSettings settings, params string[] slots)
+    {
+        Cluster = new SimulatedCluster(settings with { Nodes = 0, Options = $"--raft.sharding yes {settings.Options}" });
+        Groups = [.. slots.Select(_ => new SimulatedShard(Cluster, [.. Enumerable.Range(0, settings.Nodes).Select(_ => Cluster.AddNode())]))];
+        foreach ((int number, SimulatedShard group) in Groups.Index())
+        {
+            foreach (SimulatedNode node in group.Nodes)
+                node.Arguments = ["--raft.slot-config", slots[number]];
+
+            group.Form(new string((char)('a' + number), ShardGroup.IdLength));
+        }
+    }
+
+    public SimulatedCluster Cluster { get; }
+
+    public IReadOnlyList<SimulatedShard> Groups { get; }
+
+    public SimulatedShard this[int group] => Groups[group];
+
+    /// <summary>Three linked groups with a third of the slots each. The first is the coordinator.</summary>
+    public static SimulatedShards Start(ClusterSettings settings)
+    {
+        SimulatedShards shards = new(settings, "0:4999", "5000:9999", "10000:16383");
+        shards.LinkAll();
+        return shards;
+    }
+
+    public void LinkAll()
+    {
+        foreach (SimulatedShard group in Groups)
+        {
+            foreach (SimulatedShard other in Groups.Where(other => other != group))
+                group.Call($"RAFT.SHARDGROUP LINK {SimulatedShard.AddressOf(other.Nodes[0])}");
+        }
+
+        Settle();
+    }
+
+    /// <summary>Lets time pass until no group is fenced, and all follow one coordinator and have its metadata.</summary>
+    public void Settle() => Cluster.RunUntil(() => Groups.Select(group =>
+        group.Leader?.Server.Context.Shards is { Fence: not (Fence.Restored or Fence.Joining), Coordination.Coordinator: not null } state
+            ? state.Coordination.Position : null).Distinct().ToArray() is [not null]);
+
+    /// <summary>Cuts the connections between two groups, until the network is healed.</summary>
+    public void Cut(int one, int other)
+    {
+        foreach ((SimulatedNode a, SimulatedNode b) in this[one].Nodes.SelectMany(a => this[other].Nodes.Select(b => (a, b))))
+        {
+            Cluster.Network.Cut(a.Id, b.Id);
+            Cluster.Network.Cut(b.Id, a.Id);
+        }
+    }
+
+    /// <summary>Rebuilds a group at its old addresses from a snapshot, under a new id.</summary>
+    public void Restore(int group, byte[] snapshot) => this[group].Form($"{this[group].Id[..28]}{++_restores:x4}", snapshot);
+
+    /// <summary>Completes or reverts unfinished moves, then moves slots. Returns false if a step fails.</summary>
+    /// <param name="slots">The slots to move.</param>
+    /// <param name="to">Their target.</param>
+    /// <param name="reverts">Whether unfinished moves are reverted.</param>
+    /// <param name="isInterrupted">Asked before each step, whether the operator stops there.</param>
+    public bool Reshard(IEnumerable<int> slots, int to, bool reverts = false, Func<bool>? isInterrupted = null)
+    {
+        if (Groups.Select(ReadState).OfType<(long, ShardGroup Group, long Latest)>().ToArray() is var states && states.Length < Groups.Count)
+            return false;
+
+        SlotPlan plan = new([.. states.Select(state => state.Group)]);
+        long latest = states.Max(state => state.Latest);
+        return plan.Unfinished.All(batch => reverts ? Revert(batch) : Move(batch)) && plan.Give(slots, to).All(Move);
+
+        bool Move(SlotBatch batch)
+        {
+            plan.Begin(batch);
+            _session++;
+            if (!Tell(batch.To) || !Tell(batch.From) || !Drain(batch))
+                return false;
+
+            plan.End(batch);
+            return Tell(batch.To) && Tell(batch.From);
+        }
+
+        bool Revert(SlotBatch batch)
+        {
+            plan.Begin(batch.Back);
+            _session++;
+            return Tell(batch.From) ? Move(batch.Back) : Move(batch);
+        }
+
+        bool Drain(SlotBatch batch)
+        {
+            string reply = "";
+            for (int i = 0; i < 10 && reply != "0" && isInterrupted?.Invoke() != true; i++)
+            {
+                reply = this[batch.From].Call($"RAFT.SHARDGROUP MIGRATE {string.Join(',', SlotText.Of(batch.Slots))}");
+                Cluster.RunFor(reply[0] == '-' ? 200 : 5);
+            }
+
+            return reply == "0";
+        }
+
+        bool Tell(int group)
+        {
+            for (int i = 0; i < 10 && isInterrupted?.Invoke() != true && ReadState(this[group]) is { } state; i++)
+            {
+                if (i > 0 && SlotRange.AreSame(state.Group.Ranges, plan.RangesOf(group, _session)))
+                    return true;
+
+                latest = Math.Max(latest, state.Latest);
+                string words = string.Join(' ', plan.Words([.. Groups.Select(one => one.Describe())], _session));
+                if (this[group].TryCall($"RAFT.SHARDGROUP REPLACEIF {state.Revision}/{latest} {words}") is not { Kind: ':' })
+                    Cluster.RunFor(200);
+            }
+
+            return false;
+        }
+    }
+
+    public void Dispose() => Cluster.Dispose();
+
+    /// <summary>The reply to STATE; null if there is none, or the group is still restored.</summary>
+    private static (long Revision, ShardGroup Group, long Latest)? ReadState(SimulatedShard group) =>
+        group.TryCall("RAFT.SHARDGROUP STATE") is { Kind: '*', Elements: [var revision, var own, var latest, { AsString: "0" }] }
+            ? (Number(revision), new ShardGroup(group.Id, [.. own.Elements[1].Elements.Select(range => new SlotRange(
+                (int)Number(range.Elements[0]), (int)Number(range.Elements[1]), (SlotRole)Number(range.Elements[2]), 0))], []), Number(latest))
+            : null;
+
+    private static long Number(Reply reply) => long.Parse(reply.AsString, CultureInfo.InvariantCulture);
+}

@@ -1,0 +1,62 @@
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>The subcommands of RAFT.SHARDGROUP with which an operator overrides the metadata protocol.</summary>
+internal static class CoordinatorCommands
+{
+    /// <summary>COORDINATOR: the coordinator's id or null, the epoch, and this group's metadata version.</summary>
+    public static bool Show(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply, answer =>
+    {
+        ShardState state = client.Services.Sharding.State;
+        answer.ArrayHeader(3);
+        if ((state.HasOthers ? state.Coordination.Coordinator?.Id : client.Services.Host.Self.ClusterId) is { } id)
+            answer.BulkString(id);
+        else
+            answer.Null();
+
+        answer.Integer(state.Coordination.Position.Epoch);
+        answer.Integer(state.Coordination.Position.Version);
+    });
+
+    /// <summary>HANDOVER group: moves the role from this group to another one, named by a prefix of its id.</summary>
+    public static async Task<string?> HandOverAsync(ShardingService sharding, string name)
+    {
+        Coordination coordination = sharding.State.Coordination;
+        if (!coordination.IsCoordinator || sharding.State.Table is not { } table)
+            return $"ERR this shard group is not the coordinator{(coordination.Coordinator is { } other ? $": {other.Id} is, at {other.Address}" : "")}";
+
+        ShardGroup[] found = [.. table.Groups.Where(group => group.Id.StartsWith(name, StringComparison.Ordinal))];
+        if (found is not [{ ServesSlots: true } target])
+            return $"ERR '{name}' does not name exactly one shard group that serves slots";
+
+        GroupDigest[] digests = await sharding.Metadata.FetchDigestsAsync().ConfigureAwait(false);
+        if (target != table.Own && !digests.Any(digest => digest.Group == target.Id))
+            return $"ERR shard group {target.Id} does not answer";
+
+        Task<string?>? spreading = null;
+        return await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.HandOver).Text(target.Id),
+            _ => spreading = sharding.Metadata.WaitForAllAsync(coordination.Position)).ConfigureAwait(false)
+            ?? (await spreading!.ConfigureAwait(false) is { } missing ? MetadataService.NotYetIn(missing) : null);
+    }
+
+    /// <summary>TAKEOVER: makes this group the coordinator in place of a lost one.</summary>
+    public static async Task<string?> TakeOverAsync(ShardingService sharding)
+    {
+        ShardState state = sharding.State;
+        MetadataPosition own = state.Coordination.Position;
+        if (!state.HasOthers || state.Coordination.IsCoordinator)
+            return null;
+
+        // Only a group with slots is sure to have every acknowledged change.
+        ShardGroup group = state.Table!.Own;
+        if (state.IsRestored || !own.IsOrdered || !group.ServesSlots)
+            return state.IsRestored ? ShardState.RestoredError : "ERR only a group that serves slots and has followed a coordinator can take over";
+
+        GroupDigest[] digests = await sharding.Metadata.FetchDigestsAsync().ConfigureAwait(false);
+        return digests.Any(digest => digest.Group == own.Coordinator)
+                ? $"ERR the coordinator {own.Coordinator} answers: send it RAFT.SHARDGROUP HANDOVER"
+            : digests.Any(digest => digest.Position is { } theirs && theirs.Lineage == own.Lineage && theirs.IsAfter(own))
+                ? "TRYAGAIN this shard group is catching up with another one"
+            : await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.TakeOver).Text(group.Id).Position(own)
+                .Number(digests.Max(digest => digest.Position?.Epoch) ?? 0)).ConfigureAwait(false);
+    }
+}

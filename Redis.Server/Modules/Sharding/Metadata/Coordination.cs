@@ -1,0 +1,146 @@
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>
+/// The replicated state of the metadata protocol, which gives all groups the same users, functions and scripts without
+/// comparing clocks. Apply thread only; <see cref="MetadataService"/> drives it.
+/// </summary>
+/// <remarks>
+/// <para>
+/// One group is the coordinator, and its log orders every change. Other groups forward such commands to it. A group
+/// that is ahead of another sends it the missing changes as one entry, so each group holds a prefix of the
+/// coordinator's history. A client is answered only when every group with slots has committed its change.
+/// </para>
+/// <para>
+/// Therefore any group with slots can take over from a lost coordinator without undoing an acknowledged change. It
+/// begins a new epoch, and its state replaces that of the others. A planned handover is an ordinary change within the
+/// epoch, so a stale coordinator's handover never outranks a takeover.
+/// </para>
+/// <para>
+/// Release 0.2.0 gossips changes with timestamps. A group does the same until all groups have been upgraded.
+/// </para>
+/// </remarks>
+internal sealed class Coordination(CommandContext context, ShardState state) : ISnapshotPart
+{
+    private const string Field = "raft-coordination";
+    private const string Outdated = "TRYAGAIN the shard group's metadata has changed meanwhile";
+
+    private MetadataPosition _epoch = MetadataPosition.None;
+
+    public MetadataPosition Position => _epoch with { Version = state.Items.Latest };
+
+    public bool IsOrdered => _epoch.IsOrdered;
+
+    /// <summary>Whether this group still uses the protocol of release 0.2.0.</summary>
+    public bool IsGossiping { get => field || context.Version < GroupVersion.OrderedMetadata; private set; }
+
+    public bool IsCoordinator => _epoch.Coordinator == state.Table?.Own.Id;
+
+    /// <summary>The coordinator; null while the role is vacant.</summary>
+    public ShardGroup? Coordinator => state.Table?.Find(_epoch.Coordinator);
+
+    /// <summary>Whether commands that change metadata run in this group, instead of being forwarded.</summary>
+    public bool AcceptsChanges => !state.HasOthers || IsGossiping || IsCoordinator;
+
+    /// <summary>Applies an entry of this protocol. Returns an error reply, or an empty string.</summary>
+    public string Apply(ShardAction action, ref ShardReader reader)
+    {
+        string group = reader.Text();
+        switch (action)
+        {
+            case ShardAction.Gossip when IsGossiping:
+                _ = reader.Number();
+                return state.Items.Merge(reader.Items(), isOrdered: false);
+            case ShardAction.Gossip:
+                return IsOrdered ? "ERR a coordinator orders such changes: upgrade the sending group" : Outdated;
+            case ShardAction.BeginGossip when !IsOrdered:
+                IsGossiping = true;
+                return "";
+            case ShardAction.Sync:
+                return ApplySync(reader.Position(), reader.Position(), reader.Items());
+            case ShardAction.Merge when _epoch.Owner == state.Table!.Own.Id:
+                return state.Items.Merge(reader.Items(), isOrdered: true);
+            case ShardAction.TakeOver when _epoch.IsSameEpoch(reader.Position()):
+                BeginEpoch(group, after: reader.Number());
+                return "";
+            case ShardAction.HandOver when _epoch.Owner == state.Table!.Own.Id && state.Table.Find(group) is not null:
+                _epoch = _epoch with { Coordinator = group };
+                state.Items.Advance();
+                return "";
+            default:
+                return Outdated;
+        }
+    }
+
+    /// <summary>The entry that brings a group from its position to this one.</summary>
+    public ShardWriter SyncFor(GroupDigest theirs)
+    {
+        // A coordinator can only lag if its disks were rolled back. It may have reused versions, so it gets everything.
+        MetadataPosition basis = theirs.Position!.Coordinator == theirs.Group && theirs.Position.IsSameEpoch(_epoch)
+            ? theirs.Position with { Version = 0 } : theirs.Position;
+        return new ShardWriter(ShardAction.Sync).Text(state.Table!.Own.Id).Position(basis).Position(Position)
+            .Items(state.Items.ChangesAfter(basis.IsSameEpoch(_epoch) ? basis.Version : 0));
+    }
+
+    /// <summary>The first other group has been added to the table.</summary>
+    public void OnJoined(bool servesSlots)
+    {
+        IsGossiping = context.Version < GroupVersion.OrderedMetadata;
+        state.Items.RecordAll(servesSlots ? context.Now : 0);
+    }
+
+    /// <summary>The table has no other group.</summary>
+    /// <param name="own">This group.</param>
+    /// <param name="mayBeStale">Whether it may lack acknowledged changes, and must yield to any cluster it joins.</param>
+    public void OnAlone(ShardGroup own, bool mayBeStale)
+    {
+        IsGossiping = false;
+        if (!IsOrdered || mayBeStale)
+        {
+            _epoch = MetadataPosition.None;
+            state.Items.Clear();
+        }
+        else if (_epoch.Coordinator != own.Id)
+        {
+            // The history continues, so that a removed group that returns cannot bring deleted users back.
+            BeginEpoch(own.Id, after: 0);
+        }
+    }
+
+    public void Save(RdbExtras extras)
+    {
+        if (context.Version >= GroupVersion.OrderedMetadata && (state.HasOthers || IsOrdered))
+            extras.Add(Field, new ShardWriter().Position(_epoch).Flag(IsGossiping).ToArray());
+    }
+
+    public void Restore(RdbExtras extras)
+    {
+        (_epoch, IsGossiping) = (MetadataPosition.None, state.HasOthers);
+        ShardReader.Restore(extras, Field,
+            (ref ShardReader reader) => (_epoch, IsGossiping) = (reader.Position(), reader.Flag()));
+    }
+
+    private string ApplySync(MetadataPosition basis, MetadataPosition next, List<SharedItem> items)
+    {
+        MetadataPosition own = Position;
+        if (own.Includes(next))
+            return "";
+
+        // A group joins another lineage only from the exact position whose items the coordinator has merged.
+        bool isDelta = basis.IsSameEpoch(next) && basis.Version > 0;
+        if (!next.IsAfter(own) || (isDelta ? !own.Includes(basis) : own.Lineage != next.Lineage && own != basis))
+            return Outdated;
+
+        (_epoch, IsGossiping) = (next, false);
+        return state.Items.Sync(items, next.Version, isComplete: !isDelta);
+    }
+
+    private void BeginEpoch(string ownId, long after)
+    {
+        // The first epoch has no coordinator until every group's items are merged: a gossiped change and an ordered
+        // one could otherwise overwrite each other.
+        _epoch = new MetadataPosition(IsOrdered ? _epoch.Lineage : $"{ownId}:{context.Entry.Index}",
+            Math.Max(_epoch.Epoch, after) + 1, ownId, 0, IsOrdered ? ownId : "");
+        IsGossiping = false;
+        state.Items.Advance();
+    }
+}

@@ -1,0 +1,100 @@
+using Raft.Storage;
+
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>Finds the leaders of other groups, and adds those groups to the table. Any thread.</summary>
+internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, ShardState state, ShardProposals proposals)
+{
+    private const int MaxRedirects = 5;
+
+    /// <summary>Sends a request to each address in turn, following redirects, until one succeeds.</summary>
+    /// <returns>The reply and its connection, which the caller closes.</returns>
+    /// <exception cref="IOException">All have failed; the message gives the last reason.</exception>
+    public async Task<(RespClient Client, RespReply Reply)> AskLeaderAsync(IEnumerable<string> addresses,
+        ReadOnlyMemory<byte> request, CancellationToken stop = default)
+    {
+        string failure = "none of its nodes is known";
+        Queue<string> left = new(addresses);
+        for (int redirects = 0; left.TryDequeue(out string? address);)
+        {
+            using CancellationTokenSource timeout = CancellationTokenSource.CreateLinkedTokenSource(stop);
+            Platform.CancelAfter(timeout, options.ConnectionTimeout + options.ResponseTimeout);
+            RespClient? client = null;
+            try
+            {
+                client = await nodeClient.ConnectAsync(address, null, timeout.Token).ConfigureAwait(false);
+                RespReply reply = await client.CallAsync(request, timeout.Token).ConfigureAwait(false);
+                if (!reply.IsError)
+                    return (client, reply);
+
+                failure = $"{address} answers: {reply}";
+                if (reply.MovedTo is { } leader && redirects++ < MaxRedirects)
+                    left = new([leader, .. left]);
+            }
+            catch (IOException exception)
+            {
+                failure = exception.Message;
+            }
+
+            client?.Dispose();
+        }
+
+        throw new IOException(failure);
+    }
+
+    /// <summary>Adds the group of a node, in place of the one it was restored from, if any. Returns null or a reason.</summary>
+    public async Task<string?> LinkAsync(string ownId, string address)
+    {
+        (RespReply? reply, string? failure) = await TryAskAsync(address, "GET").ConfigureAwait(false);
+        if (reply is null || ShardGroup.Parse(reply) is not { } group)
+            return failure ?? $"{address} does not reply with a shard group: {reply}";
+
+        // A group that knows no other one has no digest.
+        (reply, _) = await TryAskAsync(address, "KNOWN").ConfigureAwait(false);
+        GroupDigest digest = reply is null ? new GroupDigest(group.Id) : GroupDigest.Read(reply.Text);
+        if (state.Table is not { } table || table.Groups.FirstOrDefault(one => digest.Succeeds(one.Id, table.Successors)) is not { } old)
+            return await proposals.RunAsync(new ShardWriter(ShardAction.Add).Text(ownId).Group(group)).ConfigureAwait(false);
+
+        return await ReplaceAsync(old, group.Id).ConfigureAwait(false)
+            ?? await proposals.RunAsync(new ShardWriter(ShardAction.Nodes).Text(group.Id).Nodes(group.Nodes)
+                .Entry(digest.Nodes.GetValueOrDefault(group.Id))).ConfigureAwait(false);
+    }
+
+    /// <summary>Gives a group's place to its restored successor, unless it still answers. Returns null or a reason.</summary>
+    public async Task<string?> ReplaceAsync(ShardGroup old, string successor)
+    {
+        foreach (ShardNode node in old.Nodes)
+        {
+            using CancellationTokenSource timeout = Platform.NewTimeout(options.ConnectionTimeout);
+            try
+            {
+                RespReply reply = await nodeClient.AskAsync(node.Address, ["CLUSTER", "MYID"], timeout.Token)
+                    .ConfigureAwait(false);
+                if (!reply.IsError && reply.Text.StartsWith(old.Id, StringComparison.Ordinal))
+                    return $"it is a copy of shard group {old.Id}, which answers at {node.Address}";
+            }
+            catch (IOException)
+            {
+                // As expected, this node of the old group is gone.
+            }
+        }
+
+        return await proposals.RunAsync(new ShardWriter(ShardAction.Succeed).Text(old.Id).Text(successor))
+            .ConfigureAwait(false);
+    }
+
+    private async Task<(RespReply? Reply, string? Failure)> TryAskAsync(string address, string subcommand)
+    {
+        try
+        {
+            (RespClient client, RespReply reply) = await AskLeaderAsync(
+                [address], RespClient.Request("RAFT.SHARDGROUP", subcommand)).ConfigureAwait(false);
+            client.Dispose();
+            return (reply, null);
+        }
+        catch (IOException exception)
+        {
+            return (null, exception.Message);
+        }
+    }
+}
