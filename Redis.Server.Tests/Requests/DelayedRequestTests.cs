@@ -94,7 +94,7 @@ internal sealed class DelayedRequestTests
     [Test]
     public void AFullGroup_LeavesARequestWithATokenFromAnotherGroupToItsLog()
     {
-        StrangersRequests full = new(_cluster[1].Server.Context.Table, static () => true);
+        CrossGroupRequests full = new(_cluster[1].Server.Context.Table, static () => true);
         ReadOnlyMemory<byte> once = Frame("RAFT.ONCE", "token", "INCR", "n"), plain = Frame("INCR", "n");
 
         Assert.That(full.TryAdmit(ref once));

@@ -3,24 +3,26 @@ using Raft.Core;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>What a group does with some slots. The numbers stand in requests, in the log and in snapshots.</summary>
+/// <summary>
+/// A group's role for a slot. The numbers are RedisRaft's, and are stored in the log and in snapshots.
+/// </summary>
 internal enum SlotRole : byte
 {
-    /// <summary>It serves them.</summary>
+    /// <summary>The group is the only owner.</summary>
     Stable = 1,
 
-    /// <summary>It takes their keys over from another group.</summary>
+    /// <summary>The group is the target of a migration.</summary>
     Importing = 2,
 
-    /// <summary>It hands their keys over to another group.</summary>
+    /// <summary>The group is the source of a migration.</summary>
     Migrating = 3,
 }
 
-/// <summary>Slots of a group that lie side by side.</summary>
-/// <param name="First">The first one.</param>
-/// <param name="Last">The last one.</param>
-/// <param name="Role">What the group does with them.</param>
-/// <param name="Session">A number that both ends of a move know: imports of another move are refused.</param>
+/// <summary>Consecutive slots with the same role.</summary>
+/// <param name="First">The first slot.</param>
+/// <param name="Last">The last slot, inclusive.</param>
+/// <param name="Role">The group's role.</param>
+/// <param name="Session">Identifies a migration. The target refuses imports with another session.</param>
 internal readonly record struct SlotRange(int First, int Last, SlotRole Role, long Session)
 {
     public bool IsValid => First >= 0 && First <= Last && Last < KeySlot.Count
@@ -28,11 +30,13 @@ internal readonly record struct SlotRange(int First, int Last, SlotRole Role, lo
 
     public bool Includes(int slot) => slot >= First && slot <= Last;
 
-    /// <summary>Whether two groups do the same with the same slots, however those are divided.</summary>
+    /// <summary>
+    /// Whether two lists give the same slots the same roles, ignoring sessions and how ranges are split.
+    /// </summary>
     public static bool AreSame(IReadOnlyList<SlotRange> one, IReadOnlyList<SlotRange> other) =>
         Joined(one).SequenceEqual(Joined(other));
 
-    /// <summary>Adds a slot behind all others, to the last range if it continues that.</summary>
+    /// <summary>Appends a slot, and extends the last range if the slot continues it.</summary>
     public static void Add(List<SlotRange> ranges, int slot, SlotRole role, long session)
     {
         SlotRange alone = new(slot, slot, role, session);
@@ -55,32 +59,31 @@ internal readonly record struct SlotRange(int First, int Last, SlotRole Role, lo
     }
 }
 
-/// <summary>A node of another group.</summary>
-/// <param name="Id">40 characters: the group's id and the node's.</param>
-/// <param name="Address">host:port.</param>
+/// <summary>A node of a group. Its id has 40 characters: the group's id and the node's.</summary>
 internal readonly record struct ShardNode(string Id, string Address);
 
-/// <summary>One Raft cluster among those that share the slots.</summary>
+/// <summary>One of the Raft clusters that share the hash slots.</summary>
 /// <param name="Id">Its cluster id, 32 characters.</param>
 /// <param name="Ranges">Its slots, in the order in which they were given.</param>
-/// <param name="Nodes">Its nodes, the leader first as far as is known. Of the own group nobody looks at them: Raft
-/// knows better.</param>
+/// <param name="Nodes">
+/// Its nodes, the last known leader first. For this node's own group, use Raft's configuration instead.
+/// </param>
 internal sealed record ShardGroup(string Id, IReadOnlyList<SlotRange> Ranges, IReadOnlyList<ShardNode> Nodes)
 {
     public const int IdLength = 32;
     public const int NodeIdLength = 40;
 
     /// <summary>
-    /// When the group noted these nodes (milliseconds; before version 3 a term) and the entry of its log: of two lists
-    /// the later one counts, whoever told it. None: an operator's list.
+    /// The version of the node list: a counter (in release 0.2.0 a timestamp) and the index of the entry that recorded
+    /// it. None for a list that an operator has given.
     /// </summary>
     public EntryId Version { get; init; }
 
-    /// <summary>Where clients are sent; null where no node is known.</summary>
+    /// <summary>The address to which clients are redirected; null if no node is known.</summary>
     public string? Address => Nodes.Count > 0 ? Nodes[0].Address : null;
 
-    /// <summary>What RAFT.SHARDGROUP GET answers; null: it is something else.</summary>
-    /// <exception cref="IOException">There is no number where one should be.</exception>
+    /// <summary>Parses the reply of RAFT.SHARDGROUP GET. Returns null if it has another shape.</summary>
+    /// <exception cref="IOException">A slot is not a number.</exception>
     public static ShardGroup? Parse(RespReply reply)
     {
         if (reply.Items is not [{ Text: { Length: ShardGroup.IdLength } id }, var ranges, var nodes])

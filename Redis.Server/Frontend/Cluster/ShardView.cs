@@ -2,37 +2,34 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>A node as CLUSTER shows it.</summary>
-/// <param name="Id">40 characters.</param>
-/// <param name="Address">host:port.</param>
-/// <param name="Leads">Whether it leads its group, as far as is known.</param>
+/// <summary>
+/// A node as CLUSTER shows it. For another group, <paramref name="Leads"/> marks the last known leader.
+/// </summary>
 internal readonly record struct NodeView(string Id, string Address, bool Leads)
 {
-    /// <summary>This node looks for it, and has no connection to it.</summary>
+    /// <summary>Whether this node has no connection to it.</summary>
     public bool IsDisconnected { get; init; }
 
-    /// <summary>It is missed, and there is a majority without it.</summary>
+    /// <summary>Whether it has been unreachable for a while, although the group has a leader.</summary>
     public bool HasFailed { get; init; }
 }
 
-/// <summary>A group as CLUSTER shows it: the own one with the members that Raft knows.</summary>
-/// <param name="Id">Its 32 characters.</param>
-/// <param name="Ranges">Its slots.</param>
-/// <param name="Nodes">Its nodes, the leader first.</param>
-/// <param name="IsOwn">Whether this node belongs to it.</param>
+/// <summary>
+/// A group as CLUSTER shows it, the leader first. This node's own group has the members of Raft's configuration.
+/// </summary>
 internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IReadOnlyList<NodeView> Nodes, bool IsOwn)
 {
     private static readonly IReadOnlyList<SlotRange> All = [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)];
 
     /// <summary>
-    /// Ranges that clients are told of: who takes slots over is asked only by those whom the other group sends.
+    /// The ranges shown to clients. Importing slots are omitted, because clients reach them only through ASK.
     /// </summary>
     public IEnumerable<SlotRange> Shown => Ranges.Where(range => range.Role != SlotRole.Importing);
 
-    /// <summary>The own group's slots.</summary>
+    /// <summary>The slots of this node's group.</summary>
     public static IReadOnlyList<SlotRange> RangesOf(ITopology? table) => table?.Own.Ranges ?? All;
 
-    /// <summary>All groups in the order of their ids.</summary>
+    /// <summary>All groups, ordered by id.</summary>
     public static IReadOnlyList<ShardView> Of(GroupView group, ITopology? table, PeerMesh mesh)
     {
         ShardView own = new(

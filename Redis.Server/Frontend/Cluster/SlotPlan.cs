@@ -2,29 +2,29 @@ using System.Globalization;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Slots that go from one group to another together. Groups are numbers.</summary>
-/// <param name="From">Who has them; <see cref="SlotPlan.Nobody"/>: they are new, and have no keys.</param>
-/// <param name="To">Who gets them.</param>
-/// <param name="Slots">In order.</param>
+/// <summary>Slots that migrate together. Groups are identified by their index in the plan.</summary>
+/// <param name="From">The source; <see cref="SlotPlan.Nobody"/> for unassigned slots, which have no keys.</param>
+/// <param name="To">The target.</param>
+/// <param name="Slots">In ascending order.</param>
 internal sealed record SlotBatch(int From, int To, IReadOnlyList<int> Slots)
 {
-    /// <summary>The way back.</summary>
+    /// <summary>The reverse migration.</summary>
     public SlotBatch Back => new(To, From, Slots);
 }
 
-/// <summary>Which group has each slot, and to which one it is moving.</summary>
+/// <summary>The owner of each slot and the target of its migration, as the reshard and backup tools see them.</summary>
 internal sealed class SlotPlan
 {
     public const int Nobody = -1;
 
-    // How many slots move at a time: requests for them take two steps meanwhile.
+    // Requests for migrating slots may need a redirect, so only this many migrate at a time.
     private const int BatchSlots = 512;
 
     private readonly int _groups;
     private readonly int[] _owners = new int[KeySlot.Count];
     private readonly int[] _targets = new int[KeySlot.Count];
 
-    /// <summary>Combines what the groups say of themselves; they may be in the middle of a move.</summary>
+    /// <summary>Combines the slots that each group reports for itself, even in the middle of a migration.</summary>
     /// <exception cref="FormatException">Two groups serve the same slot.</exception>
     public SlotPlan(IReadOnlyList<ShardGroup> groups)
     {
@@ -52,7 +52,7 @@ internal sealed class SlotPlan
                         SlotRole.Importing => importing,
                         _ => migrating
                     };
-                    // was turning back
+                    // If two groups import the slot, a revert was interrupted. The first one counts as the source.
                     migrating[slot] = range.Role == SlotRole.Importing && importing[slot] != Nobody
                         ? importing[slot] : migrating[slot];
                     owners[slot] = group;
@@ -62,7 +62,7 @@ internal sealed class SlotPlan
 
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
-            bool isEnding = _owners[slot] != Nobody && migrating[slot] != Nobody; // all its keys have moved
+            bool isEnding = _owners[slot] != Nobody && migrating[slot] != Nobody; // the target has completed the migration
             _targets[slot] = isEnding ? Nobody : importing[slot];
             _owners[slot] = _owners[slot] != Nobody ? _owners[slot] : migrating[slot];
             if (_owners[slot] == Nobody)
@@ -70,35 +70,33 @@ internal sealed class SlotPlan
         }
     }
 
-    /// <summary>Moves that have begun and not ended.</summary>
+    /// <summary>The migrations that have begun and not ended.</summary>
     public IReadOnlyList<SlotBatch> Unfinished =>
         Batches(Enumerable.Range(0, KeySlot.Count).Where(slot => _targets[slot] != Nobody)
             .Select(slot => (slot, _owners[slot], _targets[slot])), haveBegun: true);
 
-    /// <summary>Slots of a group, including those that are moving away.</summary>
+    /// <summary>The number of a group's slots, including those that are migrating away.</summary>
     public int CountOf(int group) => _owners.Count(owner => owner == group);
 
-    /// <summary>The same, each of them.</summary>
+    /// <summary>A group's slots, including those that are migrating away.</summary>
     public IEnumerable<int> SlotsOf(int group) =>
         Enumerable.Range(0, KeySlot.Count).Where(slot => _owners[slot] == group);
 
-    /// <summary>Slots that are on their way to a group.</summary>
+    /// <summary>The slots that a group is importing.</summary>
     public IEnumerable<int> ArrivingAt(int group) =>
         Enumerable.Range(0, KeySlot.Count).Where(slot => _targets[slot] == group);
 
-    /// <summary>Moves that give slots to a group.</summary>
+    /// <summary>The migrations that give slots to a group.</summary>
     public IReadOnlyList<SlotBatch> Give(IEnumerable<int> slots, int group) =>
         Batches(slots.Where(slot => _owners[slot] != group).Select(slot => (slot, _owners[slot], group)));
 
-    /// <summary>
-    /// The fewest moves after which all groups have as many slots as their weights say, and every slot has a group.
-    /// </summary>
+    /// <summary>The fewest migrations that assign all slots in proportion to the weights.</summary>
     public IReadOnlyList<SlotBatch> Spread(IReadOnlyList<double> weights)
     {
         double[] exact = [.. weights.Select(weight => KeySlot.Count * weight / weights.Sum())];
         int[] shares = [.. exact.Select(share => (int)share)];
 
-        // The slots that are left after rounding go to the groups that have most already, so that fewer move.
+        // Slots left over by rounding go to the groups with the largest surplus, so that fewer move.
         foreach (int group in Enumerable.Range(0, _groups).Where(group => exact[group] > shares[group])
             .OrderByDescending(group => CountOf(group) - shares[group]).Take(KeySlot.Count - shares.Sum()).ToArray())
         {
@@ -127,15 +125,13 @@ internal sealed class SlotPlan
         return Batches(moves);
     }
 
-    /// <summary>The slots are on their way.</summary>
+    /// <summary>Marks the slots as migrating.</summary>
     public void Begin(SlotBatch batch) => Set(batch, batch.From, batch.To);
 
-    /// <summary>The slots have arrived.</summary>
+    /// <summary>Assigns the slots to the target.</summary>
     public void End(SlotBatch batch) => Set(batch, batch.To, Nobody);
 
-    /// <summary>What a group has, as RAFT.SHARDGROUP REPLACE takes it.</summary>
-    /// <param name="group">Its number.</param>
-    /// <param name="session">That of the moves under way.</param>
+    /// <summary>A group's ranges. Those in migration get the given session.</summary>
     public IReadOnlyList<SlotRange> RangesOf(int group, long session)
     {
         List<SlotRange> ranges = [];
@@ -152,9 +148,9 @@ internal sealed class SlotPlan
         return ranges;
     }
 
-    /// <summary>All groups, as RAFT.SHARDGROUP REPLACE takes them.</summary>
-    /// <param name="groups">Their ids and nodes.</param>
-    /// <param name="session">That of the moves under way.</param>
+    /// <summary>
+    /// The arguments of RAFT.SHARDGROUP REPLACE for this plan, with the ids and nodes of the given groups.
+    /// </summary>
     public IReadOnlyList<string> Words(IReadOnlyList<ShardGroup> groups, long session)
     {
         List<string> words = [Text(groups.Count)];
@@ -174,7 +170,7 @@ internal sealed class SlotPlan
     }
 
     /// <summary>
-    /// A group without slots begins with one: clients know nodes by their slots, and some could not follow ASK to it.
+    /// A group without slots first gets a single one: some clients cannot follow ASK to a node that has no slots.
     /// </summary>
     private IReadOnlyList<SlotBatch> Batches(IEnumerable<(int Slot, int From, int To)> moves, bool haveBegun = false) =>
     [

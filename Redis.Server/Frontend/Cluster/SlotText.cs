@@ -2,10 +2,10 @@ using System.Globalization;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Slots as CLUSTER NODES writes them: 0-8191, 9000.</summary>
+/// <summary>Formats and parses slots as CLUSTER NODES shows them: 0-8191 9000.</summary>
 internal static class SlotText
 {
-    /// <param name="slots">In order.</param>
+    /// <summary>Joins slots, given in ascending order, into ranges.</summary>
     public static IReadOnlyList<string> Of(IEnumerable<int> slots)
     {
         List<SlotRange> ranges = [];
@@ -16,8 +16,8 @@ internal static class SlotText
             CultureInfo.InvariantCulture, $"{range.First}{(range.Last > range.First ? $"-{range.Last}" : "")}"))];
     }
 
-    /// <summary>Reads them. Marks of moves, such as [42->-…], are left out.</summary>
-    /// <exception cref="FormatException">They are something else.</exception>
+    /// <summary>Parses ranges, and skips migration markers such as [42->-…].</summary>
+    /// <exception cref="FormatException">A range is invalid.</exception>
     public static IReadOnlyList<SlotRange> Ranges(IEnumerable<string> slots, SlotRole role) =>
     [
         .. from text in slots

@@ -2,7 +2,9 @@ using System.Text;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Replies that say of a request: nothing has happened, ask elsewhere or a little later.</summary>
+/// <summary>
+/// Recognizes error replies after which a request has had no effect, and may be sent elsewhere or again.
+/// </summary>
 internal static class SlotRefusal
 {
     private static readonly byte[][] Beginnings =
@@ -27,15 +29,14 @@ internal static class SlotRefusal
     }
 
     /// <summary>
-    /// Whether it is not, or not only, about a key that is on its way: then the node may refuse everything for now.
+    /// Whether the refusal may apply to all requests at that node, and not just to a key in migration.
     /// </summary>
     public static bool IsOfNode(ReadOnlySpan<byte> reply) =>
         IsOne(reply) && !IsAsk(reply) && !reply.StartsWith("-TRYAGAIN\r"u8);
 
-    /// <summary>Whether the node that is named is to be asked with ASKING.</summary>
     public static bool IsAsk(ReadOnlySpan<byte> reply) => reply.StartsWith("-ASK "u8);
 
-    /// <summary>Where MOVED and ASK send a client; null: it is another refusal.</summary>
+    /// <summary>The address in MOVED or ASK; null for any other reply.</summary>
     public static string? AddressIn(ReadOnlySpan<byte> reply) => IsAsk(reply) || reply.StartsWith("-MOVED "u8)
         ? Encoding.ASCII.GetString(reply[(reply.LastIndexOf((byte)' ') + 1)..]).TrimEnd()
         : null;

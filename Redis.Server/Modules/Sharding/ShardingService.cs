@@ -61,7 +61,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         _proxy.IsOn && _services.Host.Admission.State == NodeState.Up
             ? client.Requests.Routing.Route ??= new ClientRoute(_services.Commands, State, _proxy, client) : null;
 
-    public Task WaitForCapacityAsync() => _proxy.RoomAsync();
+    public Task WaitForCapacityAsync() => _proxy.WaitForCapacityAsync();
 
     public bool TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload) =>
         _redirections.TryFollow(stream, refusal, payload);

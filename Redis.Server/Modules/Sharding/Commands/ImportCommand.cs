@@ -1,6 +1,6 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>RAFT.IMPORT: keys of another group arrive.</summary>
+/// <summary>RAFT.IMPORT: stores keys that another group migrates here.</summary>
 internal static class ImportCommand
 {
     public static Command Row { get; } = new LocalCommand(
@@ -16,7 +16,7 @@ internal static class ImportCommand
             return true;
         }
 
-        // As Redis refuses RESTORE: the keys stay where they are, and whoever moves them hears why.
+        // Like RESTORE in Redis. The keys stay at the source, which reports the error.
         if (refusal is null && client.Services.IsOutOfMemory)
         {
             reply.Raw(Gate.OutOfMemory);

@@ -1,14 +1,14 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// MIGRATE "" "" "" "" "" [AUTH2 user password] KEYS key ...: takes keys of one slot to the group that takes the slot
-/// over. Host, port, database, time-out and the other options of Redis's MIGRATE are taken and without meaning.
+/// MIGRATE "" "" "" "" "" [AUTH2 user password] KEYS key ...: moves keys of one slot to the group that imports it.
+/// Host, port, database, timeout and the other options of Redis's MIGRATE are accepted and ignored.
 /// </summary>
 internal static class MigrateCommand
 {
     private const int KeyAt = 3;
     private const int FirstOption = 6;
-    private const int LongestWord = 255;
+    private const int MaxLoginLength = 255;
     private const KeyFlags Moved = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
 
     public static Command Row { get; } = new LocalCommand(
@@ -17,7 +17,7 @@ internal static class MigrateCommand
         Keys.At(KeyAt, Moved), Keys.BehindRange("KEYS", -2, -1, Moved | KeyFlags.Incomplete))
     { IsBarredFromMulti = true, ParsesKeys = ParseKeys };
 
-    /// <summary>MIGRATE … KEYS a b has an empty text in the place of its single key.</summary>
+    /// <summary>With KEYS, the argument for the single key is empty.</summary>
     private static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
     {
         int option = FirstOption;
@@ -47,10 +47,10 @@ internal static class MigrateCommand
         {
             reply.Error(KeyMigration.BusyError);
         }
-        else if (Objection(client.Services.Sharding.State, keys) is { } objection)
+        else if (RefusalOf(client.Services.Sharding.State, keys) is { } refusal)
         {
             migration.End();
-            reply.Error(objection);
+            reply.Error(refusal);
         }
         else if (!keys.Exists(key => !client.Services.Databases[0].Peek(key).IsNone
             || client.Services.Sharding.State.Moving.Includes(key)))
@@ -94,7 +94,7 @@ internal static class MigrateCommand
             }
             else if (args.Is(i, "auth2"u8) && left >= 2)
             {
-                string? tooLong = args[i + 1].Length > LongestWord ? "username" : args[i + 2].Length > LongestWord
+                string? tooLong = args[i + 1].Length > MaxLoginLength ? "username" : args[i + 2].Length > MaxLoginLength
                     ? "password" : null;
                 error = tooLong is null ? null : $"ERR {tooLong} is too long: limited to 255 characters";
                 login = (ByteText.Of(args[i + 1]), ByteText.Of(args[i + 2]));
@@ -114,8 +114,8 @@ internal static class MigrateCommand
         return error is null;
     }
 
-    /// <summary>Why the keys cannot go; null: they can.</summary>
-    private static string? Objection(ShardState state, List<byte[]> keys)
+    /// <summary>The error reply if the keys cannot be migrated; otherwise null.</summary>
+    private static string? RefusalOf(ShardState state, List<byte[]> keys)
     {
         int slot = KeySlot.Of(keys[0]);
         if (keys.Exists(key => KeySlot.Of(key) != slot))

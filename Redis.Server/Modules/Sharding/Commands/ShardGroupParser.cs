@@ -4,12 +4,12 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Groups as RAFT.SHARDGROUP takes them: id, number of ranges, number of nodes, then for each range first slot, last
-/// slot, role and session, and for each node its id and address.
+/// Parses the groups in RAFT.SHARDGROUP ADD and REPLACE. A group is its id, the numbers of ranges and nodes, each range
+/// (first slot, last slot, role, session), and each node (id, address).
 /// </summary>
-/// <param name="words">The request's words.</param>
-/// <param name="position">Where the next group begins.</param>
-/// <param name="numberedFrom">The word that errors count from.</param>
+/// <param name="words">The request's arguments.</param>
+/// <param name="position">The index of the first group.</param>
+/// <param name="numberedFrom">The index that error messages call argv[0], as RedisRaft does.</param>
 internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position, int numberedFrom)
 {
     private const int RangeLength = 4;
@@ -17,7 +17,7 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
 
     public bool IsAtEnd => position == words.Count;
 
-    /// <summary>The next group; null with the error reply when there is none.</summary>
+    /// <summary>Returns the next group, or null and an error reply.</summary>
     public ShardGroup? Read(out string error)
     {
         (string id, int ranges, int nodes) = ("", 0, 0);

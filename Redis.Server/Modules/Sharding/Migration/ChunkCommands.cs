@@ -1,23 +1,20 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>
-/// Runs commands that make and change one key, as another group had them: the key comes in pieces. Application's turn
-/// only.
-/// </summary>
+/// <summary>Runs the commands in a chunk of a large value (<see cref="LiveCopy"/>). Apply thread only.</summary>
 internal sealed class ChunkCommands(CommandContext context)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly List<KeyPosition> _found = [];
 
-    /// <summary>What the command that runs replies, to nobody.</summary>
+    /// <summary>Receives the commands' replies, which are discarded.</summary>
     private RespWriter Reply { get; } = new();
 
-    /// <summary>Runs them in order; false at one that fails, or is about anything else.</summary>
+    /// <summary>Runs the commands in order. Returns false at one that fails or names another key.</summary>
     public bool TryRun(ReadOnlySpan<byte> key, ReadOnlySpan<byte> commands)
     {
         RespWriter outer = context.Reply;
         context.Reply = Reply;
-        context.IsInTransaction = true; // nothing waits
+        context.IsInTransaction = true; // so that no command blocks
         try
         {
             while (!commands.IsEmpty)

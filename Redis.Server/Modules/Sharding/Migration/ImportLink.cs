@@ -2,35 +2,35 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>What came of an import.</summary>
-/// <param name="IsImported">The other group has applied it.</param>
-/// <param name="IsInDoubt">It may have, or may yet.</param>
-/// <param name="Reason">Why it has not arrived: an error reply.</param>
+/// <summary>The result of an import.</summary>
+/// <param name="IsImported">The target has applied it.</param>
+/// <param name="IsInDoubt">The target may have applied it, or may still do so.</param>
+/// <param name="Reason">The error reply if it has failed.</param>
 internal readonly record struct ImportOutcome(bool IsImported, bool IsInDoubt, string Reason)
 {
     public static ImportOutcome Imported { get; } = new(true, false, "");
 
-    /// <summary>Whether nobody has answered in time: it may go better next time.</summary>
+    /// <summary>Whether no leader answered in time, so that a retry may succeed.</summary>
     public bool HasTimedOut { get; init; }
 
-    /// <summary>The other group's reply, unless that was an error.</summary>
+    /// <summary>The target's reply if it succeeded.</summary>
     public RespReply? Reply { get; init; }
 
     public static ImportOutcome Refused(string reason) => new(false, false, reason);
 }
 
-/// <summary>The connection to whoever leads the group that keys go to. One import at a time.</summary>
-/// <param name="nodeClient">Connects.</param>
-/// <param name="login">As whom to import; null: as nodes come.</param>
-/// <param name="limit">How long a node may take to be there.</param>
-internal sealed class ImportLink(NodeClient nodeClient, (string User, string Password)? login, TimeSpan limit) : IDisposable
+/// <summary>A connection to the target group's leader, for one request at a time.</summary>
+/// <param name="nodeClient">Opens connections.</param>
+/// <param name="login">The user to log in as; null for the nodes' own login.</param>
+/// <param name="connectTimeout">The timeout for connecting to one node.</param>
+internal sealed class ImportLink(NodeClient nodeClient, (string User, string Password)? login, TimeSpan connectTimeout) : IDisposable
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(20);
 
     private RespClient? _client;
     private string _address = "";
 
-    /// <summary>Checks that a node of the group answers. Null, or the reason why none does.</summary>
+    /// <summary>Connects to any node of the group. Returns null, or the reason why none answers.</summary>
     public async Task<string?> ConnectAsync(ShardGroup group)
     {
         string? failure = "no node of the group is known";
@@ -40,7 +40,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
         Dispose();
         foreach (ShardNode node in group.Nodes)
         {
-            failure = await TryConnectAsync(node.Address, limit).ConfigureAwait(false);
+            failure = await TryConnectAsync(node.Address, connectTimeout).ConfigureAwait(false);
             if (failure is null)
                 break;
         }
@@ -49,12 +49,12 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
     }
 
     /// <summary>
-    /// Sends an import until somebody has applied it, refuses it, or time is over. To send it twice does no harm: it is
-    /// known by its number.
+    /// Sends a request until a leader applies or refuses it, or the timeout ends. Resending is safe, because the target
+    /// deduplicates imports by their number.
     /// </summary>
-    public async Task<ImportOutcome> SendAsync(ShardGroup group, ReadOnlyMemory<byte> request, TimeSpan patience)
+    public async Task<ImportOutcome> SendAsync(ShardGroup group, ReadOnlyMemory<byte> request, TimeSpan timeout)
     {
-        long end = Platform.TickCount + (long)patience.TotalMilliseconds;
+        long end = Platform.TickCount + (long)timeout.TotalMilliseconds;
         bool isInDoubt = false;
         string reason = "ERR connection dropped importing keys into remote cluster, try again";
         int next = group.Nodes.TakeWhile(node => node.Address != _address).Count();
@@ -64,7 +64,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
             if (_client is null && await TryConnectAsync(group.Nodes[++next % group.Nodes.Count].Address, rest)
                 .ConfigureAwait(false) is not null)
             {
-                await Platform.Delay(Pause).ConfigureAwait(false);
+                await Platform.Delay(RetryDelay).ConfigureAwait(false);
                 continue;
             }
 
@@ -77,7 +77,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
             if (!reply.IsError)
                 return ImportOutcome.Imported with { Reply = reply };
 
-            // A node that has taken the place of a member may not have joined yet.
+            // A node that replaces a member may not have joined yet (NOCLUSTER), so the next one is tried.
             reason = $"ERR RAFT.IMPORT failed: {reply}";
             if (reply.IsInDoubt)
                 isInDoubt = true;
@@ -85,7 +85,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
                 return new ImportOutcome(false, isInDoubt, reason);
 
             Dispose();
-            await Platform.Delay(Pause).ConfigureAwait(false);
+            await Platform.Delay(RetryDelay).ConfigureAwait(false);
         }
 
         return new ImportOutcome(false, isInDoubt, reason) { HasTimedOut = true };
@@ -97,9 +97,9 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
         _client = null;
     }
 
-    private async Task<string?> TryConnectAsync(string address, TimeSpan patience)
+    private async Task<string?> TryConnectAsync(string address, TimeSpan timeout)
     {
-        using CancellationTokenSource cancellation = Platform.NewTimeout(patience);
+        using CancellationTokenSource cancellation = Platform.NewTimeout(timeout);
         try
         {
             _client = await nodeClient.ConnectAsync(address, login, cancellation.Token).ConfigureAwait(false);
@@ -112,10 +112,10 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
         }
     }
 
-    /// <summary>Null when the connection ended first.</summary>
-    private async Task<RespReply?> CallAsync(ReadOnlyMemory<byte> request, TimeSpan patience)
+    /// <summary>Returns null if the connection ends or the timeout passes before the reply.</summary>
+    private async Task<RespReply?> CallAsync(ReadOnlyMemory<byte> request, TimeSpan timeout)
     {
-        using CancellationTokenSource cancellation = Platform.NewTimeout(patience);
+        using CancellationTokenSource cancellation = Platform.NewTimeout(timeout);
         try
         {
             return await _client!.CallAsync(request, cancellation.Token).ConfigureAwait(false);

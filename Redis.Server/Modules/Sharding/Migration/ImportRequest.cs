@@ -4,22 +4,15 @@ using Raft.Core;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// RAFT.IMPORT term session key dump [key dump ...] as it is sent and read. MIGRATE sends as the term that of the entry
-/// which locked the keys, a colon and its index (<see cref="ImportNumber"/>). With another colon and a number comes a
-/// piece of a key: commands in place of the dump.
+/// Writes and parses RAFT.IMPORT term session key dump [key dump ...]. In place of the term, MIGRATE sends term:index
+/// of the entry that locked the keys. With term:index:part, the request is a chunk of one key, and has commands in
+/// place of the dump.
 /// </summary>
 internal static class ImportRequest
 {
     private const int FirstKey = 3;
 
-    /// <summary>
-    /// Keys as they are now: on the application's turn that locked them, before anything else is applied.
-    /// </summary>
-    /// <param name="state">The groups.</param>
-    /// <param name="keyspace">Where the keys are.</param>
-    /// <param name="number">The entry that locked them.</param>
-    /// <param name="keys">Their names, of one slot.</param>
-    /// <param name="shift">Converts expiry times to the other group's cluster time.</param>
+    /// <summary>Serializes keys of one slot. Must run right after the entry that locked them is applied.</summary>
     public static byte[] Build(ShardState state, Keyspace keyspace, EntryId number, IReadOnlyList<byte[]> keys,
         TimeShift shift = default)
     {
@@ -30,18 +23,14 @@ internal static class ImportRequest
         {
             RedisValue value = keyspace.Peek(key);
             request.BulkString(key);
-            request.BulkString(value.IsNone ? Imports.Nothing
+            request.BulkString(value.IsNone ? Imports.Deleted
                 : Imports.Pack(dump, WithShiftedFields(value, shift), shift.Apply(keyspace.ExpiryOf(key))));
         }
 
         return request.Written.ToArray();
     }
 
-    /// <summary>A piece of a key.</summary>
-    /// <param name="state">The groups.</param>
-    /// <param name="number">Which piece.</param>
-    /// <param name="key">Its name.</param>
-    /// <param name="commands">What makes it, or has changed it.</param>
+    /// <summary>A chunk of a large value: the commands that build or change it.</summary>
     public static byte[] BuildChunk(ShardState state, ImportNumber number, byte[] key, byte[] commands)
     {
         using RespWriter request = Begin(state, key, 1,
@@ -51,13 +40,13 @@ internal static class ImportRequest
         return request.Written.ToArray();
     }
 
-    /// <summary>The entry that a request asks for; null with the error reply.</summary>
+    /// <summary>Returns the entry for a request, or null and an error reply.</summary>
     public static ShardWriter? Read(CommandArgs args, out string error)
     {
         long session = -1;
         ImportNumber number = default;
         error = (args.Count - FirstKey) % 2 != 0 ? "ERR wrong number of arguments for 'raft.import' command"
-            : !TryNumber(args[1], out number) ? "ERR failed to parse raft term"
+            : !TryParseNumber(args[1], out number) ? "ERR failed to parse raft term"
             : !Numbers.TryParseInteger(args[2], out session) || session < 0
                 ? "ERR failed to parse import migration session key"
             : number.Part > 0 && args.Count != FirstKey + 2 ? "ERR a part can hold one key only"
@@ -96,8 +85,8 @@ internal static class ImportRequest
         return request;
     }
 
-    /// <summary>A term alone, or up to three numbers between colons, which are positive.</summary>
-    private static bool TryNumber(ReadOnlySpan<byte> text, out ImportNumber number)
+    /// <summary>Parses term[:index[:part]]. Index and part must be positive.</summary>
+    private static bool TryParseNumber(ReadOnlySpan<byte> text, out ImportNumber number)
     {
         Span<long> numbers = [0, 0, 0];
         int count = 0;

@@ -3,23 +3,23 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Takes keys over from other groups. An import that was overtaken by a later one of its slot is refused: it would
-/// bring back what clients have changed here since.
+/// Applies imports from other groups. A delayed import that is older than the slot's latest one is refused, because it
+/// would overwrite what clients have written here since.
 /// </summary>
 internal sealed class Imports(CommandContext context, ShardState state)
 {
-    // An RDB file has this before a key that expires, and no dump begins with it.
+    // RDB's opcode for an expiry time. No dump begins with it.
     private const byte ExpiryMark = 0xFC;
     private const int ExpiryLength = 1 + sizeof(long);
-    private const string Damaged = "ERR Bad data format";
+    private const string BadData = "ERR Bad data format";
 
     private readonly SortedDictionary<int, ImportNumber> _latest = [];
     private readonly ChunkCommands _commands = new(context);
 
-    /// <summary>What stands for a key that has no value at its group: it is to have none here either.</summary>
-    public static byte[] Nothing { get; } = [];
+    /// <summary>The value of a key that was deleted at the source, and must be deleted here too.</summary>
+    public static byte[] Deleted { get; } = [];
 
-    /// <summary>A value as it travels: a dump, behind the time at which the key expires if it does.</summary>
+    /// <summary>A value's dump, preceded by its expiry time if it has one.</summary>
     public static byte[] Pack(DumpPayload dump, in RedisValue value, long expiry)
     {
         ReadOnlySpan<byte> bytes = dump.Write(value);
@@ -31,7 +31,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
         return packed;
     }
 
-    /// <summary>Applies an import; the error reply, or nothing.</summary>
+    /// <summary>Returns an error reply, or an empty string.</summary>
     public string Apply(ref ShardReader reader)
     {
         ImportNumber number = reader.Import();
@@ -40,32 +40,32 @@ internal sealed class Imports(CommandContext context, ShardState state)
         if (number.Part > 0)
             return ApplyChunk(number, session, reader.Bytes(), reader.Bytes());
 
-        List<Arrival> arrivals = [];
+        List<ImportedKey> keys = [];
         bool isDamaged = false;
         for (int left = count; left > 0; left--)
         {
             byte[] key = reader.Bytes().ToArray();
             isDamaged |= !TryUnpack(reader.Bytes(), out RedisValue value, out long expiry);
-            arrivals.Add(new Arrival(key, value, expiry));
+            keys.Add(new ImportedKey(key, value, expiry));
         }
 
-        int[] slots = [.. arrivals.Select(arrival => KeySlot.Of(arrival.Key)).Distinct()];
-        if (Objection(slots, number, session) is { } objection)
-            return objection;
+        int[] slots = [.. keys.Select(imported => KeySlot.Of(imported.Key)).Distinct()];
+        if (RefusalOf(slots, number, session) is { } refusal)
+            return refusal;
 
         if (isDamaged)
-            return Damaged;
+            return BadData;
 
-        if (!IsKnown(slots, number))
+        if (!IsDuplicate(slots, number))
         {
-            Note(slots, number);
-            arrivals.ForEach(Store);
+            Record(slots, number);
+            keys.ForEach(Store);
         }
 
         return "";
     }
 
-    /// <summary>Forgets what it knows of slots that no keys arrive in any more.</summary>
+    /// <summary>Forgets the import numbers of slots that are no longer importing.</summary>
     public void RetainImporting(ShardTable table)
     {
         foreach (int slot in _latest.Keys.Where(slot => table.PlaceOf(slot) != SlotPlace.Importing).ToArray())
@@ -90,33 +90,33 @@ internal sealed class Imports(CommandContext context, ShardState state)
     }
 
     /// <summary>
-    /// The next piece of a key. Nobody looks at it before it is whole: the other group serves the key until then.
+    /// Applies a chunk of a large value. No client sees it incomplete, because the source still serves the key.
     /// </summary>
     private string ApplyChunk(ImportNumber number, long session, ReadOnlySpan<byte> key, ReadOnlySpan<byte> commands)
     {
         int[] slots = [KeySlot.Of(key)];
-        if (Objection(slots, number, session) is { } objection)
-            return objection;
+        if (RefusalOf(slots, number, session) is { } refusal)
+            return refusal;
 
-        if (IsKnown(slots, number))
+        if (IsDuplicate(slots, number))
             return "";
 
-        // FLUSHALL, say: the other group begins anew, or the key would have the rest alone
+        // The earlier chunks were deleted, for example by FLUSHALL. The source must start again.
         if (context.Version >= GroupVersion.WholeValues && !ValueCommands.IsBeginning(commands)
             && context.Keyspace.Peek(key).IsNone)
         {
             return "ERR what had arrived of the value was removed";
         }
 
-        Note(slots, number);
-        return _commands.TryRun(key, commands) ? "" : Damaged;
+        Record(slots, number);
+        return _commands.TryRun(key, commands) ? "" : BadData;
     }
 
-    /// <summary>Whether it was sent once more, because the reply did not arrive.</summary>
-    private bool IsKnown(int[] slots, ImportNumber number) =>
+    /// <summary>Whether the import has been applied already, and was resent because its reply was lost.</summary>
+    private bool IsDuplicate(int[] slots, ImportNumber number) =>
         number.Lock.Index > 0 && Array.TrueForAll(slots, slot => _latest.GetValueOrDefault(slot) == number);
 
-    private void Note(int[] slots, ImportNumber number)
+    private void Record(int[] slots, ImportNumber number)
     {
         foreach (int slot in slots)
         {
@@ -125,7 +125,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
         }
     }
 
-    private string? Objection(int[] slots, ImportNumber number, long session)
+    private string? RefusalOf(int[] slots, ImportNumber number, long session)
     {
         if (state.Table is not { } table || Array.Exists(slots, slot => table.PlaceOf(slot) != SlotPlace.Importing))
             return "ERR not an importing slot";
@@ -140,7 +140,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
         return Array.Exists(slots, slot => IsStale(number, _latest.GetValueOrDefault(slot))) ? "ERR invalid term" : null;
     }
 
-    /// <summary>Operators give a term alone, and then any number of imports have the same.</summary>
+    /// <summary>Operators give only a term, so any number of their imports may have the same one.</summary>
     private static bool IsStale(ImportNumber number, ImportNumber latest) =>
         number.Lock.Index > 0 ? number.IsBefore(latest) : number.Lock.Term < latest.Lock.Term;
 
@@ -160,24 +160,24 @@ internal sealed class Imports(CommandContext context, ShardState state)
             && DumpPayload.TryRead(packed, context.Options, out value, context.Version);
     }
 
-    private void Store(Arrival arrival)
+    private void Store(ImportedKey imported)
     {
         Keyspace keyspace = context.Keyspace;
-        bool isReplaced = keyspace.Remove(arrival.Key);
-        if (arrival.Value.IsNone || (arrival.Expiry >= 0 && arrival.Expiry <= context.Now))
+        bool isReplaced = keyspace.Remove(imported.Key);
+        if (imported.Value.IsNone || (imported.Expiry >= 0 && imported.Expiry <= context.Now))
         {
             if (isReplaced)
-                keyspace.Modified(arrival.Key, EventClass.Generic, "del"u8);
+                keyspace.Modified(imported.Key, EventClass.Generic, "del"u8);
 
             return;
         }
 
-        keyspace.Set(arrival.Key, arrival.Value);
-        if (arrival.Expiry >= 0)
-            keyspace.SetExpiry(arrival.Key, arrival.Expiry);
+        keyspace.Set(imported.Key, imported.Value);
+        if (imported.Expiry >= 0)
+            keyspace.SetExpiry(imported.Key, imported.Expiry);
 
-        keyspace.Modified(arrival.Key, EventClass.Generic, "restore"u8);
+        keyspace.Modified(imported.Key, EventClass.Generic, "restore"u8);
     }
 
-    private readonly record struct Arrival(byte[] Key, RedisValue Value, long Expiry);
+    private readonly record struct ImportedKey(byte[] Key, RedisValue Value, long Expiry);
 }

@@ -4,17 +4,24 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Keys that go together.</summary>
-/// <param name="Keys">Their names.</param>
-/// <param name="IsLarge">Whether it is one whose value takes long.</param>
+/// <summary>Keys that are migrated together. A large value is a batch of its own.</summary>
 internal readonly record struct KeyBatch(List<byte[]> Keys, bool IsLarge);
 
 /// <summary>
-/// Takes keys to the group that takes their slot over, on the leader. Some at a time are locked by an entry, sent as
-/// they are then, and removed by another entry once they have arrived. Whatever goes wrong or takes long, an entry
-/// unlocks them: they are served here until the next attempt. Of a large value a copy goes first (<see
-/// cref="LiveCopy"/>).
+/// Migrates keys to the group that imports their slot. Runs on the source's leader, one migration at a time.
 /// </summary>
+/// <remarks>
+/// <para>
+/// A key must never be writable in both groups, and no write may be lost in between. So each batch takes three entries.
+/// The source's Lock entry refuses further writes, and the keys are serialized right after it. The target's Import
+/// entry stores them. The source's Moved entry deletes them, after which it redirects clients with ASK.
+/// </para>
+/// <para>
+/// If the import fails or times out, a Release entry unlocks the keys, as does a change of leader. The import may still
+/// arrive, so the source remembers the keys (<see cref="MovingKeys"/>), and the target refuses imports older than its
+/// latest (<see cref="Imports"/>). A large value is copied before it is locked (<see cref="LiveCopy"/>).
+/// </para>
+/// </remarks>
 internal sealed class KeyMigration(
     IApplyLoop application, NodeClient nodeClient, ShardProposals proposals, ShardState state, Keyspace keyspace,
     GroupClocks clocks, ServerOptions options, ILogger logger)
@@ -22,46 +29,46 @@ internal sealed class KeyMigration(
     public const string BusyError = "ERR RedisRaft only supports one concurrent migration currently";
     public const string UnlockError = "ERR Unable to unlock/delete migrated keys, try again";
 
-    // Keys are locked for as long as their bytes travel, and three entries are written for each batch.
+    // Small batches are locked briefly, but each costs three entries.
     private const long BatchBytes = 256 * 1024;
     private const int BatchKeys = 1000;
 
-    // How long keys are locked before their clients get their turn again, and how many bytes travel in a millisecond at
-    // the least. Where everything takes longer, they are locked for a few times as long as the last ones needed.
+    // Keys are unlocked after LockMilliseconds plus their transfer time at this rate. On a slow network the timeout
+    // grows to a multiple of the last import's duration.
     private const int LockMilliseconds = 60;
-    private const int BytesAMillisecond = 10_000;
-    private const int Leeway = 3;
-    private const int MostLate = 10;
+    private const int MinBytesPerMillisecond = 10_000;
+    private const int TimeoutFactor = 3;
+    private const int MaxTimeouts = 10;
 
-    // A large value that is exchanged all the time is locked in the end.
-    private const int MostCopies = 3;
+    // A large value that keeps being replaced is finally locked for the whole transfer.
+    private const int MaxCopies = 3;
 
-    private static readonly TimeSpan Respite = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(20);
 
     private int _busy;
     private long _heldUntil;
-    private TimeSpan _patience = TimeSpan.FromMilliseconds(LockMilliseconds);
+    private TimeSpan _importTimeout = TimeSpan.FromMilliseconds(LockMilliseconds);
     private long _moved;
     private long _longestLock;
 
-    /// <summary>Short, because whoever has asked may be gone.</summary>
+    /// <summary>How long <see cref="Hold"/> lasts. It is short, because the caller may have died.</summary>
     public static TimeSpan HoldTime { get; } = TimeSpan.FromSeconds(2);
 
-    /// <summary>How many callers have begun, since start. Application's turn.</summary>
+    /// <summary>The number of migrations begun since the process started. Apply thread only.</summary>
     public long Started { get; private set; }
 
-    /// <summary>Whether one of them has not ended.</summary>
+    /// <summary>Whether a migration is running.</summary>
     public bool IsBusy => Volatile.Read(ref _busy) != 0;
 
-    /// <summary>Keys that have gone, since start.</summary>
+    /// <summary>The number of keys migrated since the process started.</summary>
     public long Moved => Volatile.Read(ref _moved);
 
-    /// <summary>For how long clients could not change a key, at the most.</summary>
+    /// <summary>The longest time for which a key was locked.</summary>
     public TimeSpan LongestLock => TimeSpan.FromTicks(Volatile.Read(ref _longestLock));
 
-    private MigrationFailure Wanted => options.Sharding.MigrationDebug;
+    private MigrationFailure InjectedFailure => options.Sharding.MigrationDebug;
 
-    /// <summary>Whether this caller may begin; only one at a time may. Application's turn.</summary>
+    /// <summary>Begins a migration, unless one is running or migrations are held. Apply thread only.</summary>
     public bool TryBegin()
     {
         bool begins = Platform.TickCount >= _heldUntil && Interlocked.Exchange(ref _busy, 1) == 0;
@@ -69,14 +76,14 @@ internal sealed class KeyMigration(
         return begins;
     }
 
-    /// <summary>Nobody may begin for <see cref="HoldTime"/>; who has, goes on. Application's turn.</summary>
+    /// <summary>Refuses new migrations for <see cref="HoldTime"/>. Apply thread only.</summary>
     public void Hold() => _heldUntil = Platform.TickCount + (long)HoldTime.TotalMilliseconds;
 
     public void End() => Volatile.Write(ref _busy, 0);
 
     /// <summary>
-    /// Cuts the keys into batches that are quickly on their way, large values first: commands about several keys can
-    /// run once all of them are in one group again. Application's turn.
+    /// Splits keys into batches. Large values come first, which shortens the time for which commands with several keys
+    /// are refused. Apply thread only.
     /// </summary>
     public List<KeyBatch> Batches(IEnumerable<byte[]> keys)
     {
@@ -105,9 +112,9 @@ internal sealed class KeyMigration(
         return [.. large, .. small];
     }
 
-    /// <summary>Null when all have arrived; otherwise an error reply.</summary>
-    /// <param name="batches">The keys, all of slots that go the same way.</param>
-    /// <param name="login">As whom to import; null: as nodes come.</param>
+    /// <summary>Returns null once all keys have moved, or an error reply.</summary>
+    /// <param name="batches">Keys of slots that have the same target.</param>
+    /// <param name="login">The user for the target; null for the nodes' own login.</param>
     public async Task<string?> RunAsync(List<KeyBatch> batches, (string User, string Password)? login)
     {
         using ImportLink link = new(nodeClient, login, options.Raft.ConnectionTimeout);
@@ -117,18 +124,18 @@ internal sealed class KeyMigration(
             if (state.Table?.Owner(slot, SlotRole.Importing) is not { } target)
                 return "ERR no RedisRaft cluster to import keys into";
 
-            string? failure = Wanted == MigrationFailure.Connect ? "raft.migration-debug is fail-connect"
+            string? failure = InjectedFailure == MigrationFailure.Connect ? "raft.migration-debug is fail-connect"
                 : await link.ConnectAsync(target).ConfigureAwait(false);
             if (failure is not null)
             {
                 logger.LogWarning("Keys of slot {Slot} cannot be moved to shard group {Group}: {Reason}", slot,
                     target.Id, failure);
-                return Wanted == MigrationFailure.Connect ? "ERR failed to connect to import cluster, try again"
+                return InjectedFailure == MigrationFailure.Connect ? "ERR failed to connect to import cluster, try again"
                     : $"ERR failed to connect to cluster for migrate, please check logs: {failure}";
             }
 
             ImportOutcome? outcome = null;
-            for (int i = 0; batch.IsLarge && i < MostCopies && outcome is null; i++)
+            for (int i = 0; batch.IsLarge && i < MaxCopies && outcome is null; i++)
                 outcome = await CopyAsync(link, target, batch.Keys[0]).ConfigureAwait(false);
 
             outcome ??= await MoveAsync(link, target, batch.Keys).ConfigureAwait(false);
@@ -144,8 +151,8 @@ internal sealed class KeyMigration(
     }
 
     /// <summary>
-    /// Takes a large value away while it is used, and locks it for the last changes. Null: it was exchanged meanwhile, or
-    /// removed there, or cannot go in this way.
+    /// Copies a large value while clients use it, and locks it only for the last changes. Returns null if the value
+    /// cannot be split, or was replaced here or deleted there meanwhile.
     /// </summary>
     private async Task<ImportOutcome?> CopyAsync(ImportLink link, ShardGroup target, byte[] key)
     {
@@ -162,18 +169,18 @@ internal sealed class KeyMigration(
 
         try
         {
-            byte[] piece = [];
+            byte[] chunk = [];
             bool isReady = false;
             bool isBroken = false;
             for (int part = 1; !isReady; part++)
             {
                 await application.RunAsync(() =>
-                    (piece, isBroken, isReady) =
+                    (chunk, isBroken, isReady) =
                         (copy.Next(), copy.IsBroken, copy.IsWhole && copy.Changes == 0)).ConfigureAwait(false);
                 if (isBroken)
                     return null;
 
-                byte[] request = ImportRequest.BuildChunk(state, new ImportNumber(number, part), key, piece);
+                byte[] request = ImportRequest.BuildChunk(state, new ImportNumber(number, part), key, chunk);
                 ImportOutcome outcome = await link.SendAsync(target, request, options.Raft.ResponseTimeout)
                     .ConfigureAwait(false);
                 if (!outcome.IsImported)
@@ -184,7 +191,7 @@ internal sealed class KeyMigration(
             if (failure is not null)
                 return ImportOutcome.Refused(failure);
 
-            // The last piece goes also where it is empty: the other group says whether it still has the others.
+            // Even an empty last chunk is sent, because its reply confirms that the target still has the earlier ones.
             return await TryMoveAsync(link, target, [key], entry => copy.IsBroken ? null
                 : ImportRequest.BuildChunk(state, new ImportNumber(entry, 1), key, copy.Last(shift)))
                 .ConfigureAwait(false) is { IsImported: true } arrived ? arrived : null;
@@ -201,7 +208,7 @@ internal sealed class KeyMigration(
         }
     }
 
-    /// <summary>Takes keys away, some of them at a time if they are too many to be locked for a short time.</summary>
+    /// <summary>Migrates a batch, and halves it whenever its import times out.</summary>
     private async Task<ImportOutcome> MoveAsync(ImportLink link, ShardGroup target, List<byte[]> all)
     {
         (TimeShift shift, string? failure) = await clocks.CompareAsync(link, target).ConfigureAwait(false);
@@ -209,23 +216,23 @@ internal sealed class KeyMigration(
             return ImportOutcome.Refused(failure);
 
         Stack<List<byte[]>> left = new([all]);
-        int late = 0;
+        int timeouts = 0;
         while (left.TryPop(out List<byte[]>? keys))
         {
             ImportOutcome outcome = await TryMoveAsync(link, target, keys,
                 entry => ImportRequest.Build(state, keyspace, entry, keys, shift)).ConfigureAwait(false);
             if (outcome.IsImported)
             {
-                late = 0;
+                timeouts = 0;
                 continue;
             }
 
-            if (!outcome.HasTimedOut || ++late == MostLate)
+            if (!outcome.HasTimedOut || ++timeouts == MaxTimeouts)
                 return outcome;
 
-            await Platform.Delay(Respite).ConfigureAwait(false);
-            target = state.Table?.Find(target.Id) ?? target; // it may have another leader by now
-            await link.ConnectAsync(target).ConfigureAwait(false); // if not, it is tried again while the keys are locked
+            await Platform.Delay(RetryDelay).ConfigureAwait(false);
+            target = state.Table?.Find(target.Id) ?? target; // its leader may have changed
+            await link.ConnectAsync(target).ConfigureAwait(false); // a failure is retried by the next import
             int half = keys.Count / 2;
             if (half > 0)
                 left.Push(keys[half..]);
@@ -236,12 +243,14 @@ internal sealed class KeyMigration(
         return ImportOutcome.Imported;
     }
 
-    /// <summary>Locks keys, sends them and removes them, or unlocks them.</summary>
-    /// <param name="link">The way to the other group.</param>
-    /// <param name="target">That group.</param>
-    /// <param name="keys">Those that are not there any more are taken out.</param>
-    /// <param name="build">What to send once they are locked by an entry; null: they stay. Application's
-    /// turn, before anything else is applied: what is sent is what was locked.</param>
+    /// <summary>Locks keys and sends them, then deletes or unlocks them.</summary>
+    /// <param name="link">The connection to the target.</param>
+    /// <param name="target">The importing group.</param>
+    /// <param name="keys">The batch. Keys that no longer exist are removed from it.</param>
+    /// <param name="build">
+    /// Serializes the keys, or returns null to keep them. It runs right after the Lock entry is applied, so it sees
+    /// exactly what was locked.
+    /// </param>
     private async Task<ImportOutcome> TryMoveAsync(ImportLink link, ShardGroup target, List<byte[]> keys,
         Func<EntryId, byte[]?> build)
     {
@@ -258,10 +267,10 @@ internal sealed class KeyMigration(
             return ImportOutcome.Imported;
 
         ImportOutcome outcome = request is null ? ImportOutcome.Refused("ERR a value is too large to be moved")
-            : Wanted == MigrationFailure.Import
+            : InjectedFailure == MigrationFailure.Import
                 ? ImportOutcome.Refused("ERR failed to submit RAFT.IMPORT command, try again")
             : await SendAsync(link, target, request).ConfigureAwait(false);
-        if (outcome.IsImported && Wanted == MigrationFailure.Unlock)
+        if (outcome.IsImported && InjectedFailure == MigrationFailure.Unlock)
         {
             outcome = new ImportOutcome(false, IsInDoubt: true, UnlockError);
         }
@@ -269,11 +278,11 @@ internal sealed class KeyMigration(
         ShardWriter end = outcome.IsImported
             ? new ShardWriter(ShardAction.Moved).Entry(number).Keys(keys)
             : new ShardWriter(ShardAction.Release).Entry(number).Flag(outcome.IsInDoubt);
-        bool isNoted = await proposals.RunAsync(end, _ => Unlocked(outcome.IsImported ? keys.Count : 0))
+        bool isCommitted = await proposals.RunAsync(end, _ => Unlocked(outcome.IsImported ? keys.Count : 0))
             .ConfigureAwait(false)
             is null;
-        return isNoted || !outcome.IsImported ? outcome
-            // whoever leads has unlocked them
+        return isCommitted || !outcome.IsImported ? outcome
+            // The next leader's first entry unlocks them.
             : ImportOutcome.Refused($"{UnlockError} (not leader)");
 
         void Locked(EntryId entry)
@@ -299,14 +308,14 @@ internal sealed class KeyMigration(
         }
     }
 
-    /// <summary>Sends keys that are locked.</summary>
+    /// <summary>Sends an import, and adapts the timeout for the next one.</summary>
     private async Task<ImportOutcome> SendAsync(ImportLink link, ShardGroup target, byte[] request)
     {
         long start = Platform.Timestamp;
-        TimeSpan travel = TimeSpan.FromMilliseconds(request.Length / BytesAMillisecond);
-        ImportOutcome outcome = await link.SendAsync(target, request, _patience + travel).ConfigureAwait(false);
-        TimeSpan needed = outcome.HasTimedOut ? 2 * _patience : Leeway * (Platform.ElapsedSince(start) - travel);
-        _patience = TimeSpan.FromMilliseconds(Math.Clamp(needed.TotalMilliseconds, LockMilliseconds,
+        TimeSpan transfer = TimeSpan.FromMilliseconds(request.Length / MinBytesPerMillisecond);
+        ImportOutcome outcome = await link.SendAsync(target, request, _importTimeout + transfer).ConfigureAwait(false);
+        TimeSpan needed = outcome.HasTimedOut ? 2 * _importTimeout : TimeoutFactor * (Platform.ElapsedSince(start) - transfer);
+        _importTimeout = TimeSpan.FromMilliseconds(Math.Clamp(needed.TotalMilliseconds, LockMilliseconds,
             Math.Max(LockMilliseconds, options.Raft.ConnectionTimeout.TotalMilliseconds)));
         return outcome;
     }

@@ -1,13 +1,13 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// A large value on its way to another group while clients go on using it here: first as it was, in pieces, then the
-/// commands that have changed it since. So it is locked only for the last of these. Application's turn only.
+/// Copies a large value to another group while clients keep using it: first the value in chunks, then the commands that
+/// have changed it since. The key is locked only for the last of those. Apply thread only.
 /// </summary>
 internal sealed class LiveCopy : IDisposable
 {
-    // More changes than can be sent meanwhile: the value is locked instead.
-    private const long MostWaitingBytes = 64 << 20;
+    // With a larger backlog the copy cannot catch up, and is abandoned.
+    private const long MaxBacklogBytes = 64 << 20;
 
     private readonly CommandContext _context;
     private readonly Keyspace _keyspace;
@@ -17,8 +17,8 @@ internal sealed class LiveCopy : IDisposable
     private readonly List<KeyPosition> _found = [];
     private readonly Queue<byte[]> _changes = [];
     private RedisObject? _value;
-    private IEnumerator<bool>? _pieces;
-    private long _waitingBytes;
+    private IEnumerator<bool>? _chunks;
+    private long _backlogBytes;
 
     private LiveCopy(CommandContext context, byte[] key)
     {
@@ -26,46 +26,49 @@ internal sealed class LiveCopy : IDisposable
     }
 
     /// <summary>
-    /// Whether something has happened to the key that cannot be told the other group: it has another value, or was
-    /// changed together with other keys.
+    /// Whether the key has changed in a way that cannot be replayed: its value was replaced, or changed together with
+    /// other keys.
     /// </summary>
     public bool IsBroken { get; private set; }
 
-    /// <summary>Whether the other group has been told of the whole value, as it was.</summary>
+    /// <summary>Whether all chunks of the original value have been returned.</summary>
     public bool IsWhole { get; private set; }
 
-    /// <summary>Commands that the other group has still to be told.</summary>
+    /// <summary>The number of commands that have not been returned yet.</summary>
     public int Changes => _changes.Count;
 
-    /// <summary>Begins with the value as it is now; null: it cannot be copied so.</summary>
+    /// <summary>Begins with the current value. Returns null if it cannot be split into chunks.</summary>
     public static LiveCopy? TryBegin(CommandContext context, byte[] key)
     {
         LiveCopy copy = new(context, key);
         RedisValue value = copy._keyspace.Peek(key);
         copy._value = value.Object;
-        copy._pieces = ValueCommands.Write(key, value, copy._output)?.GetEnumerator();
-        if (copy._pieces is null)
+        copy._chunks = ValueCommands.Write(key, value, copy._output)?.GetEnumerator();
+        if (copy._chunks is null)
             return null;
 
-        context.EffectStream.EntryApplied += copy.Hear;
+        context.EffectStream.EntryApplied += copy.OnEntryApplied;
         return copy;
     }
 
-    /// <summary>The next commands for the other group; none when it has been told everything.</summary>
+    /// <summary>The next commands to send; empty if there are none at the moment.</summary>
     public byte[] Next()
     {
         _output.Clear();
-        IsWhole = IsWhole || !_pieces!.MoveNext();
+        IsWhole = IsWhole || !_chunks!.MoveNext();
         while (IsWhole && _output.Length < ValueCommands.PieceBytes && _changes.TryDequeue(out byte[]? change))
         {
             _output.Raw(change);
-            _waitingBytes -= change.Length;
+            _backlogBytes -= change.Length;
         }
 
         return _output.Written.ToArray();
     }
 
-    /// <summary>The rest: the key is locked by now. Only from here on it may expire there.</summary>
+    /// <summary>
+    /// The remaining commands, once the key is locked. The expiry time comes last, so that the copy cannot expire
+    /// early.
+    /// </summary>
     public byte[] Last(TimeShift shift = default)
     {
         _output.Clear();
@@ -85,33 +88,33 @@ internal sealed class LiveCopy : IDisposable
 
     public void Dispose()
     {
-        _context.EffectStream.EntryApplied -= Hear;
-        _pieces?.Dispose();
+        _context.EffectStream.EntryApplied -= OnEntryApplied;
+        _chunks?.Dispose();
         _output.Dispose();
         _changes.Clear();
     }
 
-    /// <summary>What an entry has done, in commands.</summary>
-    private void Hear(ReadOnlySpan<byte> commands)
+    /// <summary>Receives an entry's effects as commands.</summary>
+    private void OnEntryApplied(ReadOnlySpan<byte> commands)
     {
-        bool isConcerned = false;
+        bool namesKey = false;
         while (!commands.IsEmpty && !IsBroken)
         {
             _parser.Parse(commands, out int length);
-            isConcerned |= Take(_parser.Args(commands[..length]));
+            namesKey |= Take(_parser.Args(commands[..length]));
             commands = commands[length..];
         }
 
-        if (!isConcerned)
+        if (!namesKey)
             return;
 
         RedisObject? value = _keyspace.Peek(_key).Object;
-        IsBroken |= value != _value || value is HashValue { Expiry: not null } || _waitingBytes > MostWaitingBytes;
+        IsBroken |= value != _value || value is HashValue { Expiry: not null } || _backlogBytes > MaxBacklogBytes;
         if (IsBroken)
             _changes.Clear();
     }
 
-    /// <summary>Whether a command is about the key; then it is kept.</summary>
+    /// <summary>Queues a command if it names the key, and returns whether it does.</summary>
     private bool Take(CommandArgs args)
     {
         _found.Clear();
@@ -126,13 +129,14 @@ internal sealed class LiveCopy : IDisposable
         if (!isNamed)
             return false;
 
-        // A string that is replaced may expire there before it does here, and the next command would make it anew.
+        // A command that replaces a string may set an expiry time. The copy could then expire first, and the next
+        // command would recreate it.
         bool tellsExpiry = command.Has(CommandTraits.TellsExpiry);
         IsBroken |= _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ChangesPart) && !tellsExpiry);
         if (!tellsExpiry)
         {
             _changes.Enqueue(args.Frame.ToArray());
-            _waitingBytes += args.Frame.Length;
+            _backlogBytes += args.Frame.Length;
         }
 
         return true;

@@ -3,17 +3,17 @@ using Raft.Core;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Keys of this group that are on their way to another, and those of which nobody knows whether they have arrived
-/// there. The latter are served here as if nothing had happened, also once they are deleted: what the other group may
-/// have of them is overwritten or removed by the next attempt. Part of the replicated state.
+/// The keys that are locked for migration, and those in doubt: the target may have an outdated copy of them. A key in
+/// doubt is served here even after it is deleted, until the next attempt overwrites or deletes that copy. Replicated
+/// state.
 /// </summary>
 internal sealed class MovingKeys
 {
-    private readonly Dict<Fate> _keys = new();
+    private readonly Dict<KeyState> _keys = new();
 
-    private struct Fate
+    private struct KeyState
     {
-        /// <summary>The entry that locked it last.</summary>
+        /// <summary>The entry that last locked the key.</summary>
         public EntryId Lock;
         public bool IsLocked;
         public bool IsInDoubt;
@@ -21,7 +21,7 @@ internal sealed class MovingKeys
 
     public int Count => _keys.Count;
 
-    /// <summary>How many may not be changed at the moment.</summary>
+    /// <summary>The number of locked keys.</summary>
     public int Locked { get; private set; }
 
     public IEnumerable<byte[]> Names => Enumerable.Range(0, _keys.Count).Select(_keys.KeyArrayAt);
@@ -30,45 +30,44 @@ internal sealed class MovingKeys
         Locked > 0 && _keys.IndexOf(key) is >= 0 and int index && _keys.ValueAt(index).IsLocked;
 
     public bool IsLockedBy(ReadOnlySpan<byte> key, EntryId entry) =>
-        _keys.IndexOf(key) is >= 0 and int index && _keys.ValueAt(index) is { IsLocked: true } fate
-            && fate.Lock == entry;
+        _keys.IndexOf(key) is >= 0 and int index && _keys.ValueAt(index) is { IsLocked: true } state
+            && state.Lock == entry;
 
-    /// <summary>Whether the key belongs here although it may not exist.</summary>
+    /// <summary>Whether the key is served here even if it does not exist.</summary>
     public bool Includes(ReadOnlySpan<byte> key) => _keys.Count > 0 && _keys.Contains(key);
 
     public void Lock(ReadOnlySpan<byte> key, EntryId entry)
     {
-        ref Fate fate = ref _keys.GetOrAdd(key, out _);
-        Locked += fate.IsLocked ? 0 : 1;
-        fate.IsLocked = true;
-        fate.Lock = entry;
+        ref KeyState state = ref _keys.GetOrAdd(key, out _);
+        Locked += state.IsLocked ? 0 : 1;
+        state.IsLocked = true;
+        state.Lock = entry;
     }
 
-    /// <summary>The other group may have a copy of the key from now on.</summary>
+    /// <summary>Records that the target may have a copy of the key.</summary>
     public void MarkInDoubt(ReadOnlySpan<byte> key) => _keys.GetOrAdd(key, out _).IsInDoubt = true;
 
-    /// <summary>The key has gone, or is to be forgotten.</summary>
     public void Remove(ReadOnlySpan<byte> key)
     {
         Locked -= IsLocked(key) ? 1 : 0;
         _keys.Remove(key);
     }
 
-    /// <summary>The attempt of an entry, or every attempt (null), is over without success.</summary>
-    /// <param name="entry">The entry that locked the keys.</param>
-    /// <param name="isInDoubt">Whether they may have arrived all the same.</param>
+    /// <summary>Unlocks the keys of a failed attempt.</summary>
+    /// <param name="entry">The entry that locked them; null for all attempts.</param>
+    /// <param name="isInDoubt">Whether the target may have imported them anyway.</param>
     public void Release(EntryId? entry, bool isInDoubt)
     {
         for (int i = _keys.Count - 1; i >= 0 && Locked > 0; i--)
         {
-            ref Fate fate = ref _keys.ValueAt(i);
-            if (!fate.IsLocked || (entry is { } one && fate.Lock != one))
+            ref KeyState state = ref _keys.ValueAt(i);
+            if (!state.IsLocked || (entry is { } one && state.Lock != one))
                 continue;
 
-            fate.IsLocked = false;
-            fate.IsInDoubt |= isInDoubt;
+            state.IsLocked = false;
+            state.IsInDoubt |= isInDoubt;
             Locked--;
-            if (!fate.IsInDoubt)
+            if (!state.IsInDoubt)
                 _keys.RemoveAt(i);
         }
     }
@@ -91,9 +90,9 @@ internal sealed class MovingKeys
         writer.Count(_keys.Count);
         for (int i = 0; i < _keys.Count; i++)
         {
-            Fate fate = _keys.ValueAt(i);
-            writer.Bytes(_keys.KeyAt(i)).Entry(fate.Lock)
-                .Byte((byte)((fate.IsLocked ? 1 : 0) | (fate.IsInDoubt ? 2 : 0)));
+            KeyState state = _keys.ValueAt(i);
+            writer.Bytes(_keys.KeyAt(i)).Entry(state.Lock)
+                .Byte((byte)((state.IsLocked ? 1 : 0) | (state.IsInDoubt ? 2 : 0)));
         }
     }
 
@@ -102,11 +101,11 @@ internal sealed class MovingKeys
         Clear();
         for (int left = reader.Count(); left > 0; left--)
         {
-            ref Fate fate = ref _keys.GetOrAdd(reader.Bytes(), out _);
-            fate.Lock = reader.Entry();
+            ref KeyState state = ref _keys.GetOrAdd(reader.Bytes(), out _);
+            state.Lock = reader.Entry();
             byte flags = reader.Byte();
-            (fate.IsLocked, fate.IsInDoubt) = ((flags & 1) != 0, (flags & 2) != 0);
-            Locked += fate.IsLocked ? 1 : 0;
+            (state.IsLocked, state.IsInDoubt) = ((flags & 1) != 0, (flags & 2) != 0);
+            Locked += state.IsLocked ? 1 : 0;
         }
     }
 }

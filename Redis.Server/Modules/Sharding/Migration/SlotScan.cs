@@ -1,27 +1,27 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// One page of the keys of some slots. A key that is there all the time is found by whoever goes on until the cursor is
-/// 0. With the index of slots a cursor is a slot + 1 and, in its lower half, how many of the slot's keys are left;
-/// without it, a smaller one of SCAN.
+/// One page of the keys in some slots. As with SCAN, a full iteration returns every key that exists throughout. With
+/// the slot index, a cursor holds the slot + 1 in its upper half and the number of keys left in its lower half. A
+/// smaller cursor is one of SCAN.
 /// </summary>
 internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<(int First, int Last)> ranges, int size)
 {
     private const int SlotShift = 32;
 
-    // Keys that a call may add to the index when that is new: some ten milliseconds. The page is empty then.
+    // While the index is incomplete, a call extends it for about ten milliseconds and returns an empty page.
     private const int IndexingStep = 100_000;
 
     private readonly List<byte[]> _found = [];
 
     public IReadOnlyList<byte[]> Found => _found;
 
-    /// <summary>Fills <see cref="Found"/> and answers the next cursor.</summary>
+    /// <summary>Fills <see cref="Found"/> and returns the next cursor.</summary>
     public long Next(long cursor)
     {
         if (cursor == 0)
         {
-            // Deleted here, but perhaps not where they were sent: they are moved once more.
+            // Keys that were deleted here while in doubt are migrated again, to delete their copies.
             _found.AddRange(state.Moving.Names.Where(key => Includes(KeySlot.Of(key)) && keyspace.Peek(key).IsNone));
         }
 

@@ -1,9 +1,8 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// raft.follower-proxy with several groups: where a client's requests go. They are under way to one group at a time,
-/// and a request for another group waits until they are answered. So they take effect in their order, as in one Redis.
-/// Network thread only.
+/// Routes one client's requests with raft.follower-proxy. They are in flight to one group at a time, and a request for
+/// another group waits until they are answered, so they take effect in order. Network thread only.
 /// </summary>
 internal sealed class ClientRoute(CommandTable commands, ShardState shards, GroupProxy groups, ClientConnection client)
     : IConnectionRoute
@@ -13,20 +12,15 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     private ShardTable? _table;
     private int? _watched;
 
-    /// <summary>The leader of another group that has the requests; null: this node's own group has them.</summary>
-    public ProxyLink? Place { get; private set; }
+    /// <summary>The link that carries the requests; null while they go to this group.</summary>
+    public ProxyLink? Link { get; private set; }
 
-    public bool IsRemote => Place is not null;
+    public bool IsRemote => Link is not null;
 
-    /// <summary>Nothing may follow the latest request until it is answered: its slot is being moved.</summary>
     public bool GoesAlone { get; private set; }
 
-    /// <summary>The latest request, WATCH or EXEC, is about another group than what is watched.</summary>
     public bool IsCrossing { get; private set; }
 
-    /// <summary>Whether a request may be staged now; if not, it may when all that is under way is answered.</summary>
-    /// <param name="args">The request.</param>
-    /// <param name="isIdle">Whether nothing is staged or under way.</param>
     public bool TryEnter(CommandArgs args, bool isIdle)
     {
         GoesAlone = false;
@@ -40,7 +34,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
         if (shards.Table is not { } table)
         {
-            Place = null;
+            Link = null;
             return true;
         }
 
@@ -49,18 +43,18 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
             : _commands.FirstSlot(command, args);
         ShardGroup group = GroupOf(slot, table);
         bool isMoving = slot is { } moving && table.Owner(moving, SlotRole.Stable) is null;
-        ProxyLink? place = group == table.Own ? null : groups.LinkTo(group);
+        ProxyLink? link = group == table.Own ? null : groups.LinkTo(group);
         bool asks = false;
         bool watches = command.Has(CommandTraits.Watches);
         client.Requests.Routing.IsFirstWatch = watches && client.Requests.Watches is null;
         if ((isExec || watches) && client.Requests.Watches is not null)
         {
-            // Both as of now. A slot that has moved since the WATCH is no fault of the client's: EXEC is aborted where
-            // it goes, because nobody watches there.
+            // Both owners are looked up now. If the slot has moved since the WATCH, the new owner aborts the EXEC,
+            // because it watches nothing.
             IsCrossing = slot is not null && group != GroupOf(_watched, table);
             if (isExec && client.Requests.Routing.WatchedAt is { } watchedAt)
             {
-                place = watchedAt; // another group has sent the WATCH there
+                link = watchedAt; // the WATCH was redirected there
                 asks = isMoving;
             }
         }
@@ -71,15 +65,15 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
             client.Requests.Routing.WatchedAt = null;
         }
 
-        if (!isIdle && (isMoving || place != Place || table != _table))
+        if (!isIdle && (isMoving || link != Link || table != _table))
             return false;
 
-        (Place, GoesAlone, _table) = (place, isMoving, table);
+        (Link, GoesAlone, _table) = (link, isMoving, table);
         client.IsAsking |= asks;
         return true;
     }
 
-    public void Submit() => groups.Submit(client.Requests, Place!);
+    public void Submit() => groups.Submit(client.Requests, Link!);
 
     private static ShardGroup GroupOf(int? slot, ShardTable table) =>
         (slot is { } known ? table.Serving(known) : null) ?? table.Own;

@@ -5,11 +5,10 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// raft.follower-proxy with several groups: passes clients' requests on to the leaders of the groups that have their
-/// keys. To those this node is one of no group, with the number 0. Any thread.
+/// Relays clients' requests to the leaders of other groups, over one connection for each group. Any thread.
 /// </summary>
 internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity, ServerOptions options,
-    ShardState shards, IApplyLoop application, ProxyCounters counters, ILogger logger) : IProxyLinkOwner, IDisposable
+    ShardState shards, IApplyLoop application, ProxyCounters counters, ILogger logger) : IDisposable
 {
     // Clients are not read from while more bytes than this wait to be sent to a group.
     private const int MaxWaitingBytes = 32 * 1024 * 1024;
@@ -19,27 +18,23 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     private readonly List<ProxyCandidate> _candidates = [];
     private volatile ProxyLink[] _links = [];
 
-    /// <summary>Whether requests of this node's own clients go to the groups that have their keys.</summary>
+    /// <summary>Whether requests are routed to the groups that own their keys.</summary>
     public bool IsOn => shards.Table is not null && options.Raft.FollowerProxy;
 
-    bool IProxyLinkOwner.TriesOthers => true;
-
-    /// <summary>The connection to a group's leader; null while none of its nodes is known.</summary>
-    /// <param name="group">Which.</param>
-    /// <param name="address">Where its leader is said to be.</param>
+    /// <summary>The link to a group's leader, or to the given address. Null if no node of the group is known.</summary>
     public ProxyLink? LinkTo(ShardGroup group, string? address = null)
     {
         lock (_lock)
         {
             GroupRoute route = RouteTo(group.Id);
             if (address is not null)
-                route.Name(address);
+                route.RedirectTo(address);
 
             return route.LinkTo(group);
         }
     }
 
-    /// <summary>Takes a client's requests; those about data are for the group at the other end of a link.</summary>
+    /// <summary>Relays a client's staged reads and writes. Its other requests are answered locally.</summary>
     public void Submit(RequestStream stream, ProxyLink link)
     {
         bool hasReady = false;
@@ -79,8 +74,8 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
         application.Signal();
     }
 
-    /// <summary>Completes when more requests may be passed on.</summary>
-    public Task RoomAsync()
+    /// <summary>Backpressure: completes when all links can take more requests.</summary>
+    public Task WaitForCapacityAsync()
     {
         foreach (ProxyLink link in _links)
         {
@@ -101,7 +96,7 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
         return isWaiting;
     }
 
-    /// <summary>Time passed.</summary>
+    /// <summary>Ends requests that have timed out.</summary>
     public void Tick()
     {
         foreach (ProxyLink link in _links)
@@ -117,25 +112,21 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
             link.Close();
     }
 
-    /// <summary>
-    /// Never: what is refused is asked elsewhere. But the next requests need not go the same way.
-    /// </summary>
-    bool IProxyLinkOwner.HasLostOffice(ProxyLink link, ReadOnlySpan<byte> refusal)
+    /// <summary>Routes later requests to another node if a refusal shows that this one does not lead.</summary>
+    public void OnReply(ProxyLink link, ReadOnlySpan<byte> refusal)
     {
-        // A leader that is about to hand over still knows best who leads.
+        // A leader that is transferring leadership will be the first to know its successor.
         if (!SlotRefusal.IsOne(refusal) || refusal.StartsWith("-TRYAGAIN"u8))
-            return false;
+            return;
 
         string? address = SlotRefusal.AddressIn(refusal);
         if (address is null)
             Skip(link);
         else if (shards.Table?.GroupAt(link.Leader.Address) is { } group && shards.Table.GroupAt(address) == group)
             _ = LinkTo(group, address);
-
-        return false;
     }
 
-    void IProxyLinkOwner.Ended(ProxyLink link)
+    public void OnEnded(ProxyLink link)
     {
         Skip(link);
         Forget(link);

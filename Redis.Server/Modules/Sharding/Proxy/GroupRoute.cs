@@ -3,48 +3,48 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The way to the leader of a group, whoever that is: its nodes say so when they are asked. Under the lock of
-/// <see cref="GroupProxy"/>.
+/// Tracks a group's leader: follows its nodes' redirects, and otherwise tries them in turn. Used under the lock of <see
+/// cref="GroupProxy"/>.
 /// </summary>
 internal sealed class GroupRoute(Func<string, ProxyLink> open, RaftSection options)
 {
     private ProxyLink? _link;
-    private string? _named;
+    private string? _redirectedTo;
     private int _skipped;
 
-    /// <summary>The connection to use; null while no node of the group is known.</summary>
+    /// <summary>The current link; null if no node of the group is known.</summary>
     public ProxyLink? LinkTo(ShardGroup group)
     {
         if (_link is { IsBroken: false })
             return _link;
 
-        string? address = _named ?? (group.Nodes.Count > 0 ? group.Nodes[_skipped % group.Nodes.Count].Address : null);
+        string? address = _redirectedTo ?? (group.Nodes.Count > 0 ? group.Nodes[_skipped % group.Nodes.Count].Address : null);
         return _link = address is null ? null : open(address);
     }
 
-    /// <summary>Somebody says that the leader is there.</summary>
-    public void Name(string address)
+    /// <summary>Switches to the address that a redirect has named.</summary>
+    public void RedirectTo(string address)
     {
         if (_link is null || !HostPort.AreSame(_link.Leader.Address, address))
         {
-            Leave();
-            _named = address;
+            RetireLink();
+            _redirectedTo = address;
         }
     }
 
-    /// <summary>The node at the other end of this link is of no use: the next one is asked.</summary>
+    /// <summary>Switches to the next node, if this link is still the current one.</summary>
     public void Skip(ProxyLink link)
     {
         if (link == _link)
         {
-            Leave();
-            _named = null;
+            RetireLink();
+            _redirectedTo = null;
             _skipped++;
         }
     }
 
-    /// <summary>What is under way there may still be answered.</summary>
-    private void Leave()
+    /// <summary>Stops using the link, but lets it receive outstanding replies for a while.</summary>
+    private void RetireLink()
     {
         _link?.Retire(options.ResponseTimeout);
         _link = null;

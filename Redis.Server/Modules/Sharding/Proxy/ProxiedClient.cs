@@ -3,32 +3,29 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>
-/// A client that is connected to another node, as the leader sees it: one session of a proxy connection. Each reply
-/// goes back under the number of its request.
-/// </summary>
+/// <summary>A client of another node, at the receiving end of a proxy connection.</summary>
 internal sealed class ProxiedClient : IRequester
 {
     private readonly long _session;
 
-    /// <param name="session">Its number on the connection.</param>
-    /// <param name="node">host:port of the client's node.</param>
-    /// <param name="output">The way to that node.</param>
-    /// <param name="services">Of this node.</param>
-    /// <param name="isAskedAgain">Whether that node asks again what is refused for now.</param>
-    public ProxiedClient(long session, string node, SendQueue output, ClientServices services, bool isAskedAgain)
+    /// <param name="session">The session id.</param>
+    /// <param name="node">The address of the client's node.</param>
+    /// <param name="output">The connection to that node.</param>
+    /// <param name="services">This node's services.</param>
+    /// <param name="retries">Whether that node retries refused requests.</param>
+    public ProxiedClient(long session, string node, SendQueue output, ClientServices services, bool retries)
     {
         _session = session;
         Services = services;
         Address = node;
-        Requests = new RequestStream(this, output) { StopsAtRefusal = isAskedAgain };
+        Requests = new RequestStream(this, output) { StopsAtRefusal = retries };
     }
 
     public ClientServices Services { get; }
 
     public RequestStream Requests { get; }
 
-    /// <summary>That of the client's node.</summary>
+    /// <summary>The address of the client's node.</summary>
     public string Address { get; }
 
     public string Name => "";
@@ -37,7 +34,7 @@ internal sealed class ProxiedClient : IRequester
 
     public ClientLogin? Login => null;
 
-    /// <summary>A node that no longer leads refuses such requests instead of passing them on again.</summary>
+    /// <summary>A proxied request is never relayed a second time.</summary>
     public bool IsProxied => true;
 
     public ISubscriber? Subscriber => null;
@@ -48,7 +45,7 @@ internal sealed class ProxiedClient : IRequester
     public bool MayReceive(long bytes) =>
         Requests.Output.Waiting + bytes <= Services.Options.OutputBufferLimits.Normal.MostAtOnce;
 
-    /// <summary>Answers an error, because all clients of that node share the connection.</summary>
+    /// <summary>Replies with an error instead of disconnecting, because other clients share the connection.</summary>
     public void CutOff(bool lacksMemory)
     {
         using RespWriter reply = new();
@@ -61,8 +58,8 @@ internal sealed class ProxiedClient : IRequester
         throw new UnreachableException("Local commands run on the client's own node.");
 
     /// <summary>
-    /// Leaves a gap for what the client's own node answers, which that fills (<see cref="LocalParts"/>). A follower of
-    /// release 0.2.0 does not fill the gap of WAIT.
+    /// Leaves a placeholder for a local command, which the client's node fills in (<see cref="RelayedReplies"/>). A
+    /// follower of release 0.2.0 does not do that for WAIT.
     /// </summary>
     public void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply)
     {
@@ -72,15 +69,15 @@ internal sealed class ProxiedClient : IRequester
             reply.Null();
     }
 
-    /// <summary>The client is authenticated as this user, and wants its replies in this version of RESP.</summary>
+    /// <summary>Sets the user and the RESP version of the next requests.</summary>
     public void Identify(string userName, int protocolVersion)
     {
-        // Its node lets nothing follow a HELLO or AUTH before all is answered: no reply under way is concerned.
+        // The client's node drains its requests before HELLO or AUTH, so no reply in flight is affected.
         UserName = userName;
         Requests.ProtocolVersion = protocolVersion;
     }
 
-    /// <summary>Never happens: its leader is this node.</summary>
+    /// <summary>Never called, because this node is the leader.</summary>
     public void LoseLeader()
     {
     }
@@ -89,7 +86,7 @@ internal sealed class ProxiedClient : IRequester
     {
     }
 
-    /// <summary>Its own node does not see what the leader refuses: it stands in the leader's log.</summary>
+    /// <summary>Logs the denial here, because the client's node only sees an error reply.</summary>
     public void Denied(AclReason reason, AclContext context, string what) => Services.AclLog.Add(
         new AclLogEntry(reason, context, what, UserName, $"addr={Address} name={Name} user={UserName}"));
 }

@@ -3,12 +3,10 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>
-/// What a follower tells the leader about a client besides its requests. On the wire: the numbers never change.
-/// </summary>
+/// <summary>Notifications about a client. The numbers are sent between nodes.</summary>
 internal enum ProxyNote : byte
 {
-    /// <summary>The client sends no more: a command of it that waits gives up.</summary>
+    /// <summary>The client has disconnected, so its blocking command ends.</summary>
     End = 1,
 
     /// <summary>CLIENT UNBLOCK … TIMEOUT.</summary>
@@ -18,25 +16,25 @@ internal enum ProxyNote : byte
     Unblock = 3,
 
     /// <summary>
-    /// How the client is logged in; goes before its requests. It names no session in the usual place, so that nodes
-    /// that do not know this kind pass over it: the session and the rest stand behind.
+    /// The client's login, sent before its requests. The usual session field is 0, so that older nodes skip the note.
+    /// The session and the login follow.
     /// </summary>
     Login = 4,
 }
 
-/// <summary>How a proxied request differs from a plain read. On the wire: the bits never change.</summary>
+/// <summary>How a proxied request differs from a plain read. The bits are sent between nodes.</summary>
 [Flags]
 internal enum ProxyTraits : byte
 {
     None = 0,
 
-    /// <summary>It goes through the log.</summary>
+    /// <summary>It needs a log entry.</summary>
     Writes = 1,
 
-    /// <summary>The first WATCH after nothing was watched: what a forgotten UNWATCH left does not count.</summary>
+    /// <summary>The first WATCH of a transaction, which discards any keys that the session still watches.</summary>
     BeginsWatch = 2,
 
-    /// <summary>EXEC: decided by what is watched, and ends that.</summary>
+    /// <summary>An EXEC, which depends on the watched keys and ends the watch.</summary>
     EndsWatch = 4,
 
     /// <summary>WAIT or WAITAOF, from a follower of release 0.2.0.</summary>
@@ -51,13 +49,11 @@ internal enum ProxyFrame : byte
     Note = 12,
 }
 
-/// <summary>One request of a client, as its node passes it on.</summary>
 internal readonly record struct ProxiedRequest(ProxyTraits Traits, ReadOnlyMemory<byte> Bytes);
 
 /// <summary>
-/// The frames of a proxy connection, which a follower dials to the leader: requests and notes one way, replies the
-/// other. A session is one client's stream of requests; requests are numbered in it from 1, and a reply names its
-/// request.
+/// The frames of a proxy connection: requests and notes to a leader, and replies back. A session is one client's
+/// sequence of requests. They are numbered from 1, and each reply names its request.
 /// </summary>
 internal static class ProxyCodec
 {
@@ -67,12 +63,7 @@ internal static class ProxyCodec
 
     public static ProxyFrame KindOf(ReadOnlyMemory<byte> frame) => (ProxyFrame)frame.Span[HeaderSize - 1];
 
-    /// <summary>Requests of one session that follow each other.</summary>
-    /// <param name="queue">The connection.</param>
-    /// <param name="session">Whose.</param>
-    /// <param name="protocolVersion">The RESP version that the client wants its replies in.</param>
-    /// <param name="user">As whom the follower authenticated the client.</param>
-    /// <param name="requests">What it asks.</param>
+    /// <summary>Writes consecutive requests of one session, with the client's RESP version and user.</summary>
     public static void WriteRequests(SendQueue queue, long session, int protocolVersion, string user,
         ReadOnlySpan<ProxiedRequest> requests)
     {
@@ -94,7 +85,7 @@ internal static class ProxyCodec
         });
     }
 
-    /// <summary>The views of the frame in <paramref name="requests"/> are valid as long as the frame.</summary>
+    /// <summary>The requests point into the frame, and are valid only as long as it is.</summary>
     public static (long Session, int ProtocolVersion, string User) ReadRequests(
         ReadOnlyMemory<byte> frame, List<ProxiedRequest> requests)
     {
@@ -115,8 +106,8 @@ internal static class ProxyCodec
     }
 
     /// <summary>
-    /// Hands the reply over as it is. Nobody else writes to the queue meanwhile: all that goes this way are replies, on the
-    /// application's turn.
+    /// Writes a reply without copying it. The header and the reply stay adjacent, because only the apply thread writes
+    /// to this queue.
     /// </summary>
     public static void WriteReply(SendQueue queue, long session, long number, RespWriter reply)
     {
@@ -153,7 +144,7 @@ internal static class ProxyCodec
         });
     }
 
-    /// <summary>What stands behind <see cref="ReadNote"/>.</summary>
+    /// <summary>Reads the fields of a login note that follow those of <see cref="ReadNote"/>.</summary>
     public static (long Session, RemoteLogin Login) ReadLogin(ReadOnlyMemory<byte> frame)
     {
         PayloadReader reader = new(frame.Span, HeaderSize + 8 + 1);

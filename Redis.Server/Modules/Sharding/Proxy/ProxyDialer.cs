@@ -4,15 +4,15 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Opens connections over which clients' requests are passed on to a leader.</summary>
+/// <summary>Opens proxy connections to the leaders of other groups.</summary>
 internal sealed class ProxyDialer(TransportDialer dial, ILogger logger)
 {
     private string _lastFailure = "";
 
-    /// <exception cref="IOException">The node cannot be reached, or refuses this one; the message says why.</exception>
+    /// <exception cref="IOException">The node is unreachable, or refuses the handshake.</exception>
     public async Task<Transport> DialAsync(Func<PeerIdentity> identity, Raft.Core.Member leader)
     {
-        await Platform.Yield(); // not under the caller's lock
+        await Platform.Yield(); // leave the caller's lock
         try
         {
             Transport transport = await dial(leader.Address, CancellationToken.None).ConfigureAwait(false);
@@ -35,8 +35,8 @@ internal sealed class ProxyDialer(TransportDialer dial, ILogger logger)
         {
             if (_lastFailure != exception.Message)
             {
-                _lastFailure = exception.Message; // one line a reason, not one a request
-                logger.LogWarning("Requests cannot be passed on to the leader at {Address}: {Reason}",
+                _lastFailure = exception.Message; // log each reason once, not for every request
+                logger.LogWarning("Cannot forward requests to the leader at {Address}: {Reason}",
                     leader.Address, exception.Message);
             }
 

@@ -3,24 +3,24 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The leader's end of a proxy connection: takes the requests of another node's clients as if those were connected
-/// here. That node belongs to another shard group, or is a follower of release 0.2.0 that cannot forward proposals at
-/// the moment. When the connection ends, so do its sessions.
+/// The receiving end of a proxy connection, which submits the requests of another node's clients. That node belongs to
+/// another group, or is a follower of release 0.2.0 that cannot forward proposals. All sessions end with the
+/// connection.
 /// </summary>
 /// <param name="transport">The connection.</param>
-/// <param name="from">The other node; <see cref="PeerHandshake.OtherGroup"/>: one of another group.</param>
-/// <param name="services">This node.</param>
+/// <param name="from">The other node's id; <see cref="PeerHandshake.OtherGroup"/> if it is in another group.</param>
+/// <param name="services">This node's services.</param>
 internal sealed class ProxyInlet(Transport transport, int from, ClientServices services) : IPeerReceiver
 {
     /// <summary>The reply to WAIT and WAITAOF, which only a follower of release 0.2.0 relays.</summary>
     public static readonly byte[] NoWait =
         "-ERR the leader does not take WAIT from a follower of release 0.2.0: send it to the leader\r\n"u8.ToArray();
 
-    private readonly StrangersRequests? _strange =
-        from == PeerHandshake.OtherGroup ? new StrangersRequests(services.Commands, () => services.IsOutOfMemory) : null;
+    private readonly CrossGroupRequests? _crossGroup =
+        from == PeerHandshake.OtherGroup ? new CrossGroupRequests(services.Commands, () => services.IsOutOfMemory) : null;
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, ProxiedClient> _clients = [];
-    private readonly Dictionary<long, RemoteLogin> _strangers = [];
+    private readonly Dictionary<long, RemoteLogin> _unverifiedLogins = [];
     private readonly UserHeaders _userHeaders = new(services);
     private readonly List<ProxiedRequest> _requests = [];
 
@@ -37,7 +37,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
                 if (note == ProxyNote.Login)
                     LogIn(ProxyCodec.ReadLogin(frame));
                 else
-                    Heed(session, note);
+                    OnNote(session, note);
 
                 break;
             default:
@@ -45,7 +45,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         }
     }
 
-    /// <summary>A node that does not read what it asked for is not read from.</summary>
+    /// <summary>Backpressure: stops reading while too many replies are unsent or too many writes are pending.</summary>
     public ValueTask ReadyAsync() =>
         new(_output.Waiting > Responder.MaxUnsentBytes
             ? _output.EmptiedAsync() : services.Host.Consensus.Intake.RoomAsync());
@@ -65,13 +65,13 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         if (!_clients.TryGetValue(session, out ProxiedClient? client))
         {
             client = new ProxiedClient(
-                session, $"{transport.Remote}", _output, services, isAskedAgain: _strange is not null);
+                session, $"{transport.Remote}", _output, services, retries: _crossGroup is not null);
             _clients.Add(session, client);
         }
 
         client.Identify(user, version);
         client.Requests.UserHeader = _userHeaders.OfProxied(user);
-        byte[]? refusal = _strangers.Count > 0 ? RefusalOf(session) : null;
+        byte[]? refusal = _unverifiedLogins.Count > 0 ? RefusalOf(session) : null;
         foreach (ProxiedRequest request in _requests)
         {
             if (refusal is null)
@@ -83,24 +83,22 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         services.Host.Consensus.Submit(client.Requests);
     }
 
-    /// <summary>
-    /// A client that this node lets in stays in, as its own clients do, whatever passwords there are later.
-    /// </summary>
-    private void LogIn((long Session, RemoteLogin Login) said)
+    /// <summary>Checks a login at once, so that the client stays logged in if passwords change later.</summary>
+    private void LogIn((long Session, RemoteLogin Login) note)
     {
-        _strangers[said.Session] = said.Login;
-        _ = RefusalOf(said.Session);
+        _unverifiedLogins[note.Session] = note.Login;
+        _ = RefusalOf(note.Session);
     }
 
     private byte[]? RefusalOf(long session)
     {
-        if (!_strangers.TryGetValue(session, out RemoteLogin? login))
+        if (!_unverifiedLogins.TryGetValue(session, out RemoteLogin? login))
             return null;
 
-        string? refusal = login.Refusal(services.Users, isOfCluster: _strange is null);
+        string? refusal = login.Refusal(services.Users, isOfCluster: _crossGroup is null);
         if (refusal is null)
         {
-            _strangers.Remove(session);
+            _unverifiedLogins.Remove(session);
             return null;
         }
 
@@ -129,22 +127,22 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
 
         RequestKind kind = (request.Traits & ProxyTraits.Writes) != 0 ? RequestKind.Write : RequestKind.Read;
         ReadOnlyMemory<byte> payload = request.Bytes;
-        if (_strange?.TryAdmit(ref payload) == false)
+        if (_crossGroup?.TryAdmit(ref payload) == false)
             (kind, payload) = (RequestKind.Reply, Gate.OutOfMemory);
 
         stream.Stage(kind, null, payload).Watches = ended;
     }
 
-    private void Heed(long session, ProxyNote note)
+    private void OnNote(long session, ProxyNote note)
     {
         if (!_clients.TryGetValue(session, out ProxiedClient? client))
-            return; // it ended before
+            return; // the session has ended
 
         switch (note)
         {
             case ProxyNote.End:
                 _clients.Remove(session);
-                _strangers.Remove(session);
+                _unverifiedLogins.Remove(session);
                 End(client.Requests);
                 break;
             case ProxyNote.TimeOut or ProxyNote.Unblock:

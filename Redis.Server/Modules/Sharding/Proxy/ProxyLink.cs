@@ -5,49 +5,32 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>What becomes of a link, and of its clients, when the node at its other end does not lead.</summary>
-internal interface IProxyLinkOwner
-{
-    /// <summary>
-    /// Whether requests that never left are asked elsewhere: then their clients need not notice anything.
-    /// </summary>
-    bool TriesOthers { get; }
-
-    /// <summary>Whether a refusal says that the node no longer leads, and its clients must be told.</summary>
-    bool HasLostOffice(ProxyLink link, ReadOnlySpan<byte> refusal);
-
-    /// <summary>The connection has ended, or never stood.</summary>
-    void Ended(ProxyLink link);
-}
-
 /// <summary>
-/// A follower's connection to one leader for the requests of its clients. It lives once: when it ends, whatever was not
-/// answered is answered as unknown (or as not passed on, where the connection never stood), and the next request opens
-/// another one. Any thread.
+/// A connection that relays clients' requests to another group's leader. It is not reopened: when it ends, outstanding
+/// requests fail with an unknown outcome, or as not sent if it was never established. Any thread.
 /// </summary>
 internal sealed class ProxyLink : IPeerReceiver
 {
     private static readonly byte[] NotProxied = "-NOTLEADER Failed to proxy command\r\n"u8.ToArray();
     private static readonly byte[] NoReply = [(byte)'-', .. Errors.NoReplyFromLeader, .. "\r\n"u8];
 
-    // Begins anywhere: sessions of a process that died must not meet those of its successor on a leader that has not
-    // noticed.
+    // A random start keeps a restarted process from reusing session ids that a leader still has.
     private static long _lastSession = BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
 
     private readonly Lock _lock = new();
     private readonly IApplyLoop _application;
     private readonly ProxyCounters _counters;
-    private readonly IProxyLinkOwner _owner;
+    private readonly GroupProxy _owner;
     private readonly DialledTransport _transport;
     private readonly SendQueue _output;
     private readonly List<ProxiedRequest> _sending = [];
     private readonly Dictionary<RequestStream, ProxySession> _byClient = [];
     private readonly Dictionary<long, ProxySession> _byId = [];
     private bool _isBroken;
-    private long _giveUpAt = long.MaxValue;
+    private long _closeAt = long.MaxValue;
 
     public ProxyLink(Raft.Core.Member leader, Task<Transport> dialled, IApplyLoop application, ProxyCounters counters,
-        IProxyLinkOwner owner, ILogger logger)
+        GroupProxy owner, ILogger logger)
     {
         Leader = leader;
         _application = application;
@@ -62,16 +45,14 @@ internal sealed class ProxyLink : IPeerReceiver
 
     public bool IsBroken => Volatile.Read(ref _isBroken);
 
-    /// <summary>Bytes of requests that wait to be sent.</summary>
+    /// <summary>The bytes that wait to be sent.</summary>
     public long Waiting => _output.Waiting;
 
     public Task EmptiedAsync() => _output.EmptiedAsync();
 
     public void Flush() => _output.Flush();
 
-    /// <summary>Passes a client's requests on; each was added to its stream before.</summary>
-    /// <param name="stream">Whose.</param>
-    /// <param name="candidates">What it asks.</param>
+    /// <summary>Queues requests, which must already be in the client's stream.</summary>
     public void Send(RequestStream stream, ReadOnlySpan<ProxyCandidate> candidates)
     {
         lock (_lock)
@@ -108,7 +89,7 @@ internal sealed class ProxyLink : IPeerReceiver
 
             if (_sending.Count > 0)
             {
-                if (stream.Client.Login is { } login && session.IsNews(login))
+                if (stream.Client.Login is { } login && session.HasNewLogin(login))
                     ProxyCodec.WriteLogin(_output, session.Id, login.Describe());
 
                 ProxyCodec.WriteRequests(_output, session.Id, stream.ProtocolVersion, stream.Client.UserName,
@@ -117,7 +98,7 @@ internal sealed class ProxyLink : IPeerReceiver
         }
     }
 
-    /// <summary>Tells the leader something about a client; false when it has no session here.</summary>
+    /// <summary>Sends a note about a client. Returns whether the client is in a blocking command there.</summary>
     public bool Notify(RequestStream stream, ProxyNote note)
     {
         bool isWaiting;
@@ -130,7 +111,7 @@ internal sealed class ProxyLink : IPeerReceiver
             ProxyCodec.WriteNote(_output, session.Id, note);
             if (note == ProxyNote.End)
             {
-                _byClient.Remove(stream); // its last replies still come, by the session's id
+                _byClient.Remove(stream); // outstanding replies are found by session id
                 ForgetIfDone(session);
             }
         }
@@ -139,16 +120,14 @@ internal sealed class ProxyLink : IPeerReceiver
         return isWaiting;
     }
 
-    /// <summary>Another node leads: what is not answered soon will not be.</summary>
+    /// <summary>Closes the link once it is idle, or after the grace period.</summary>
     public void Retire(TimeSpan grace)
     {
         lock (_lock)
-            _giveUpAt = Platform.TickCount + (long)grace.TotalMilliseconds;
+            _closeAt = Platform.TickCount + (long)grace.TotalMilliseconds;
     }
 
-    /// <summary>
-    /// Time passed: gives up what has waited for longer than <paramref name="limit"/>. False when the link is over.
-    /// </summary>
+    /// <summary>Fails requests older than <paramref name="limit"/>. Returns false once the link is closed.</summary>
     public bool Tick(TimeSpan limit)
     {
         long now = Platform.TickCount;
@@ -160,13 +139,13 @@ internal sealed class ProxyLink : IPeerReceiver
                     && now - call.SentAt > limit.TotalMilliseconds)];
             foreach (ProxySession session in late)
             {
-                GiveUp(session, NoReply);
+                FailAll(session, NoReply);
                 ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End);
                 Forget(session);
             }
 
-            bool isRetired = _giveUpAt != long.MaxValue;
-            isOver = _isBroken || now > _giveUpAt
+            bool isRetired = _closeAt != long.MaxValue;
+            isOver = _isBroken || now > _closeAt
                 || (isRetired && _byId.Values.All(session => session.Calls.Count == 0));
         }
 
@@ -177,7 +156,7 @@ internal sealed class ProxyLink : IPeerReceiver
         return !isOver;
     }
 
-    /// <summary>Ends the connection now; what is not answered is answered as unknown.</summary>
+    /// <summary>Closes the connection, and fails the outstanding requests.</summary>
     public void Close()
     {
         Break();
@@ -192,14 +171,13 @@ internal sealed class ProxyLink : IPeerReceiver
             throw new FormatException($"A frame of kind {(byte)kind} from the leader on a proxy connection.");
 
         (long id, long number, ReadOnlyMemory<byte> reply) = ProxyCodec.ReadReply(frame);
-        bool isOutOfOffice = reply.Span is [(byte)'-', ..] && _owner.HasLostOffice(this, reply.Span);
+        _owner.OnReply(this, reply.Span);
         lock (_lock)
         {
             if (!_byId.TryGetValue(id, out ProxySession? session))
-                return; // given up before
+                return; // the session has timed out
 
-            // Replies come in the order of their requests. Anything else is a defect on the other side, and what it
-            // says is not to be given to a client.
+            // A reply out of order is a bug at the other end, and must not reach a client.
             if (!session.Calls.TryPeek(out ProxiedCall call) || call.InSession != number)
             {
                 throw new FormatException($"A reply to request {number} of a session where {call.InSession} is the oldest.");
@@ -207,12 +185,9 @@ internal sealed class ProxyLink : IPeerReceiver
 
             session.Calls.Dequeue();
             _counters.Answered();
-            if (isOutOfOffice)
-                _application.Add(Work.Run(session.Stream.Client.LoseLeader));
-
             _application.Add(
                 Work.Resolve(session.Stream, call.InStream, scratch.MayKeepFrame ? reply : reply.ToArray()));
-            session.IsOver |= _owner.TriesOthers && SlotRefusal.IsOfNode(reply.Span);
+            session.IsOver |= SlotRefusal.IsOfNode(reply.Span);
             ForgetIfDone(session);
         }
 
@@ -222,7 +197,7 @@ internal sealed class ProxyLink : IPeerReceiver
     void IPeerReceiver.Disconnected(int from)
     {
         Break();
-        _owner.Ended(this);
+        _owner.OnEnded(this);
         _output.Close();
         _application.Signal();
     }
@@ -245,13 +220,13 @@ internal sealed class ProxyLink : IPeerReceiver
         {
             _isBroken = true;
             byte[] reply = _transport.TryForgo() ? NotProxied : NoReply;
-            bool isGone = !_transport.WasTurnedAway && !(reply == NotProxied && _owner.TriesOthers);
+            bool isInDoubt = !_transport.WasTurnedAway && reply != NotProxied;
             foreach (ProxySession session in _byId.Values)
             {
-                if (isGone && session.Calls.Count > 0)
+                if (isInDoubt && session.Calls.Count > 0)
                     _application.Add(Work.Run(session.Stream.Client.LoseLeader));
 
-                GiveUp(session, reply);
+                FailAll(session, reply);
             }
 
             _byId.Clear();
@@ -259,7 +234,7 @@ internal sealed class ProxyLink : IPeerReceiver
         }
     }
 
-    private void GiveUp(ProxySession session, byte[] reply)
+    private void FailAll(ProxySession session, byte[] reply)
     {
         while (session.Calls.TryDequeue(out ProxiedCall call))
         {
@@ -279,7 +254,7 @@ internal sealed class ProxyLink : IPeerReceiver
 
         if (session.IsOver)
         {
-            ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End); // leaves with the next request
+            ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End); // flushed with the next request
             Forget(session);
         }
         else if (!_byClient.ContainsKey(session.Stream))

@@ -2,13 +2,13 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>A request to be passed on.</summary>
-/// <param name="Traits">What the leader must know of it.</param>
-/// <param name="Bytes">The frame, or the transaction's payload.</param>
+/// <summary>A request that is about to be relayed.</summary>
+/// <param name="Traits">How the leader must treat it.</param>
+/// <param name="Bytes">A command's frame, or a transaction's payload.</param>
 /// <param name="InStream">Its number in the client's stream.</param>
-/// <param name="MayWait">It is a command that may wait: its reply may take for ever.</param>
-/// <param name="Watching">WATCH: the set that is watched from now on.</param>
-/// <param name="Watched">EXEC: the set that decides it.</param>
+/// <param name="MayWait">Whether it may block, so that its reply has no timeout.</param>
+/// <param name="Watching">For WATCH, the set to which it adds keys.</param>
+/// <param name="Watched">For EXEC, the set on which it depends.</param>
 internal readonly record struct ProxyCandidate(
     ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long InStream, bool MayWait, WatchSet? Watching, WatchSet? Watched)
 {
@@ -25,47 +25,46 @@ internal readonly record struct ProxyCandidate(
     }
 }
 
-/// <summary>A proxied request that is not answered yet.</summary>
-/// <param name="InSession">Its number in the session: the reply names it.</param>
-/// <param name="InStream">Its number in the client's stream.</param>
-/// <param name="SentAt">When it was passed on (<see cref="Environment.TickCount64"/>).</param>
-/// <param name="MayWait">It is a command that may wait: its reply may take for ever.</param>
+/// <summary>
+/// A relayed request in flight: its numbers in the session and in the client's stream, and the tick count when it was
+/// sent.
+/// </summary>
 internal readonly record struct ProxiedCall(long InSession, long InStream, long SentAt, bool MayWait);
 
 /// <summary>
-/// One client's requests on one connection to the leader, at the follower's end. A session belongs to its connection
-/// and ends with it, and its id is never used again: a reply that comes too late finds nobody.
+/// One client's requests on one link. A session ends with its link and its id is never reused, so a late reply cannot
+/// reach the wrong request.
 /// </summary>
 internal sealed class ProxySession(long id, RequestStream stream)
 {
-    private long _asked;
-    private (ClientLogin? Login, AclRights? Rights) _told;
+    private long _sent;
+    private (ClientLogin? Login, AclRights? Rights) _sentLogin;
     private WatchSet? _watched;
 
     public long Id => id;
 
     public RequestStream Stream => stream;
 
-    /// <summary>What was asked and not answered, in order.</summary>
+    /// <summary>The requests in flight, in order.</summary>
     public Queue<ProxiedCall> Calls { get; } = [];
 
     /// <summary>
-    /// The other side may refuse whatever comes in this session: what it refused is asked again in another one.
+    /// Set after a refusal, from which on the leader refuses the whole session. Retries use a new one.
     /// </summary>
     public bool IsOver { get; set; }
 
-    /// <summary>Whether the leader has to be told (again) how the client is logged in.</summary>
-    public bool IsNews(ClientLogin login)
+    /// <summary>Whether the login or its permissions have changed since they were last sent.</summary>
+    public bool HasNewLogin(ClientLogin login)
     {
         (ClientLogin? Login, AclRights? Rights) now = (login, login.User.Rights);
-        bool isNews = !ReferenceEquals(_told.Login, now.Login) || !ReferenceEquals(_told.Rights, now.Rights);
-        _told = now;
-        return isNews;
+        bool isNew = !ReferenceEquals(_sentLogin.Login, now.Login) || !ReferenceEquals(_sentLogin.Rights, now.Rights);
+        _sentLogin = now;
+        return isNew;
     }
 
     /// <summary>
-    /// A WATCH is passed on. Here its set is dirty from now on: whoever else had to decide about it, because this
-    /// session or the leader's office ended, must find that it changed.
+    /// Records a relayed WATCH. The local set is marked as changed, so that an EXEC aborts if it runs anywhere but in
+    /// this session.
     /// </summary>
     public ProxyTraits Watch(WatchSet watches)
     {
@@ -77,14 +76,14 @@ internal sealed class ProxySession(long id, RequestStream stream)
         return begins ? ProxyTraits.BeginsWatch : ProxyTraits.None;
     }
 
-    /// <summary>An EXEC ends the watching: answers what the leader was told of.</summary>
+    /// <summary>Ends the watch, and returns the set that the leader has been watching.</summary>
     public WatchSet? EndWatch()
     {
-        WatchSet? told = _watched;
+        WatchSet? watched = _watched;
         _watched = null;
-        return told;
+        return watched;
     }
 
     public void Ask(long inStream, bool mayWait) =>
-        Calls.Enqueue(new ProxiedCall(++_asked, inStream, Platform.TickCount, mayWait));
+        Calls.Enqueue(new ProxiedCall(++_sent, inStream, Platform.TickCount, mayWait));
 }

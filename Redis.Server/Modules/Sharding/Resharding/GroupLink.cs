@@ -5,34 +5,34 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>One of the groups that share the slots: what it says of itself, and orders to its leader.</summary>
+/// <summary>The reshard tool's connection to one group's leader, and that group's last reported state.</summary>
 internal sealed class GroupLink : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan PatienceWithTheDead = TimeSpan.FromSeconds(8);
-    private static readonly TimeSpan AgreementLimit = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan UnreachableTimeout = TimeSpan.FromSeconds(8);
+    private static readonly TimeSpan ConvergenceTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
 
     private readonly LeaderLink _leader;
     private GroupDigest? _digest;
 
-    /// <param name="access">How to log in.</param>
-    /// <param name="address">Of one of its nodes.</param>
-    /// <exception cref="IOException">No leader of a group is to be found there.</exception>
+    /// <summary>Connects through one of the group's nodes.</summary>
+    /// <exception cref="IOException">No leader is found there.</exception>
     public GroupLink(NodeAccess access, string address)
         : this(access, new ShardGroup("", [], [new ShardNode("", address)]), mayBeGone: false)
     {
     }
 
-    /// <param name="access">How to log in.</param>
-    /// <param name="known">What another group says of it.</param>
-    /// <param name="mayBeGone">Whether it need not answer: then it stays what the other one says.</param>
+    /// <summary>
+    /// Connects to a group that another one has listed. If it may be gone and does not answer, it keeps that
+    /// description.
+    /// </summary>
     private GroupLink(NodeAccess access, ShardGroup known, bool mayBeGone)
     {
         Group = known;
         _leader = new LeaderLink(access, [.. known.Nodes.Select(node => node.Address)])
         {
-            Patience = mayBeGone ? PatienceWithTheDead : Patience
+            Patience = mayBeGone ? UnreachableTimeout : LeaderTimeout
         };
         try
         {
@@ -43,39 +43,38 @@ internal sealed class GroupLink : IDisposable
             IsGone = true;
         }
 
-        _leader.Patience = Patience;
+        _leader.Patience = LeaderTimeout;
     }
 
-    /// <summary>Whether it does not answer.</summary>
+    /// <summary>Whether the group is unreachable.</summary>
     public bool IsGone { get; }
 
-    /// <summary>Whether it was restored, and does not know yet which slots it has today.</summary>
+    /// <summary>Whether the group was restored, and does not know its current slots yet.</summary>
     public bool IsRestored { get; private set; }
 
-    /// <summary>The latest version of a slot that it knows; 0: it has an older release.</summary>
+    /// <summary>The highest slot version that the group knows; 0 for release 0.1.0.</summary>
     public long Latest { get; private set; }
 
-    /// <summary>The group as it last described itself.</summary>
     public ShardGroup Group { get; private set; }
 
-    /// <summary>The version of its slots: the group changes them only if the request names this version.</summary>
+    /// <summary>The revision of its slots, which REPLACEIF must name.</summary>
     public long Revision { get; private set; }
 
-    /// <summary>The name in messages.</summary>
+    /// <summary>The group's name in messages.</summary>
     public string Name => $"{Group.Id[..8]} ({Group.Address})";
 
-    /// <summary>Finds all groups that the given nodes belong to or know.</summary>
-    /// <param name="access">How to log in.</param>
-    /// <param name="addresses">Of the given nodes.</param>
-    /// <param name="withoutDead">Whether others need not answer. One without slots never has to.</param>
-    /// <param name="found">Where to put them.</param>
-    /// <exception cref="IOException">One of them does not answer.</exception>
-    public static void FindAll(NodeAccess access, IReadOnlyList<string> addresses, bool withoutDead,
+    /// <summary>Finds the groups of the given nodes, and all groups that those know.</summary>
+    /// <param name="access">The login.</param>
+    /// <param name="addresses">The given nodes.</param>
+    /// <param name="allowsUnreachable">Whether listed groups may be unreachable. One without slots always may.</param>
+    /// <param name="found">Receives the groups.</param>
+    /// <exception cref="IOException">A required group does not answer.</exception>
+    public static void FindAll(NodeAccess access, IReadOnlyList<string> addresses, bool allowsUnreachable,
         List<GroupLink> found)
     {
         foreach (string address in addresses)
         {
-            if (!found.Exists(one => one.IsCalled(address)))
+            if (!found.Exists(one => one.Matches(address)))
                 Add(new GroupLink(access, address));
         }
 
@@ -87,9 +86,9 @@ internal sealed class GroupLink : IDisposable
                     continue;
 
                 if (found.Find(one => one.IsSuccessorOf(other.Id, found[i])) is { } successor)
-                    found[i].Meet(successor);
+                    found[i].LinkTo(successor);
                 else
-                    Add(new GroupLink(access, other, mayBeGone: withoutDead || other.Ranges.Count == 0));
+                    Add(new GroupLink(access, other, mayBeGone: allowsUnreachable || other.Ranges.Count == 0));
             }
         }
 
@@ -102,13 +101,13 @@ internal sealed class GroupLink : IDisposable
         }
     }
 
-    /// <summary>Whether a name means this group: the beginning of its id, or the address of a node.</summary>
-    public bool IsCalled(string name) =>
+    /// <summary>Whether a name is a prefix of the group's id, or the address of one of its nodes.</summary>
+    public bool Matches(string name) =>
         Group.Id.StartsWith(name, StringComparison.Ordinal)
             || Group.Nodes.Any(node => HostPort.AreSame(node.Address, name));
 
-    /// <summary>Asks the group for its slots and nodes.</summary>
-    /// <exception cref="IOException">It does not say.</exception>
+    /// <summary>Fetches the group's slots and nodes.</summary>
+    /// <exception cref="IOException">The group does not report them.</exception>
     public void Refresh()
     {
         RespReply reply = Call("RAFT.SHARDGROUP", "STATE");
@@ -127,15 +126,15 @@ internal sealed class GroupLink : IDisposable
         _leader.Addresses = [.. Group.Nodes.Select(node => node.Address)];
     }
 
-    /// <summary>Asks the group for its nodes: leaders change, and clients are sent to them.</summary>
-    /// <exception cref="IOException">It does not say, or somebody else has changed its slots.</exception>
+    /// <summary>Fetches the node list, whose first node is the leader to which clients are redirected.</summary>
+    /// <exception cref="IOException">The group does not answer, or another tool has changed its slots.</exception>
     public void RefreshNodes() => WaitFor(Group.Ranges, Group.Ranges);
 
-    /// <summary>Tells the group who has which slots; null, or its refusal.</summary>
-    /// <param name="groups">All groups, as RAFT.SHARDGROUP REPLACE takes them.</param>
-    /// <param name="own">What it gets itself.</param>
-    /// <param name="after">The latest version that any group knows: this change comes after it.</param>
-    /// <exception cref="IOException">It does not answer, or somebody else has changed its slots.</exception>
+    /// <summary>Sends the group a new table. Returns null, or its error reply.</summary>
+    /// <param name="groups">The arguments of RAFT.SHARDGROUP REPLACE.</param>
+    /// <param name="own">The slots that this group has in that table.</param>
+    /// <param name="after">The highest slot version in any group, which this change must exceed.</param>
+    /// <exception cref="IOException">The group does not answer, or another tool has changed its slots.</exception>
     public string? Assign(IReadOnlyList<string> groups, IReadOnlyList<SlotRange> own, long after)
     {
         IReadOnlyList<SlotRange> before = Group.Ranges;
@@ -147,16 +146,17 @@ internal sealed class GroupLink : IDisposable
             if (reply.IsError && reply.Text != ShardState.OutdatedError)
                 return reply.Text;
 
-            // It may have arrived before, and its reply not; or another group has told this one.
+            // Even an outdated request may have taken effect: its first reply was lost, or another group sent the
+            // table.
             WaitFor(before, own);
             if (SlotRange.AreSame(Group.Ranges, own))
                 return null;
 
-            if (Stopwatch.GetElapsedTime(start) > AgreementLimit)
-                throw Contested();
+            if (Stopwatch.GetElapsedTime(start) > ConvergenceTimeout)
+                throw ConcurrentChange();
 
             if (!reply.IsError)
-                Thread.Sleep(Pause); // it knows better, or will
+                Thread.Sleep(RetryDelay); // its table is about to be updated by another group
         }
     }
 
@@ -165,7 +165,7 @@ internal sealed class GroupLink : IDisposable
 
     public void Dispose() => _leader.Dispose();
 
-    /// <summary>Whether it was restored from the data of another group, and takes the place of that.</summary>
+    /// <summary>Whether this group was restored from a group that another one lists.</summary>
     private bool IsSuccessorOf(string id, GroupLink other) =>
         Digest().Succeeds(id, other.Digest().Successors);
 
@@ -173,9 +173,9 @@ internal sealed class GroupLink : IDisposable
         ? GroupDigest.Read(reply.Text) : new GroupDigest(Group.Id);
 
     /// <summary>
-    /// Tells the group of another one, which may be about to get another leader, or have introduced itself meanwhile.
+    /// Links this group to another. Retries during an election there, and accepts that they have met meanwhile.
     /// </summary>
-    private void Meet(GroupLink other)
+    private void LinkTo(GroupLink other)
     {
         long start = Stopwatch.GetTimestamp();
         while (Call("RAFT.SHARDGROUP", "LINK", other.Group.Address!) is { IsError: true } refusal)
@@ -184,23 +184,23 @@ internal sealed class GroupLink : IDisposable
                 return;
 
             if (!refusal.Text.Contains("CLUSTERDOWN", StringComparison.Ordinal)
-                || Stopwatch.GetElapsedTime(start) > Patience)
+                || Stopwatch.GetElapsedTime(start) > LeaderTimeout)
             {
                 throw new IOException($"{Name} answers: {refusal.Text}");
             }
 
-            Thread.Sleep(Pause);
+            Thread.Sleep(RetryDelay);
         }
     }
 
-    /// <summary>The other groups that it knows, with the slots that they serve.</summary>
+    /// <summary>The other groups in its table, with the slots that they serve.</summary>
     private IEnumerable<ShardGroup> Others() => MappedGroup.Parse(Call("CLUSTER", "NODES").Text, out _)
         .Where(group => group.Id != Group.Id)
         .Select(group => group.With(SlotText.Ranges(group.Slots, SlotRole.Stable)));
 
     /// <summary>
-    /// Asks until the group has these slots or those. Another one may just have told it how they were before, and is
-    /// about to hear better.
+    /// Polls until the group has the old or the wanted slots. In between it may briefly have another group's older
+    /// table.
     /// </summary>
     private void WaitFor(IReadOnlyList<SlotRange> before, IReadOnlyList<SlotRange> wanted)
     {
@@ -211,13 +211,13 @@ internal sealed class GroupLink : IDisposable
             if (SlotRange.AreSame(Group.Ranges, wanted) || SlotRange.AreSame(Group.Ranges, before))
                 return;
 
-            if (Stopwatch.GetElapsedTime(start) > AgreementLimit)
-                throw Contested();
+            if (Stopwatch.GetElapsedTime(start) > ConvergenceTimeout)
+                throw ConcurrentChange();
 
-            Thread.Sleep(Pause);
+            Thread.Sleep(RetryDelay);
         }
     }
 
-    private IOException Contested() =>
+    private IOException ConcurrentChange() =>
         new($"{Name} has other slots than before: somebody else moves them, too");
 }

@@ -4,17 +4,17 @@ using System.Globalization;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// reshard and rebalance: give slots to other groups while clients work. They keep no state themselves: the groups
-/// know what is moving, so the next run continues where this one ended.
+/// The reshard and rebalance tools, which move slots between groups while clients work. They are stateless: the groups
+/// record which slots are migrating, so the next run continues an interrupted one.
 /// </summary>
 internal sealed class Reshard
 {
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
-    private static readonly TimeSpan AgreementLimit = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan ConvergenceTimeout = TimeSpan.FromSeconds(15);
 
-    private readonly ReshardArguments _wanted;
+    private readonly ReshardArguments _arguments;
     private readonly TextWriter _output;
     private readonly CancellationToken _stop;
     private readonly List<GroupLink> _groups;
@@ -25,32 +25,32 @@ internal sealed class Reshard
     private long _keys;
     private int _slots;
 
-    private Reshard(ReshardArguments wanted, List<GroupLink> groups, TextWriter output, CancellationToken stop)
+    private Reshard(ReshardArguments arguments, List<GroupLink> groups, TextWriter output, CancellationToken stop)
     {
-        (_wanted, _groups, _output, _stop) = (wanted, groups, output, stop);
-        _plan = PlanOnceAgreed();
+        (_arguments, _groups, _output, _stop) = (arguments, groups, output, stop);
+        _plan = PlanOnceConverged();
     }
 
-    /// <summary>Answers the exit code: 0 once all slots are where they were wanted, and all groups know it.</summary>
-    public static int Run(ReshardArguments wanted, TextWriter output, CancellationToken stop)
+    /// <summary>Returns the exit code: 0 once all slots have moved and all groups know it.</summary>
+    public static int Run(ReshardArguments arguments, TextWriter output, CancellationToken stop)
     {
         List<GroupLink> groups = [];
         try
         {
-            GroupLink.FindAll(wanted.Access, wanted.Addresses, wanted.Reverts, groups);
+            GroupLink.FindAll(arguments.Access, arguments.Addresses, arguments.Reverts, groups);
             foreach (GroupLink gone in groups.Where(group => group.IsGone && group.Group.Ranges.Count == 0
-                && !wanted.Reverts).ToArray())
+                && !arguments.Reverts).ToArray())
             {
                 output.WriteLine($"{gone.Name} does not answer and has no slots: the others forget it");
                 groups.Remove(gone);
             }
 
-            new Reshard(wanted, groups, output, stop).Run();
+            new Reshard(arguments, groups, output, stop).Run();
             return ExitCode.Success;
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
-            output.WriteLine(exception is IOException ? $"{wanted.Command} failed: {exception.Message}" : "stopped");
+            output.WriteLine(exception is IOException ? $"{arguments.Command} failed: {exception.Message}" : "stopped");
             output.WriteLine("No key is lost. Run it again to continue, or \"reshard HOST:PORT --back\" to undo the unfinished move.");
             return ExitCode.CommandFailed;
         }
@@ -61,15 +61,12 @@ internal sealed class Reshard
         }
     }
 
-    /// <summary>
-    /// A group that was restored names the slots that it had then, until the others have told it what has changed. They
-    /// may be gone.
-    /// </summary>
-    private SlotPlan PlanOnceAgreed()
+    /// <summary>Waits until restored groups have caught up, and no two groups claim the same slot.</summary>
+    private SlotPlan PlanOnceConverged()
     {
         while (true)
         {
-            bool isLast = Stopwatch.GetElapsedTime(_start) >= AgreementLimit;
+            bool isLast = Stopwatch.GetElapsedTime(_start) >= ConvergenceTimeout;
             try
             {
                 if (_groups.Find(group => group.IsRestored) is not { } restored)
@@ -87,7 +84,7 @@ internal sealed class Reshard
                     throw new IOException(exception.Message, exception);
             }
 
-            _stop.WaitHandle.WaitOne(Pause);
+            _stop.WaitHandle.WaitOne(RetryDelay);
             foreach (GroupLink group in _groups.Where(group => !group.IsGone))
                 group.Refresh();
         }
@@ -97,30 +94,30 @@ internal sealed class Reshard
     {
         foreach (GroupLink gone in _groups.Where(group => group.IsGone))
         {
-            _output.WriteLine($"{gone.Name} does not answer: slots that were on their way there go back without it. Keys that "
+            _output.WriteLine($"{gone.Name} does not answer: slots that were on their route there go back without it. Keys that "
                 + "had arrived there are missing from now on");
         }
 
         foreach (SlotBatch unfinished in _plan.Unfinished)
         {
-            _output.WriteLine($"{unfinished.Slots.Count} slots were on their way from {Name(unfinished.From)} to "
-                + $"{Name(unfinished.To)}{(_wanted.Reverts ? ": they go back" : "")}");
-            if (_wanted.IsDryRun)
-                _plan.End(_wanted.Reverts ? unfinished.Back : unfinished);
+            _output.WriteLine($"{unfinished.Slots.Count} slots were on their route from {Name(unfinished.From)} to "
+                + $"{Name(unfinished.To)}{(_arguments.Reverts ? ": they go back" : "")}");
+            if (_arguments.IsDryRun)
+                _plan.End(_arguments.Reverts ? unfinished.Back : unfinished);
             else
-                Move(_wanted.Reverts ? TurnBack(unfinished) : unfinished);
+                Move(_arguments.Reverts ? Revert(unfinished) : unfinished);
         }
 
-        if (!_wanted.Reverts)
+        if (!_arguments.Reverts)
         {
-            IReadOnlyList<SlotBatch> batches = _wanted.Slots.Count > 0
-                ? _plan.Give(_wanted.Slots, Find(_wanted.To)) : _plan.Spread(Weights());
-            foreach (IGrouping<(int From, int To), SlotBatch> way in batches.GroupBy(batch => (batch.From, batch.To)))
+            IReadOnlyList<SlotBatch> batches = _arguments.Slots.Count > 0
+                ? _plan.Give(_arguments.Slots, Find(_arguments.To)) : _plan.Spread(Weights());
+            foreach (IGrouping<(int From, int To), SlotBatch> route in batches.GroupBy(batch => (batch.From, batch.To)))
             {
-                _output.WriteLine($"{way.Sum(batch => batch.Slots.Count)} slots go from {Name(way.Key.From)} to {Name(way.Key.To)}");
-                foreach (SlotBatch batch in way)
+                _output.WriteLine($"{route.Sum(batch => batch.Slots.Count)} slots go from {Name(route.Key.From)} to {Name(route.Key.To)}");
+                foreach (SlotBatch batch in route)
                 {
-                    if (_wanted.IsDryRun)
+                    if (_arguments.IsDryRun)
                         _plan.End(batch);
                     else
                         Move(batch);
@@ -128,14 +125,14 @@ internal sealed class Reshard
             }
         }
 
-        if (_wanted.IsDryRun)
+        if (_arguments.IsDryRun)
         {
             _output.WriteLine("This was a dry run, and nothing has moved. The result would be");
         }
         else
         {
             foreach (int group in Enumerable.Range(0, _groups.Count).Where(group => !_groups[group].IsGone))
-                Tell(group);
+                SendTable(group);
 
             Report($"done in {Stopwatch.GetElapsedTime(_start).TotalSeconds:0.0} s: {_keys} keys moved");
         }
@@ -144,19 +141,18 @@ internal sealed class Reshard
             _output.WriteLine($"  {group.Name}: {_plan.CountOf(number)} slots");
     }
 
-    /// <summary>The weight of each group: 1 where none was given.</summary>
+    /// <summary>Each group's weight, which is 1 by default.</summary>
     private double[] Weights()
     {
         double[] weights = [.. _groups.Select(_ => 1.0)];
-        foreach ((string group, double weight) in _wanted.Weights)
+        foreach ((string group, double weight) in _arguments.Weights)
             weights[Find(group)] = weight;
 
         return weights.Sum() > 0 ? weights : throw new IOException("at least one group needs a weight above 0");
     }
 
     /// <summary>
-    /// The group that gets the slots is always told first: so there is always one that serves them, and the other one
-    /// sends clients there.
+    /// The target is always told first, so that it accepts the clients that the source redirects to it.
     /// </summary>
     private void Move(SlotBatch batch)
     {
@@ -167,30 +163,30 @@ internal sealed class Reshard
             _groups[batch.From].RefreshNodes();
             _plan.Begin(batch);
             _session++;
-            Tell(batch.To);
-            Tell(batch.From);
+            SendTable(batch.To);
+            SendTable(batch.From);
             Drain(batch.From, batch.Slots);
         }
 
         _plan.End(batch);
-        Tell(batch.To);
+        SendTable(batch.To);
         if (batch.From != SlotPlan.Nobody)
-            Tell(batch.From);
+            SendTable(batch.From);
 
         _slots += batch.Slots.Count;
-        ReportSometimes();
+        ReportProgress();
     }
 
-    /// <summary>Reverses a move. Keys that may have arrived already are moved there first.</summary>
-    private SlotBatch TurnBack(SlotBatch batch)
+    /// <summary>Reverses a migration. If the source has keys in doubt, they must be migrated forward first.</summary>
+    private SlotBatch Revert(SlotBatch batch)
     {
         while (true)
         {
             _plan.Begin(batch.Back);
             _session++;
-            if (TryTell(batch.From) is not { } refusal)
+            if (TrySendTable(batch.From) is not { } refusal)
             {
-                Tell(batch.To);
+                SendTable(batch.To);
                 return batch.Back;
             }
 
@@ -198,13 +194,13 @@ internal sealed class Reshard
                 throw new IOException($"{Name(batch.From)} answers: {refusal}");
 
             _plan.Begin(batch);
-            Tell(batch.To);
-            Tell(batch.From);
+            SendTable(batch.To);
+            SendTable(batch.From);
             Drain(batch.From, batch.Slots);
         }
     }
 
-    /// <summary>Moves all keys of some slots away from a group.</summary>
+    /// <summary>Migrates all keys of some slots away from a group.</summary>
     private void Drain(int group, IReadOnlyList<int> slots)
     {
         string text = string.Join(',', SlotText.Of(slots));
@@ -216,15 +212,15 @@ internal sealed class Reshard
             RespReply reply = _groups[group].Call("RAFT.SHARDGROUP", "MIGRATE", text);
             if (reply.IsError)
             {
-                // A migration of before is not over: a large value takes its time.
+                // An earlier migration is still copying a large value.
                 if (reply.Text == KeyMigration.BusyError)
                     progress = start;
 
-                if (reply.Text == ShardState.UnfinishedMoveError || Stopwatch.GetElapsedTime(progress) > Patience)
+                if (reply.Text == ShardState.UnfinishedMoveError || Stopwatch.GetElapsedTime(progress) > StallTimeout)
                     throw new IOException($"{Name(group)} answers: {reply.Text}");
 
-                // The other group may have no leader yet.
-                _stop.WaitHandle.WaitOne(Pause);
+                // The target may be electing a leader.
+                _stop.WaitHandle.WaitOne(RetryDelay);
                 continue;
             }
 
@@ -234,18 +230,18 @@ internal sealed class Reshard
 
             progress = Stopwatch.GetTimestamp();
             _keys += moved;
-            if (_wanted.KeysPerSecond > 0
-                && TimeSpan.FromSeconds((double)moved / _wanted.KeysPerSecond) - Stopwatch.GetElapsedTime(start)
+            if (_arguments.KeysPerSecond > 0
+                && TimeSpan.FromSeconds((double)moved / _arguments.KeysPerSecond) - Stopwatch.GetElapsedTime(start)
                     is { Ticks: > 0 } early)
             {
                 _stop.WaitHandle.WaitOne(early);
             }
 
-            ReportSometimes();
+            ReportProgress();
         }
     }
 
-    private void ReportSometimes()
+    private void ReportProgress()
     {
         if (Stopwatch.GetElapsedTime(_start) > _reported * ReportInterval)
         {
@@ -254,20 +250,20 @@ internal sealed class Reshard
         }
     }
 
-    private void Tell(int group)
+    private void SendTable(int group)
     {
-        if (TryTell(group) is { } refusal)
+        if (TrySendTable(group) is { } refusal)
             throw new IOException($"{Name(group)} answers: {refusal}");
     }
 
-    /// <summary>Tells a group who has which slots; null, or its error.</summary>
-    private string? TryTell(int group) => _groups[group].Assign(
+    /// <summary>Sends a group the planned table. Returns null, or its error reply.</summary>
+    private string? TrySendTable(int group) => _groups[group].Assign(
         _plan.Words([.. _groups.Select(one => one.Group)], _session), _plan.RangesOf(group, _session),
         _groups.Max(one => one.Latest));
 
     private int Find(string name)
     {
-        int[] found = [.. Enumerable.Range(0, _groups.Count).Where(i => _groups[i].IsCalled(name))];
+        int[] found = [.. Enumerable.Range(0, _groups.Count).Where(i => _groups[i].Matches(name))];
         return found is [int group] ? group
             : throw new IOException($"{(found.Length == 0 ? "no group is" : "several groups are")} called {name}: "
             + $"there are {string.Join(", ", _groups.Select(one => one.Name))}");

@@ -3,9 +3,9 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>What reshard or rebalance was asked for. Groups are named by the beginning of their id, or the address of a
-/// node.</summary>
-/// <param name="Command">Which of the two.</param>
+/// <summary>
+/// The arguments of reshard or rebalance. A group is named by a prefix of its id, or by a node's address.
+/// </summary>
 internal sealed record ReshardArguments(string Command)
 {
     public static IEnumerable<Subcommand> Subcommands =>
@@ -14,28 +14,25 @@ internal sealed record ReshardArguments(string Command)
         new("rebalance", "Spreads the slots evenly over all groups.", DefineRebalance),
     ];
 
-    /// <summary>Nodes of groups; the first one knows the others, unless they are new.</summary>
+    /// <summary>A node of the cluster, followed by a node of each new group.</summary>
     public IReadOnlyList<string> Addresses { get; private init; } = [];
 
-    /// <summary>How to log in at all of them.</summary>
     public NodeAccess Access { get; private init; } = NodeAccess.Plain;
 
-    /// <summary>To be given to a group; empty: all groups get as many as their weights say.</summary>
+    /// <summary>The slots to move to <see cref="To"/>; empty to spread all slots by weight.</summary>
     public IReadOnlyList<int> Slots { get; private init; } = [];
 
-    /// <summary>That group.</summary>
     public string To { get; private init; } = "";
 
-    /// <summary>Whether slots that are on their way go back.</summary>
+    /// <summary>Whether unfinished migrations are reverted.</summary>
     public bool Reverts { get; private init; }
 
-    /// <summary>Groups that get more or fewer slots than others, which have 1.</summary>
+    /// <summary>The groups whose weight is not 1.</summary>
     public IReadOnlyList<(string Group, double Weight)> Weights { get; private init; } = [];
 
-    /// <summary>The most that move; 0: as many as can.</summary>
+    /// <summary>The rate limit; 0 for none.</summary>
     public int KeysPerSecond { get; private init; }
 
-    /// <summary>Whether it is only said what would be done.</summary>
     public bool IsDryRun { get; private init; }
 
     private static void DefineReshard(SubcommandSyntax syntax)

@@ -3,13 +3,12 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Gives a new cluster the slots of raft.slot-config, by an entry: later only the log counts, whatever the option says
-/// on some node. One that begins with the data of a group goes on in its place: it knows the others, which tell it what
-/// has changed since.
+/// Gives a new cluster the slots of raft.slot-config through an entry, so that the option has no later effect. A
+/// cluster that begins with another group's snapshot takes that group's place instead.
 /// </summary>
 internal static class ShardFounding
 {
-    /// <exception cref="StorageException">The entry could not be made.</exception>
+    /// <exception cref="StorageException">The entry could not be committed.</exception>
     public static async Task RunAsync(
         NodeIdentity self, ShardProposals proposals, ShardState state, ShardingOptions options)
     {

@@ -4,15 +4,15 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Proposes entries about groups and tells what came of them.</summary>
+/// <summary>Proposes the module's entries on the leader. Any thread.</summary>
 internal sealed class ShardProposals(IConsensus consensus, NodeIdentity self, ShardState state)
 {
-    /// <summary>Null once it is applied; otherwise the error reply.</summary>
+    /// <summary>Returns null once the entry is applied, or an error reply.</summary>
     public Task<string?> RunAsync(ShardWriter entry) => RunAsync(entry, static _ => { });
 
-    /// <summary>The same.</summary>
+    /// <summary>Returns null once the entry is applied, or an error reply.</summary>
     /// <param name="entry">The entry.</param>
-    /// <param name="applied">Called with its id when it was applied and not refused, before anything else is.</param>
+    /// <param name="applied">Called on the apply thread after success, before the next entry is applied.</param>
     public async Task<string?> RunAsync(ShardWriter entry, Action<EntryId> applied)
     {
         if (self.GroupVersion < GroupVersion.Shards)

@@ -3,30 +3,26 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Where the keys of a slot are, as the own group sees it.</summary>
+/// <summary>Where a slot's keys are, from this group's point of view.</summary>
 internal enum SlotPlace : byte
 {
-    /// <summary>In another group, or in none.</summary>
+    /// <summary>In another group, or unassigned.</summary>
     Elsewhere,
 
-    /// <summary>Here.</summary>
+    /// <summary>All in this group.</summary>
     Here,
 
-    /// <summary>
-    /// Some are here, and others have gone to the group that takes the slot over. New ones are made there.
-    /// </summary>
+    /// <summary>Some are here, and the others have moved to the target. New keys are created there.</summary>
     Migrating,
 
-    /// <summary>
-    /// Some have come here. Clients ask here only when the group that hands the slot over sends them.
-    /// </summary>
+    /// <summary>Some have moved here. Clients are served only after ASKING.</summary>
     Importing,
 }
 
-/// <summary>The groups and their slots at one moment. Never changes: another state is another table.</summary>
+/// <summary>An immutable table of the groups, their slots, and the slots' versions.</summary>
 internal sealed class ShardTable : ITopology
 {
-    private const string Objection = "ERR Unable to validate shard groups: ";
+    private const string ValidationError = "ERR Unable to validate shard groups: ";
 
     private readonly List<ShardGroup> _groups;
     private readonly SlotOwners _owners;
@@ -39,38 +35,33 @@ internal sealed class ShardTable : ITopology
         Own = _own > 0 ? groups[_own - 1] : new ShardGroup(ownId, [], []);
     }
 
-    /// <summary>The group that this node belongs to; without slots where the table does not have it.</summary>
+    /// <summary>This node's group. It has no slots if the table does not list it.</summary>
     public ShardGroup Own { get; }
 
-    /// <summary>All groups, in the order in which they came.</summary>
+    /// <summary>All groups, in the order in which they were added.</summary>
     public IReadOnlyList<ShardGroup> Groups => _groups;
 
-    /// <summary>By the ids of groups that were restored or recovered those under which they go on.</summary>
+    /// <summary>Maps the old id of each restored or recovered group to its current id.</summary>
     public IReadOnlyDictionary<string, string> Successors { get; private init; } = new Dictionary<string, string>();
 
-    /// <summary>Slots that some group answers for.</summary>
     public int Assigned => _owners.Assigned;
 
     /// <summary>The group that takes a vacant coordinator role: the one that serves the lowest slot.</summary>
     public ShardGroup? DefaultCoordinator => Enumerable.Range(0, KeySlot.Count).Select(Serving).OfType<ShardGroup>()
         .FirstOrDefault() ?? _groups.MinBy(group => group.Id, StringComparer.Ordinal);
 
-    /// <summary>The latest version of a slot.</summary>
+    /// <summary>The highest version of any slot.</summary>
     public long Latest => Enumerable.Range(0, KeySlot.Count).Max(VersionOf);
 
-    /// <summary>Whether the own group is the only one and has all slots: then nobody needs a table.</summary>
+    /// <summary>Whether this group is alone and has all slots, so that no table is needed.</summary>
     public bool IsTrivial => _own == 1 && _groups.Count == 1
         && Own.Ranges is [{ First: 0, Last: KeySlot.Count - 1, Role: SlotRole.Stable }];
 
-    /// <summary>The table of one group alone.</summary>
+    /// <summary>A table with a single group.</summary>
     public static ShardTable Of(string ownId, IReadOnlyList<SlotRange> ranges) =>
         Restore(ownId, [new ShardGroup(ownId, ranges, [])]);
 
-    /// <summary>A table that was valid before.</summary>
-    /// <param name="ownId">Whose.</param>
-    /// <param name="groups">Its groups.</param>
-    /// <param name="versions">That of each slot; none: nobody has given them any.</param>
-    /// <param name="successors">See <see cref="Successors"/>.</param>
+    /// <summary>Rebuilds a table without validating it. Versions default to 0.</summary>
     public static ShardTable Restore(string ownId, List<ShardGroup> groups, ReadOnlySpan<long> versions = default,
         IReadOnlyDictionary<string, string>? successors = null)
     {
@@ -85,21 +76,19 @@ internal sealed class ShardTable : ITopology
         return new ShardTable(ownId, groups, owners) { Successors = successors ?? new Dictionary<string, string>() };
     }
 
-    /// <summary>
-    /// RAFT.SHARDGROUP REPLACE: a table of these groups; null with the error reply when they contradict each other.
-    /// </summary>
+    /// <summary>For REPLACE: a table of these groups, or null and an error reply if their slots conflict.</summary>
     public static ShardTable? TryCreate(string ownId, List<ShardGroup> groups, out string error)
     {
         SlotOwners owners = new();
         error = groups.DistinctBy(group => group.Id).Count() < groups.Count
-            ? $"{Objection}a shard group is listed twice" : "";
+            ? $"{ValidationError}a shard group is listed twice" : "";
         for (int i = 0; i < groups.Count && error.Length == 0; i++)
         {
             foreach (SlotRange range in groups[i].Ranges)
             {
                 if (owners.Claim(i + 1, range, mayEndMove: false) is { } reason)
                 {
-                    error = Objection + reason;
+                    error = ValidationError + reason;
                     break;
                 }
             }
@@ -108,9 +97,7 @@ internal sealed class ShardTable : ITopology
         return error.Length == 0 ? new ShardTable(ownId, groups, owners) : null;
     }
 
-    /// <summary>
-    /// RAFT.SHARDGROUP ADD: this table with one more group; null with the error reply when it cannot have its slots.
-    /// </summary>
+    /// <summary>For ADD: this table with one more group, or null and an error reply if its slots are taken.</summary>
     public ShardTable? TryAdd(ShardGroup added, out string error)
     {
         error = "";
@@ -129,13 +116,13 @@ internal sealed class ShardTable : ITopology
                 return null;
             }
 
-            owners.Versions[range.First..(range.Last + 1)].Clear(); // it knows better
+            owners.Versions[range.First..(range.Last + 1)].Clear(); // so that its own table wins
         }
 
         return new ShardTable(Own.Id, [.. _groups, added], owners) { Successors = Successors };
     }
 
-    /// <summary>This table with other nodes of a group; the same one when it knows later ones.</summary>
+    /// <summary>This table with a group's new node list, unless it has a later one.</summary>
     public ShardTable WithNodes(string id, IReadOnlyList<ShardNode> nodes, EntryId version) =>
         Find(id) is not { } known || (version <= known.Version && version != EntryId.None)
             || (version == EntryId.None && known.Version != EntryId.None)
@@ -145,8 +132,8 @@ internal sealed class ShardTable : ITopology
             { Successors = Successors };
 
     /// <summary>
-    /// This table with the nodes that another one knows: whoever says who has which slots may repeat what he was told
-    /// of the nodes long ago. Other nodes than those are his word.
+    /// This table with the versioned node lists of another. REPLACE may repeat an old list, which must not lose its
+    /// version. A list with different nodes is the operator's choice, and is kept.
     /// </summary>
     public ShardTable WithKnownNodes(ShardTable? other) => other is null ? this
         : new(Own.Id, [.. _groups.Select(group => other.Find(group.Id) is { } known
@@ -154,10 +141,8 @@ internal sealed class ShardTable : ITopology
                 ? group with { Nodes = known.Nodes, Version = known.Version } : group)], _owners)
         { Successors = other.Successors };
 
-    /// <summary>The group of this id, or null.</summary>
     public ShardGroup? Find(string id) => _groups.Find(group => group.Id == id);
 
-    /// <summary>The group that has the slot in this role, or null.</summary>
     public ShardGroup? Owner(int slot, SlotRole role) =>
         _owners.Of(slot, role) is > 0 and int group ? _groups[group - 1] : null;
 
@@ -165,16 +150,15 @@ internal sealed class ShardTable : ITopology
     public ShardGroup? GroupAt(string address) => _groups.Find(group =>
         group.Id != Own.Id && group.Nodes.Any(node => HostPort.AreSame(node.Address, address)));
 
-    /// <summary>The group that clients ask for a slot first; null: nobody serves it.</summary>
     public ShardGroup? Serving(int slot) => Owner(slot, SlotRole.Stable) ?? Owner(slot, SlotRole.Migrating);
 
-    /// <summary>The number of the move that a slot is in.</summary>
+    /// <summary>The session of the slot's migration; 0 if it is not migrating.</summary>
     public long SessionOf(int slot) => (Owner(slot, SlotRole.Importing)?.RangeOf(slot, SlotRole.Importing)
         ?? Owner(slot, SlotRole.Migrating)?.RangeOf(slot, SlotRole.Migrating))?.Session ?? 0;
 
     /// <summary>
-    /// The <see cref="Stamp"/> of a slot's last change. Who serves a slot that never changed knows more than others who
-    /// heard of it.
+    /// The <see cref="Stamp"/> of a slot's last change. A slot that never changed has version 1 at its owner and 0
+    /// elsewhere, so that the owner's table wins.
     /// </summary>
     public long VersionOf(int slot) => _owners.Versions[slot] is not 0 and long version ? version
         : PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating ? 1 : 0;

@@ -4,8 +4,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Decides whether a request runs in this group, when its turn has come: then all replicas decide alike, and nothing is
-/// written into a slot that has left. There is one only while there are several groups.
+/// Decides whether a request runs in this group. It does so at the request's position in the log, so all replicas
+/// agree, and nothing is written to a slot that has moved away. It is installed only while there is a table.
 /// </summary>
 internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlotRules
 {
@@ -45,7 +45,6 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         Other = 8,
     }
 
-    /// <summary>Why the last request was refused, as an error reply; empty: it was not.</summary>
     public byte[] LastRefusal { get; private set; } = [];
 
     /// <summary>Whether the last request was admitted to change users, functions or scripts for all groups.</summary>
@@ -53,7 +52,6 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private ShardTable Table => state.Table!;
 
-    /// <summary>Another request is about to run.</summary>
     public void Forget()
     {
         LastRefusal = [];
@@ -62,10 +60,9 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     public void OnMetadataChangeRepeated() => HasChangedMetadata = true;
 
-    /// <summary>Whether a command runs here; if not, the reply says why.</summary>
     public bool Admits(Command command, CommandArgs args)
     {
-        // Nearly every request is about one key of a slot that is here.
+        // The fast path: one key, in a stable slot of this group.
         if (command.OnlyKeyAt > 0 && state.Fence == Fence.None
             && Table.PlaceOf(KeySlot.Of(args[command.OnlyKeyAt])) == SlotPlace.Here)
         {
@@ -73,7 +70,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             return true;
         }
 
-        Begin(context.IsAsking);
+        Reset(context.IsAsking);
         Add(command, args);
         if (IsScriptLoad(command) && !state.Coordination.AcceptsChanges)
         {
@@ -86,11 +83,9 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         return IsAdmitted();
     }
 
-    /// <summary>The same of the commands of a transaction, all or none of which run.</summary>
-    /// <param name="frames">Their requests, one after the other.</param>
     public bool AdmitsAll(ReadOnlySpan<byte> frames)
     {
-        Begin(context.IsAsking);
+        Reset(context.IsAsking);
         while (!frames.IsEmpty && _parser.Parse(frames, out int length) == ParseStatus.Complete)
         {
             CommandArgs args = _parser.Args(frames[..length]);
@@ -106,7 +101,6 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         return IsAdmitted();
     }
 
-    /// <summary>Why a command that waits for a key cannot get it here any more; null: it can.</summary>
     public string? RefusalOf(BlockedClient client)
     {
         if (client.Database > 0)
@@ -114,15 +108,12 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
         _parser.Parse(client.Frame, out _);
         CommandArgs args = _parser.Args(client.Frame);
-        Begin(isAsking: true); // where it was let in once, what it waits for can still come
+        Reset(isAsking: true); // a command that was admitted to an importing slot keeps waiting
         Add(context.Table.Named(args)!, args);
         return Refusal();
     }
 
-    /// <summary>
-    /// Why the running script may not call a command: keys that it did not declare may be in other groups. Null: it
-    /// may.
-    /// </summary>
+    /// <summary>A script may access undeclared keys, which can be in other groups.</summary>
     public string? RefusalInScript(Command command, CommandArgs args)
     {
         _found.Clear();
@@ -157,7 +148,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private static string Redirection(ShardTable table, int slot) => table.Serving(slot) is { Address: { } address }
         ? $"MOVED {slot} {Plain(address)}" : "CLUSTERDOWN Hash slot is not served";
 
-    private void Begin(bool isAsking)
+    private void Reset(bool isAsking)
     {
         (_slot, _present, _absent) = (None, 0, 0);
         (_isCrossing, _isAsking, _writes, _changesLocked) = (false, isAsking, false, false);
@@ -175,7 +166,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             : command == OnceCommand.Row ? CommandKinds.None : CommandKinds.Other;
         _found.Clear();
         if (!KeyFinder.TryFind(command, args, _found, context.Version))
-            return; // the command itself says what is wrong
+            return; // the command reports the syntax error itself
 
         foreach (KeyPosition position in _found)
         {
@@ -191,7 +182,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             _absent += isPresent ? 0 : 1;
             _changesLocked |= (command.IsWrite || command.MayWrite) && state.Moving.IsLocked(key);
             if (command.Has(CommandFlags.NoMandatoryKeys))
-                _declared.Add(key.ToArray()); // a script: it may delete a key, and make it anew
+                _declared.Add(key.ToArray()); // a script may delete a declared key and create it again
         }
     }
 
@@ -232,7 +223,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
         if (_slot == None)
         {
-            // FLUSHALL would miss keys that are on their way
+            // FLUSHALL would miss the keys that are in transit.
             return _writes && state.Moving.Locked > 0 ? TryAgain : null;
         }
 

@@ -1,8 +1,7 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Who has each slot: at most one group that serves it, one that takes it over and one that hands it over. Groups are
-/// numbered from 1.
+/// For each slot and role, the number of the group that has it. Groups are numbered from 1, and 0 means none.
 /// </summary>
 internal sealed class SlotOwners
 {
@@ -23,19 +22,20 @@ internal sealed class SlotOwners
         other._versions.CopyTo(_versions, 0);
     }
 
-    /// <summary>Of each slot the <see cref="Stamp"/> of its last change; 0: nobody has given it one.</summary>
+    /// <summary>The <see cref="Stamp"/> of each slot's last change; 0 if it has none.</summary>
     public Span<long> Versions => _versions;
 
-    /// <summary>The number of the group that has the slot in this role; 0: none has.</summary>
     public int Of(int slot, SlotRole role) => In(role)[slot];
 
-    /// <summary>Slots that some group answers for.</summary>
+    /// <summary>The number of slots that some group serves.</summary>
     public int Assigned => Enumerable.Range(0, KeySlot.Count).Count(slot => (_stable[slot] | _migrating[slot]) != 0);
 
-    /// <summary>Gives slots to a group; null, or why it cannot have them. Then the owners are of no more use.</summary>
-    /// <param name="group">Its number.</param>
-    /// <param name="range">The slots, and in which role.</param>
-    /// <param name="mayEndMove">Whether a slot that is on its way may get somebody who serves it.</param>
+    /// <summary>
+    /// Gives slots to a group. Returns null, or a conflict, after which this instance must be discarded.
+    /// </summary>
+    /// <param name="group">The group's number.</param>
+    /// <param name="range">The slots and the role.</param>
+    /// <param name="mayEndMove">Whether a slot in migration may get a stable owner.</param>
     public string? Claim(int group, in SlotRange range, bool mayEndMove)
     {
         ushort[] owners = In(range.Role);
@@ -58,14 +58,13 @@ internal sealed class SlotOwners
         return null;
     }
 
-    /// <summary>Gives slots to a group that had them before.</summary>
+    /// <summary>Gives slots to a group without checking for conflicts.</summary>
     public void Restore(int group, in SlotRange range) =>
         In(range.Role).AsSpan(range.First, range.Last - range.First + 1).Fill((ushort)group);
 
-    /// <summary>Gives a slot to a group, or to none (0), whoever had it.</summary>
     public void Set(int slot, SlotRole role, int group) => In(role)[slot] = (ushort)group;
 
-    /// <summary>The slots of a group, those that are on their way with the number of their move.</summary>
+    /// <summary>A group's slots as ranges. Those in migration carry their session.</summary>
     public List<SlotRange> RangesOf(int group, Func<int, long> sessionOf)
     {
         List<SlotRange> ranges = [];

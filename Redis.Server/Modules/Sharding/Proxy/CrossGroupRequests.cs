@@ -3,20 +3,22 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Requests of another group's clients: their node has judged them by its own memory, and this one's counts.
+/// Applies this node's memory limit to requests from another group, whose node could only check its own.
 /// </summary>
-internal sealed class StrangersRequests(CommandTable table, Func<bool> isOutOfMemory)
+internal sealed class CrossGroupRequests(CommandTable table, Func<bool> isOutOfMemory)
 {
     private readonly PayloadCommands _commands = new(table);
 
-    /// <summary>False if the request is refused for lack of memory. Otherwise the payload has this node's verdict.</summary>
+    /// <summary>
+    /// Returns false if memory is too short. Otherwise the payload is updated to carry this node's memory state.
+    /// </summary>
     public bool TryAdmit(ref ReadOnlyMemory<byte> payload)
     {
         bool isFull = isOutOfMemory();
         bool lacksMemory = isFull
             && _commands.Any(payload.Span, static command => command.Has(CommandFlags.DenyOom));
 
-        // A request with a token may have run before, which only the log knows.
+        // A request with a token may have a stored reply, which is known only when it is applied.
         if (lacksMemory && !_commands.HasToken(payload.Span))
             return false;
 
@@ -30,9 +32,9 @@ internal sealed class StrangersRequests(CommandTable table, Func<bool> isOutOfMe
             return true;
         }
 
-        ReadOnlyMemory<byte> judged =
+        ReadOnlyMemory<byte> updated =
             LimitsPayload.Wrap(limits with { IsOutOfMemory = isFull }, Envelope.Keep(rest, payload));
-        payload = isAsking ? AskingPayload.Wrap(judged.Span) : judged;
+        payload = isAsking ? AskingPayload.Wrap(updated.Span) : updated;
         return true;
     }
 }
