@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Redis.Server.Engine;
+using Redis.Server.Frontend;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
@@ -195,7 +196,16 @@ internal sealed class ShardedRun : IDisposable
         string user = action == 0 ? $"user{_nextUser++}" : _users[_random.Next(_users.Count)];
         string line = action == 0 ? $"ACL SETUSER {user} on >secret +@all ~*"
             : action == 1 ? $"ACL SETUSER {user} &news" : $"ACL DELUSER {user}";
-        Send(AnyNode, [line], replies =>
+
+        // A node that belongs to no cluster yet would change its own users.
+        SimulatedNode node = AnyNode;
+        if (!node.IsUp || node.Server.Host.Admission.State != NodeState.Up)
+        {
+            After(100, ChangeUser);
+            return;
+        }
+
+        Send(node, [line], replies =>
         {
             bool isAcknowledged = replies is [{ Kind: not '-' }];
             if (isAcknowledged && action == 0)

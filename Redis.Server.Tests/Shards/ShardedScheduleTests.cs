@@ -17,27 +17,27 @@ internal sealed class ShardedScheduleTests
         Assert.That(counts.Values, Is.All.Positive);
     }
 
-    /// <summary>Runs seeds until the time is up or one fails. With no time, it traces the first seed.</summary>
-    public static bool Soak(int seed, TimeSpan duration, TextWriter output)
+    /// <summary>Runs seeds until the time is up, and returns whether all held. With no time, it traces one seed.</summary>
+    public static bool Soak(int first, TimeSpan duration, TextWriter output)
     {
         Stopwatch watch = Stopwatch.StartNew();
         List<Dictionary<string, int>> runs = [];
-        try
+        int seed = first;
+        for (; seed == first || watch.Elapsed < duration; seed++)
         {
-            do
+            try
             {
-                runs.Add(ShardedRun.Run(seed + runs.Count, duration == TimeSpan.Zero ? output.WriteLine : null));
+                runs.Add(ShardedRun.Run(seed, duration == TimeSpan.Zero ? output.WriteLine : null));
             }
-            while (watch.Elapsed < duration);
-        }
-        catch (SimulationException exception)
-        {
-            output.WriteLine($"seed {seed + runs.Count} FAILS: {exception}");
-            return false;
+            catch (SimulationException exception)
+            {
+                output.WriteLine($"seed {seed} FAILS: {exception.Message}");
+            }
         }
 
-        output.WriteLine($"{runs.Count} seeds from {seed}: {string.Join(", ", Sum(runs).Select(pair => $"{pair.Value} {pair.Key}"))}");
-        return true;
+        output.WriteLine($"{runs.Count} of {seed - first} seeds from {first} hold: "
+            + string.Join(", ", Sum(runs).Select(pair => $"{pair.Value} {pair.Key}")));
+        return runs.Count == seed - first;
     }
 
     private static Dictionary<string, int> Sum(IEnumerable<Dictionary<string, int>> runs) => runs.SelectMany(run => run)

@@ -161,10 +161,17 @@ internal sealed class MetadataService : IDisposable
             return next is null ? null : new ShardWriter(ShardAction.HandOver).Text(next);
         }
 
-        return table.Find(own.Owner) is null && table.DefaultCoordinator?.Id == table.Own.Id && _messengers.All(MayFollow)
+        return table.Find(own.Owner) is null && Candidate()?.Id == table.Own.Id && _messengers.All(MayFollow)
             ? new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own)
                 .Number(_messengers.Max(one => one.Digest?.Position?.Epoch ?? 0))
             : null;
+
+        // A group that has not joined this lineage lacks its history.
+        ShardGroup? Candidate() => table.Groups
+            .Where(group => !own.IsOrdered || !_messengers.Any(
+                one => one.Group == group.Id && one.Digest?.Position?.Lineage != own.Lineage))
+            .OrderBy(group => group.Ranges.Where(range => range.Role != SlotRole.Importing).Min(range => (int?)range.First) ?? KeySlot.Count)
+            .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
 
         // An unreachable group may still run release 0.2.0, which must keep gossiping.
         bool MayFollow(GroupMessenger one) => one.Digest is { Position: { } theirs } digest

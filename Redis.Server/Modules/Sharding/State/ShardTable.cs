@@ -46,10 +46,6 @@ internal sealed class ShardTable : ITopology
 
     public int Assigned => _owners.Assigned;
 
-    /// <summary>The group that takes a vacant coordinator role: the one that serves the lowest slot.</summary>
-    public ShardGroup? DefaultCoordinator => Enumerable.Range(0, KeySlot.Count).Select(Serving).OfType<ShardGroup>()
-        .FirstOrDefault() ?? _groups.MinBy(group => group.Id, StringComparer.Ordinal);
-
     /// <summary>The highest version of any slot.</summary>
     public long Latest => Enumerable.Range(0, KeySlot.Count).Max(VersionOf);
 
