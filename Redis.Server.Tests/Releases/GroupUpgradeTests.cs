@@ -30,7 +30,8 @@ internal sealed class GroupUpgradeTests
         await RebalanceAsync(weight: 1);
         await CheckAsync("before");
         await TestGroups.DoAsync(_groups.Groups[0], "ACL", "SETUSER", "deleted", "on");
-        Assert.That(await (await TestGroups.LeaderAsync(_groups.Groups[1])).AskAsync("ACL", "DELUSER", "deleted"), Is.EqualTo(":1"));
+        Assert.That(await (await TestGroups.LeaderAsync(_groups.Groups[1])).AskAsync("ACL", "DELUSER", "deleted"),
+            Is.EqualTo(":1"));
         foreach (TestCluster group in _groups.Groups)
         {
             foreach (TestNode node in group.Nodes)
@@ -52,7 +53,8 @@ internal sealed class GroupUpgradeTests
             TestNode leader = await TestGroups.LeaderAsync(group);
             await Eventually.TrueAsync("a coordinator", async () =>
                 await leader.AskAsync("RAFT.SHARDGROUP", "COORDINATOR") is ['[', '$', ..]);
-            Assert.That(await leader.AskAsync("ACL", "USERS"), Does.Contain("before-0").And.Contain("before-1").And.Not.Contain("deleted"));
+            Assert.That(await leader.AskAsync("ACL", "USERS"),
+                Does.Contain("before-0").And.Contain("before-1").And.Not.Contain("deleted"));
         }
 
         await CheckAsync("after");
@@ -66,11 +68,13 @@ internal sealed class GroupUpgradeTests
             (TestCluster group, TestCluster other) = (_groups.Groups[i], _groups.Groups[1 - i]);
             await TestGroups.DoAsync(group, "ACL", "SETUSER", $"{name}-{i}", "on");
             await Eventually.TrueAsync($"{name}: the other group to have the user", async () =>
-                (await (await TestGroups.LeaderAsync(other)).AskAsync("ACL", "GETUSER", $"{name}-{i}")).StartsWith('['));
+                (await (await TestGroups.LeaderAsync(other)).AskAsync("ACL", "GETUSER", $"{name}-{i}"))
+                    .StartsWith('['));
             string key = i == 0 ? "key" : "key3";
             TestNode leader = await TestGroups.LeaderAsync(other);
             await Eventually.TrueAsync($"{name}: clients to be sent to the leader", async () =>
-                (await (await TestGroups.LeaderAsync(group)).AskAsync("GET", key)).EndsWith(leader.Address, StringComparison.Ordinal));
+                (await (await TestGroups.LeaderAsync(group)).AskAsync("GET", key))
+                    .EndsWith(leader.Address, StringComparison.Ordinal));
         }
     }
 

@@ -4,7 +4,9 @@ using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Shards;
 
-/// <summary>One group orders the changes of users and functions, and restored or joining groups catch up first.</summary>
+/// <summary>
+/// One group orders the changes of users and functions, and restored or joining groups catch up first.
+/// </summary>
 internal sealed class CoordinatorTests
 {
     private const string Bob = "ACL SETUSER bob on >secret +@all ~*";
@@ -48,7 +50,8 @@ internal sealed class CoordinatorTests
         _shards[0].Nodes[0].ClockSkew = TimeSpan.FromMinutes(5);
         _shards.Cut(0, 1);
         _shards.Cut(0, 2);
-        Assert.That(_shards[0].Call("ACL SETUSER bob &*"), Does.StartWith("-ERR done in this shard group, but not yet in b"));
+        Assert.That(_shards[0].Call("ACL SETUSER bob &*"),
+            Does.StartWith("-ERR done in this shard group, but not yet in b"));
         _shards[0].Stop();
         _shards.Cluster.Network.Reset(1, 2);
         _shards.Cluster.Network.Heal();
@@ -56,7 +59,8 @@ internal sealed class CoordinatorTests
         Assert.That(_shards[1].Call("RAFT.SHARDGROUP TAKEOVER"), Is.EqualTo("OK").Or.StartWith("-TRYAGAIN"));
         _shards.Cluster.RunFor(6000);
         Assert.That(_shards[1].Call("RAFT.SHARDGROUP TAKEOVER"), Is.EqualTo("OK"));
-        Assert.That(_shards[1].Call("ACL DELUSER bob"), Does.StartWith("-ERR done in this shard group, but not yet in a"));
+        Assert.That(_shards[1].Call("ACL DELUSER bob"),
+            Does.StartWith("-ERR done in this shard group, but not yet in a"));
         _shards[0].Start();
         _shards.Settle();
         Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
@@ -82,10 +86,12 @@ internal sealed class CoordinatorTests
         Start();
 
         Assert.That(_shards[1].Call("RAFT.SHARDGROUP TAKEOVER"), Does.StartWith("-ERR the coordinator aaaa"));
-        Assert.That(_shards[1].Call("RAFT.SHARDGROUP HANDOVER c"), Does.StartWith("-ERR this shard group is not the coordinator"));
+        Assert.That(_shards[1].Call("RAFT.SHARDGROUP HANDOVER c"),
+            Does.StartWith("-ERR this shard group is not the coordinator"));
         Assert.That(_shards[0].Call("RAFT.SHARDGROUP HANDOVER x"), Does.StartWith("-ERR 'x' does not name"));
         Assert.That(_shards[0].Call("RAFT.SHARDGROUP HANDOVER c"), Is.EqualTo("OK"));
-        Assert.That(_shards.Groups.Select(group => group.Call("RAFT.SHARDGROUP COORDINATOR")), Is.All.StartWith($"[{_shards[2].Id}, 1, "));
+        Assert.That(_shards.Groups.Select(group => group.Call("RAFT.SHARDGROUP COORDINATOR")),
+            Is.All.StartWith($"[{_shards[2].Id}, 1, "));
         Assert.That(_shards[0].Call("ACL DELUSER bob"), Is.EqualTo("1"));
     }
 
@@ -96,7 +102,8 @@ internal sealed class CoordinatorTests
         using SimulatedClient client = _shards[1].Leader!.Connect();
 
         Assert.That(client.Pipeline("MULTI", "SET c 1", "ACL DELUSER bob", "EXEC")[^1], Does.StartWith("-EXECABORT"));
-        Assert.That(client.Pipeline("MULTI", "ACL SETUSER ann on", "ACL DELUSER bob", "EXEC", "GET c")[^2..], Is.EqualTo(["[OK, 1]", "nil"]));
+        Assert.That(client.Pipeline("MULTI", "ACL SETUSER ann on", "ACL DELUSER bob", "EXEC", "GET c")[^2..],
+            Is.EqualTo(["[OK, 1]", "nil"]));
         Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
     }
 
@@ -127,7 +134,8 @@ internal sealed class CoordinatorTests
         _shards.LinkAll();
 
         Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
-        Assert.That(_shards.Groups.Select(group => group.Call("ACL USERS") + group.Call("FCALL f 0") + group.Call("FCALL g 0")),
+        Assert.That(_shards.Groups.Select(group =>
+            group.Call("ACL USERS") + group.Call("FCALL f 0") + group.Call("FCALL g 0")),
             Is.All.EqualTo("[ann, bob, default]firstthird"));
     }
 
@@ -215,7 +223,8 @@ internal sealed class CoordinatorTests
         _shards[2].Stop();
         _shards.Restore(0, snapshot);
 
-        Assert.That(_shards[0].Call(isAlone ? $"RAFT.SHARDGROUP REPLACE 1 {_shards[0].Id} 1 0 0 4999 1 0" : "RAFT.SHARDGROUP RESUME"), Is.EqualTo("OK"));
+        Assert.That(_shards[0].Call(isAlone ? $"RAFT.SHARDGROUP REPLACE 1 {_shards[0].Id} 1 0 0 4999 1 0"
+            : "RAFT.SHARDGROUP RESUME"), Is.EqualTo("OK"));
         Assert.That(_shards[0].Call("SET b 1"), Is.EqualTo("OK"));
         _shards[1].Start();
         _shards[2].Start();
@@ -236,13 +245,16 @@ internal sealed class CoordinatorTests
         _shards.Settle();
 
         Assert.That(_shards[0].Call("SET b lost"), Is.EqualTo($"-{ShardState.UnfinishedMoveError}"));
-        Assert.That(_shards[0].Call($"RAFT.SHARDGROUP MIGRATE {SlotOfB}"), Is.EqualTo($"-{ShardState.UnfinishedMoveError}"));
+        Assert.That(_shards[0].Call($"RAFT.SHARDGROUP MIGRATE {SlotOfB}"),
+            Is.EqualTo($"-{ShardState.UnfinishedMoveError}"));
         Assert.That(_shards[0].Call("SET key3 1"), Is.EqualTo("OK"));
         Assert.That(_shards.Reshard([], to: 0, reverts: true));
         Assert.That(_shards[0].Call("GET b"), Is.EqualTo("new"));
     }
 
-    /// <summary>Its log begins anew, so an entry may have the index that the last change had in the log before.</summary>
+    /// <summary>
+    /// Its log begins anew, so an entry may have the index that the last change had in the log before.
+    /// </summary>
     [Test]
     public void ARestoredGroupRefusesAPlanFromBeforeItCaughtUp()
     {
@@ -253,7 +265,8 @@ internal sealed class CoordinatorTests
         _shards.Restore(1, snapshot);
         _shards.Settle();
 
-        Assert.That(_shards[1].Call($"RAFT.SHARDGROUP REPLACEIF {revision} 1 {_shards[1].Id} 1 0 5000 9999 1 0"), Is.EqualTo($"-{ShardState.OutdatedError}"));
+        Assert.That(_shards[1].Call($"RAFT.SHARDGROUP REPLACEIF {revision} 1 {_shards[1].Id} 1 0 5000 9999 1 0"),
+            Is.EqualTo($"-{ShardState.OutdatedError}"));
         Assert.That(_shards[1].State.Table!.PlaceOf(SlotOfB), Is.EqualTo(SlotPlace.Here));
     }
 

@@ -84,7 +84,8 @@ internal sealed class ShardedRun : IDisposable
         switch (_random.Next(14))
         {
             case < 4:
-                Count("moves", _shards.Reshard([Slots[_random.Next(Slots.Length)]], group, reverts: _random.Next(3) == 0,
+                Count("moves", _shards.Reshard([Slots[_random.Next(Slots.Length)]], group,
+                    reverts: _random.Next(3) == 0,
                     () => _random.Next(15) == 0));
                 break;
             case < 6:
@@ -127,7 +128,9 @@ internal sealed class ShardedRun : IDisposable
         }
     }
 
-    /// <summary>If all groups lose their state at once, acknowledged changes are lost, so one always keeps it.</summary>
+    /// <summary>
+    /// If all groups lose their state at once, acknowledged changes are lost, so one always keeps it.
+    /// </summary>
     private void Restore(int group)
     {
         if (Enumerable.Range(0, 3).All(other => other == group || _tables[other].Table is null))
@@ -154,7 +157,8 @@ internal sealed class ShardedRun : IDisposable
     {
         int group = (node.Id - 1) / _shards[0].Nodes.Count;
         ShardState state = node.Server.Context.Shards;
-        ShardTable? table = state is { IsRestored: false, Table: { } known } && known.Own.Id == _shards[group].Id ? known : null;
+        ShardTable? table = state is { IsRestored: false, Table: { } known } && known.Own.Id == _shards[group].Id
+            ? known : null;
         if (node.AppliedIndex <= _tables[group].Index || node.HasBlockedThread)
             return;
 

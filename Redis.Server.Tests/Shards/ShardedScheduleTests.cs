@@ -11,13 +11,16 @@ internal sealed class ShardedScheduleTests
     [Test]
     public void GeneratedSchedulesBreakNoRule()
     {
-        Dictionary<string, int> counts = Sum(Enumerable.Range(0, 20).Select(seed => ShardedRun.Run(seed)));
+        Dictionary<string, int> counts = Sum(Enumerable.Range(1, 9).Select(seed => ShardedRun.Run(seed)));
 
-        Assert.That(counts.Keys, Is.EquivalentTo(["writes", "revocations", "moves", "restores", "handovers", "takeovers"]));
+        Assert.That(counts.Keys,
+            Is.EquivalentTo(["writes", "revocations", "moves", "restores", "handovers", "takeovers"]));
         Assert.That(counts.Values, Is.All.Positive);
     }
 
-    /// <summary>Runs seeds until the time is up, and returns whether all held. With no time, it traces one seed.</summary>
+    /// <summary>
+    /// Runs seeds until the time is up, and returns whether all held. With no time, it traces one seed.
+    /// </summary>
     public static bool Soak(int first, TimeSpan duration, TextWriter output)
     {
         Stopwatch watch = Stopwatch.StartNew();

@@ -43,12 +43,14 @@ internal sealed class SimulatedShard(SimulatedCluster cluster, IReadOnlyList<Sim
         cluster.RunFor(100);
         foreach (SimulatedNode node in nodes)
         {
-            string reply = node.Call(node == nodes[0] ? $"RAFT.CLUSTER INIT {id}" : $"RAFT.CLUSTER JOIN {AddressOf(nodes[0])}");
+            string reply = node.Call(node == nodes[0]
+                ? $"RAFT.CLUSTER INIT {id}" : $"RAFT.CLUSTER JOIN {AddressOf(nodes[0])}");
             if (!reply.StartsWith("OK", StringComparison.Ordinal))
                 throw new SimulationException("forming", reply);
         }
 
-        cluster.RunUntil(() => nodes.All(node => node.Voters == nodes.Count && node.Server.Context.Version == GroupVersion.Newest));
+        cluster.RunUntil(() =>
+            nodes.All(node => node.Voters == nodes.Count && node.Server.Context.Version == GroupVersion.Newest));
     }
 
     public void Start() => nodes.ToList().ForEach(node => node.Start());
@@ -73,7 +75,9 @@ internal sealed class SimulatedShard(SimulatedCluster cluster, IReadOnlyList<Sim
     public byte[]? TakeSnapshot() => Call("RAFT.DEBUG COMPACT") == "OK" ? Leader?.ReadSnapshot() : null;
 }
 
-/// <summary>Several simulated groups that share the slots, and an operator who moves slots as the reshard tool does.</summary>
+/// <summary>
+/// Several simulated groups that share the slots, and an operator who moves slots as the reshard tool does.
+/// </summary>
 internal sealed class SimulatedShards : IDisposable
 {
     private int _restores;
@@ -84,8 +88,10 @@ internal sealed class SimulatedShards : IDisposable
     /// <param name="slots">The value of raft.slot-config for each group; empty for none.</param>
     public SimulatedShards(ClusterSettings settings, params string[] slots)
     {
-        Cluster = new SimulatedCluster(settings with { Nodes = 0, Options = $"--raft.sharding yes {settings.Options}" });
-        Groups = [.. slots.Select(_ => new SimulatedShard(Cluster, [.. Enumerable.Range(0, settings.Nodes).Select(_ => Cluster.AddNode())]))];
+        Cluster = new SimulatedCluster(
+            settings with { Nodes = 0, Options = $"--raft.sharding yes {settings.Options}" });
+        Groups = [.. slots.Select(_ =>
+            new SimulatedShard(Cluster, [.. Enumerable.Range(0, settings.Nodes).Select(_ => Cluster.AddNode())]))];
         foreach ((int number, SimulatedShard group) in Groups.Index())
         {
             foreach (SimulatedNode node in group.Nodes)
@@ -120,15 +126,19 @@ internal sealed class SimulatedShards : IDisposable
         Settle();
     }
 
-    /// <summary>Lets time pass until no group is fenced, and all follow one coordinator and have its metadata.</summary>
+    /// <summary>
+    /// Lets time pass until no group is fenced, and all follow one coordinator and have its metadata.
+    /// </summary>
     public void Settle() => Cluster.RunUntil(() => Groups.Select(group =>
-        group.Leader?.Server.Context.Shards is { Fence: not (Fence.Restored or Fence.Joining), Coordination.Coordinator: not null } state
+        group.Leader?.Server.Context.Shards
+            is { Fence: not (Fence.Restored or Fence.Joining), Coordination.Coordinator: not null } state
             ? state.Coordination.Position : null).Distinct().ToArray() is [not null]);
 
     /// <summary>Cuts the connections between two groups, until the network is healed.</summary>
     public void Cut(int one, int other)
     {
-        foreach ((SimulatedNode a, SimulatedNode b) in this[one].Nodes.SelectMany(a => this[other].Nodes.Select(b => (a, b))))
+        foreach ((SimulatedNode a, SimulatedNode b) in this[one].Nodes.SelectMany(a =>
+            this[other].Nodes.Select(b => (a, b))))
         {
             Cluster.Network.Cut(a.Id, b.Id);
             Cluster.Network.Cut(b.Id, a.Id);
@@ -136,7 +146,8 @@ internal sealed class SimulatedShards : IDisposable
     }
 
     /// <summary>Rebuilds a group at its old addresses from a snapshot, under a new id.</summary>
-    public void Restore(int group, byte[] snapshot) => this[group].Form($"{this[group].Id[..28]}{++_restores:x4}", snapshot);
+    public void Restore(int group, byte[] snapshot) =>
+        this[group].Form($"{this[group].Id[..28]}{++_restores:x4}", snapshot);
 
     /// <summary>Completes or reverts unfinished moves, then moves slots. Returns false if a step fails.</summary>
     /// <param name="slots">The slots to move.</param>
@@ -145,8 +156,11 @@ internal sealed class SimulatedShards : IDisposable
     /// <param name="isInterrupted">Asked before each step, whether the operator stops there.</param>
     public bool Reshard(IEnumerable<int> slots, int to, bool reverts = false, Func<bool>? isInterrupted = null)
     {
-        if (Groups.Select(ReadState).OfType<(long, ShardGroup Group, long Latest)>().ToArray() is var states && states.Length < Groups.Count)
+        if (Groups.Select(ReadState).OfType<(long, ShardGroup Group, long Latest)>().ToArray() is var states
+            && states.Length < Groups.Count)
+        {
             return false;
+        }
 
         SlotPlan plan = new([.. states.Select(state => state.Group)]);
         long latest = states.Max(state => state.Latest);
@@ -191,8 +205,11 @@ internal sealed class SimulatedShards : IDisposable
 
                 latest = Math.Max(latest, state.Latest);
                 string words = string.Join(' ', plan.Words([.. Groups.Select(one => one.Describe())], _session));
-                if (this[group].TryCall($"RAFT.SHARDGROUP REPLACEIF {state.Revision}/{latest} {words}") is not { Kind: ':' })
+                if (this[group].TryCall($"RAFT.SHARDGROUP REPLACEIF {state.Revision}/{latest} {words}")
+                    is not { Kind: ':' })
+                {
                     Cluster.RunFor(200);
+                }
             }
 
             return false;
@@ -203,9 +220,11 @@ internal sealed class SimulatedShards : IDisposable
 
     /// <summary>The reply to STATE; null if there is none, or the group is still restored.</summary>
     private static (long Revision, ShardGroup Group, long Latest)? ReadState(SimulatedShard group) =>
-        group.TryCall("RAFT.SHARDGROUP STATE") is { Kind: '*', Elements: [var revision, var own, var latest, { AsString: "0" }] }
+        group.TryCall("RAFT.SHARDGROUP STATE")
+            is { Kind: '*', Elements: [var revision, var own, var latest, { AsString: "0" }] }
             ? (Number(revision), new ShardGroup(group.Id, [.. own.Elements[1].Elements.Select(range => new SlotRange(
-                (int)Number(range.Elements[0]), (int)Number(range.Elements[1]), (SlotRole)Number(range.Elements[2]), 0))], []), Number(latest))
+                (int)Number(range.Elements[0]), (int)Number(range.Elements[1]),
+                    (SlotRole)Number(range.Elements[2]), 0))], []), Number(latest))
             : null;
 
     private static long Number(Reply reply) => long.Parse(reply.AsString, CultureInfo.InvariantCulture);

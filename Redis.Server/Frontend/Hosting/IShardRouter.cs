@@ -8,7 +8,9 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal interface IShardRouter
 {
-    /// <summary>Whether the node is configured to share slots, even if it knows no other group yet. Any thread.</summary>
+    /// <summary>
+    /// Whether the node is configured to share slots, even if it knows no other group yet. Any thread.
+    /// </summary>
     bool IsEnabled { get; }
 
     /// <summary>The groups and their slots; null while this group is alone and has all slots. Any thread.</summary>
@@ -17,10 +19,14 @@ internal interface IShardRouter
     /// <summary>Called on the first member of a new cluster, once its first entry is committed.</summary>
     Task OnFoundedAsync();
 
-    /// <summary>The route for a connection's next requests; null if they all go to this group. Network thread.</summary>
+    /// <summary>
+    /// The route for a connection's next requests; null if they all go to this group. Network thread.
+    /// </summary>
     IConnectionRoute? RouteOf(ClientConnection client);
 
-    /// <summary>Backpressure: completes when the connections to other groups can take more requests. Any thread.</summary>
+    /// <summary>
+    /// Backpressure: completes when the connections to other groups can take more requests. Any thread.
+    /// </summary>
     Task WaitForCapacityAsync();
 
     /// <summary>
@@ -35,7 +41,9 @@ internal interface IShardRouter
     /// </summary>
     bool TryHoldReply(RequestStream stream, RespWriter reply);
 
-    /// <summary>Writes the reply that another group has given to the request at the head of a stream. Apply thread.</summary>
+    /// <summary>
+    /// Writes the reply that another group has given to the request at the head of a stream. Apply thread.
+    /// </summary>
     void WriteRelayedReply(RequestStream stream, ClientRequest request, RespWriter reply);
 
     /// <summary>Ends a client's blocking command at another group; false if it has none. Any thread.</summary>

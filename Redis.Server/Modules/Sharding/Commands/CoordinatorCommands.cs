@@ -22,7 +22,7 @@ internal static class CoordinatorCommands
     {
         Coordination coordination = sharding.State.Coordination;
         if (!coordination.IsCoordinator || sharding.State.Table is not { } table)
-            return $"ERR this shard group is not the coordinator{(coordination.Coordinator is { } other ? $": {other.Id} is, at {other.Address}" : "")}";
+            return "ERR this shard group is not the coordinator: see RAFT.SHARDGROUP COORDINATOR";
 
         ShardGroup[] found = [.. table.Groups.Where(group => group.Id.StartsWith(name, StringComparison.Ordinal))];
         if (found is not [{ ServesSlots: true } target])
@@ -49,12 +49,16 @@ internal static class CoordinatorCommands
         // Only a group with slots is sure to have every acknowledged change.
         ShardGroup group = state.Table!.Own;
         if (state.IsRestored || !own.IsOrdered || !group.ServesSlots)
-            return state.IsRestored ? ShardState.RestoredError : "ERR only a group that serves slots and has followed a coordinator can take over";
+        {
+            return state.IsRestored ? ShardState.RestoredError
+                : "ERR only a group that serves slots and has followed a coordinator can take over";
+        }
 
         GroupDigest[] digests = await sharding.Metadata.FetchDigestsAsync().ConfigureAwait(false);
         return digests.Any(digest => digest.Group == own.Coordinator)
                 ? $"ERR the coordinator {own.Coordinator} answers: send it RAFT.SHARDGROUP HANDOVER"
-            : digests.Any(digest => digest.Position is { } theirs && theirs.Lineage == own.Lineage && theirs.IsAfter(own))
+            : digests.Any(digest =>
+                digest.Position is { } theirs && theirs.Lineage == own.Lineage && theirs.IsAfter(own))
                 ? "TRYAGAIN this shard group is catching up with another one"
             : await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.TakeOver).Text(group.Id).Position(own)
                 .Number(digests.Max(digest => digest.Position?.Epoch) ?? 0)).ConfigureAwait(false);

@@ -66,7 +66,8 @@ internal static class MigrateCommand
         return true;
     }
 
-    private static async Task<string?> MigrateAsync(KeyMigration migration, List<KeyBatch> batches, (string, string)? login)
+    private static async Task<string?> MigrateAsync(KeyMigration migration, List<KeyBatch> batches,
+        (string, string)? login)
     {
         try
         {

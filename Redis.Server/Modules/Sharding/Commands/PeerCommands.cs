@@ -18,14 +18,17 @@ internal static class PeerCommands
         return true;
     }
 
-    /// <summary>KNOWN: the group's digest. It lifts other groups' fences, so a deposed leader must not send it.</summary>
+    /// <summary>
+    /// KNOWN: the group's digest. It lifts other groups' fences, so a deposed leader must not send it.
+    /// </summary>
     public static bool Known(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply, answer =>
     {
         CommandContext context = client.Services.Context;
         if (context.Version < GroupVersion.ShardAgreement || context.Shards.Table is null)
             answer.Error(ShardState.AloneError);
         else
-            answer.BulkString(GroupDigest.Write(context.Shards, context.Version >= GroupVersion.OrderedMetadata).ToBase64());
+            answer.BulkString(GroupDigest.Write(context.Shards, context.Version >= GroupVersion.OrderedMetadata)
+                .ToBase64());
     });
 
     /// <summary>ITEMS: the group's users, libraries and scripts, for the coordinator that it joins.</summary>
@@ -40,7 +43,8 @@ internal static class PeerCommands
         async Task<Action<RespWriter>> WaitAsync()
         {
             string? missing = await client.Services.Sharding.Metadata.WaitForAllAsync(
-                ShardReader.FromBase64(words[2], static (ref ShardReader reader) => reader.Position())).ConfigureAwait(false);
+                ShardReader.FromBase64(words[2], static (ref ShardReader reader) => reader.Position()))
+                    .ConfigureAwait(false);
             return answer => answer.BulkString(missing ?? "");
         }
     }
@@ -54,7 +58,9 @@ internal static class PeerCommands
             ? ShardCommands.Fail(reply, $"TRYAGAIN shard group {group} is not known here")
         : ShardCommands.Propose(client, new ShardWriter(args[2]));
 
-    /// <summary>Parses the whole entry, so that nothing malformed enters the log. Returns null if it is invalid.</summary>
+    /// <summary>
+    /// Parses the whole entry, so that nothing malformed enters the log. Returns null if it is invalid.
+    /// </summary>
     private static string? SenderOf(ReadOnlySpan<byte> entry, int version)
     {
         try

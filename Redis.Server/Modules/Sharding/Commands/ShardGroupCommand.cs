@@ -56,16 +56,19 @@ internal static class ShardGroupCommand
         {
             ("GET", _) => services.SlotQuestions.Answer(client, reply, answer => WriteGroup(services, answer)),
             ("STATE", _) => services.SlotQuestions.Answer(client, reply, answer => WriteState(services, answer)),
-            ("TIME", _) => services.SlotQuestions.Answer(client, reply, answer => answer.Integer(services.Host.NextEntryTime)),
+            ("TIME", _) =>
+                services.SlotQuestions.Answer(client, reply, answer => answer.Integer(services.Host.NextEntryTime)),
             ("ADD", _) => Add(client, words, reply),
             ("REPLACE", _) => Replace(client, words, revision: null, after: 0, reply),
             ("REPLACEIF", _) => ReplaceIf(client, words, reply),
-            ("LINK", 3) => HostPort.TryParse(words[2], out _, out _) ? ShardCommands.Defer(client, LinkAsync(services, words[2]))
+            ("LINK", 3) => HostPort.TryParse(words[2], out _, out _)
+                ? ShardCommands.Defer(client, LinkAsync(services, words[2]))
                 : ShardCommands.Fail(reply, "ERR invalid address/port specified"),
             ("MIGRATE", 3) => SlotMigration.Run(client, words[2], reply),
             ("HOLD", _) => Hold(client, reply),
             ("COORDINATOR", 2) => CoordinatorCommands.Show(client, reply),
-            ("HANDOVER", 3) => ShardCommands.Defer(client, CoordinatorCommands.HandOverAsync(services.Sharding, words[2])),
+            ("HANDOVER", 3) =>
+                ShardCommands.Defer(client, CoordinatorCommands.HandOverAsync(services.Sharding, words[2])),
             ("TAKEOVER", 2) => ShardCommands.Defer(client, CoordinatorCommands.TakeOverAsync(services.Sharding)),
             ("RESUME", 2) => services.Context.Version < GroupVersion.OrderedMetadata
                 ? ShardCommands.Fail(reply, "ERR RESUME needs release 0.3.0 on all nodes of the group")
@@ -105,7 +108,9 @@ internal static class ShardGroupCommand
         }
     }
 
-    /// <summary>STATE: the revision, the reply of GET, the latest slot version, and whether the group is restored.</summary>
+    /// <summary>
+    /// STATE: the revision, the reply of GET, the latest slot version, and whether the group is restored.
+    /// </summary>
     private static void WriteState(ClientServices services, RespWriter reply)
     {
         ShardState state = services.Sharding.State;
@@ -146,7 +151,8 @@ internal static class ShardGroupCommand
 
     private static bool Add(ClientConnection client, List<string> words, RespWriter reply) =>
         new ShardGroupParser(words, 2, 0).Read(out string error) is { } group
-            ? ShardCommands.Propose(client, new ShardWriter(ShardAction.Add).Text(client.Services.Host.Self.ClusterId).Group(group))
+            ? ShardCommands.Propose(client,
+                new ShardWriter(ShardAction.Add).Text(client.Services.Host.Self.ClusterId).Group(group))
             : ShardCommands.Fail(reply, error);
 
     /// <summary>
@@ -163,7 +169,8 @@ internal static class ShardGroupCommand
             : ShardCommands.Fail(reply, BadCount);
     }
 
-    private static bool Replace(ClientConnection client, List<string> words, long? revision, long after, RespWriter reply)
+    private static bool Replace(
+        ClientConnection client, List<string> words, long? revision, long after, RespWriter reply)
     {
         if (words.Count < 3)
             return ShardCommands.Fail(reply, WrongArity);
@@ -182,7 +189,8 @@ internal static class ShardGroupCommand
 
         ShardingService sharding = client.Services.Sharding;
         string ownId = client.Services.Host.Self.ClusterId;
-        return error.Length > 0 || ShardTable.TryCreate(ownId, groups, out error) is null ? ShardCommands.Fail(reply, error)
+        return error.Length > 0 || ShardTable.TryCreate(ownId, groups, out error) is null
+            ? ShardCommands.Fail(reply, error)
             : revision is { } expected ? ShardCommands.Defer(client, ReplaceIfAsync(expected))
             : ShardCommands.Defer(client, ReplaceAsync());
 
@@ -198,7 +206,8 @@ internal static class ShardGroupCommand
         async Task<Action<RespWriter>> ReplaceIfAsync(long expected)
         {
             long next = 0;
-            ShardWriter entry = new ShardWriter(ShardAction.ReplaceIf).Number(expected).Text(ownId).Groups(groups).Number(after);
+            ShardWriter entry = new ShardWriter(ShardAction.ReplaceIf).Number(expected)
+                .Text(ownId).Groups(groups).Number(after);
             return await sharding.Proposals.RunAsync(entry, _ => next = sharding.State.Revision).ConfigureAwait(false)
                 is { } failure ? answer => answer.Error(failure) : answer => answer.Integer(next);
         }
@@ -206,7 +215,8 @@ internal static class ShardGroupCommand
 
     private static async Task<string?> LinkAsync(ClientServices services, string address)
     {
-        if (await services.Sharding.Finder.LinkAsync(services.Host.Self.ClusterId, address).ConfigureAwait(false) is not { } reason)
+        string ownId = services.Host.Self.ClusterId;
+        if (await services.Sharding.Finder.LinkAsync(ownId, address).ConfigureAwait(false) is not { } reason)
             return null;
 
         services.Logger.LogWarning("RAFT.SHARDGROUP LINK {Address}: {Reason}", address, reason);

@@ -27,7 +27,8 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
             : !Words.IsOne(id) ? $"ERR shard group id must have no spaces or control characters ({Name(position)})"
             : !IsCount(words[position + 1], out ranges) ? $"ERR failed to parse number of slots ({Name(position + 1)})"
             : !IsCount(words[position + 2], out nodes) ? $"ERR failed to parse number of nodes ({Name(position + 2)})"
-            : ((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3 ? ShardGroupCommand.WrongArity
+            : ((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3
+                ? ShardGroupCommand.WrongArity
             : "";
         position += 3;
         List<SlotRange> slots = [];

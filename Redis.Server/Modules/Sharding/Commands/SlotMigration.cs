@@ -44,8 +44,11 @@ internal static class SlotMigration
         while (true)
         {
             Completion<(List<KeyBatch>, string?)?> found = new();
-            if (!services.Host.Consensus.CatchUp(isCurrent => found.SetResult(isCurrent ? Scan() : ([], ShardCommands.NoLeader))))
+            if (!services.Host.Consensus.CatchUp(isCurrent =>
+                found.SetResult(isCurrent ? Scan() : ([], ShardCommands.NoLeader))))
+            {
                 return ([], ShardCommands.NoLeader);
+            }
 
             if (await found.Task.ConfigureAwait(false) is { } result)
                 return result;
@@ -62,7 +65,8 @@ internal static class SlotMigration
                 return ([], ShardState.NotMigratingError);
 
             SlotScan scan = new(state, services.Databases[0], slots, services.Options.Sharding.ScanSize);
-            return scan.Next(0) == 0 || scan.Found.Count > 0 ? (services.Sharding.Migration.Batches(scan.Found), null) : null;
+            return scan.Next(0) == 0 || scan.Found.Count > 0
+                ? (services.Sharding.Migration.Batches(scan.Found), null) : null;
         }
     }
 
@@ -72,7 +76,8 @@ internal static class SlotMigration
         IEnumerable<int> slots = Enumerable.Range(0, KeySlot.Count)
             .Where(slot => table.PlaceOf(slot) == SlotPlace.Migrating
                 && ranges.Exists(range => slot >= range.First && slot <= range.Last))
-            .GroupBy(slot => (table.Owner(slot, SlotRole.Importing)?.Id, table.Own.RangeOf(slot, SlotRole.Migrating).Session))
+            .GroupBy(slot => (table.Owner(slot, SlotRole.Importing)?.Id,
+                table.Own.RangeOf(slot, SlotRole.Migrating).Session))
             .FirstOrDefault() ?? Enumerable.Empty<int>();
         List<SlotRange> joined = [];
         foreach (int slot in slots)

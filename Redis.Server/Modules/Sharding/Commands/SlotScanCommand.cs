@@ -24,7 +24,8 @@ internal static class SlotScanCommand
         ClientServices services = client.Services;
         return ShardCommands.Read(client, reply, answer =>
         {
-            SlotScan scan = new(services.Sharding.State, services.Databases[0], ranges, services.Options.Sharding.ScanSize);
+            SlotScan scan = new(services.Sharding.State, services.Databases[0], ranges,
+                services.Options.Sharding.ScanSize);
             answer.ArrayHeader(2);
             answer.BulkString(scan.Next(cursor).ToString(CultureInfo.InvariantCulture));
             answer.ArrayHeader(scan.Found.Count);

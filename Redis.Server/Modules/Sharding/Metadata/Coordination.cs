@@ -90,7 +90,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
     /// <summary>The table has no other group.</summary>
     /// <param name="own">This group.</param>
-    /// <param name="mayBeStale">Whether it may lack acknowledged changes, and must yield to any cluster it joins.</param>
+    /// <param name="mayBeStale">
+    /// Whether it may lack acknowledged changes, and must yield to any cluster it joins.
+    /// </param>
     public void OnAlone(ShardGroup own, bool mayBeStale)
     {
         IsGossiping = false;

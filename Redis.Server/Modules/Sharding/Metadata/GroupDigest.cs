@@ -36,7 +36,8 @@ internal sealed record GroupDigest(string Group)
     public static ShardWriter Write(ShardState state, bool hasPosition)
     {
         ShardTable table = state.Table!;
-        ShardWriter writer = new ShardWriter().Text(table.Own.Id).Successors(table.Successors).Count(table.Groups.Count);
+        ShardWriter writer =
+            new ShardWriter().Text(table.Own.Id).Successors(table.Successors).Count(table.Groups.Count);
         foreach (ShardGroup group in table.Groups)
             writer.Text(group.Id).Entry(group.Version);
 
@@ -83,7 +84,9 @@ internal sealed record GroupDigest(string Group)
         return this with { Successors = table.Successors };
     }
 
-    /// <summary>Whether this group was restored from the data of another, or of one that the other is known to succeed.</summary>
+    /// <summary>
+    /// Whether this group was restored from the data of another, or of one that the other is known to succeed.
+    /// </summary>
     public bool Succeeds(string id, IReadOnlyDictionary<string, string> known) => id != Group && Successors.Any(
         pair => pair.Value == Group && (pair.Key == id || known.GetValueOrDefault(pair.Key) == id));
 }

@@ -3,7 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>Finds the leaders of other groups, and adds those groups to the table. Any thread.</summary>
-internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, ShardState state, ShardProposals proposals)
+internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, ShardState state,
+    ShardProposals proposals)
 {
     private const int MaxRedirects = 5;
 
@@ -42,7 +43,9 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
         throw new IOException(failure);
     }
 
-    /// <summary>Adds the group of a node, in place of the one it was restored from, if any. Returns null or a reason.</summary>
+    /// <summary>
+    /// Adds the group of a node, in place of the one it was restored from, if any. Returns null or a reason.
+    /// </summary>
     public async Task<string?> LinkAsync(string ownId, string address)
     {
         (RespReply? reply, string? failure) = await TryAskAsync(address, "GET").ConfigureAwait(false);
@@ -52,15 +55,21 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
         // A group that knows no other one has no digest.
         (reply, _) = await TryAskAsync(address, "KNOWN").ConfigureAwait(false);
         GroupDigest digest = reply is null ? new GroupDigest(group.Id) : GroupDigest.Read(reply.Text);
-        if (state.Table is not { } table || table.Groups.FirstOrDefault(one => digest.Succeeds(one.Id, table.Successors)) is not { } old)
-            return await proposals.RunAsync(new ShardWriter(ShardAction.Add).Text(ownId).Group(group)).ConfigureAwait(false);
+        if (state.Table is not { } table
+            || table.Groups.FirstOrDefault(one => digest.Succeeds(one.Id, table.Successors)) is not { } old)
+        {
+            return await proposals.RunAsync(new ShardWriter(ShardAction.Add).Text(ownId).Group(group))
+                .ConfigureAwait(false);
+        }
 
         return await ReplaceAsync(old, group.Id).ConfigureAwait(false)
             ?? await proposals.RunAsync(new ShardWriter(ShardAction.Nodes).Text(group.Id).Nodes(group.Nodes)
                 .Entry(digest.Nodes.GetValueOrDefault(group.Id))).ConfigureAwait(false);
     }
 
-    /// <summary>Gives a group's place to its restored successor, unless it still answers. Returns null or a reason.</summary>
+    /// <summary>
+    /// Gives a group's place to its restored successor, unless it still answers. Returns null or a reason.
+    /// </summary>
     public async Task<string?> ReplaceAsync(ShardGroup old, string successor)
     {
         foreach (ShardNode node in old.Nodes)

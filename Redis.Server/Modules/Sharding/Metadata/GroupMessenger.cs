@@ -183,7 +183,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         string? failure = !services.Options.Sharding.IsExternal && _state.Table is { } table
             && table.Find(group) is { } old && found.Succeeds(group, table.Successors)
             ? await services.Sharding.Finder.ReplaceAsync(old, found.Group).ConfigureAwait(false) : null;
-        throw new IOException($"its addresses belong to shard group {found.Group}{(failure is null ? "" : $": {failure}")}");
+        throw new IOException(
+            $"its addresses belong to shard group {found.Group}{(failure is null ? "" : $": {failure}")}");
     }
 
     /// <summary>The table is sent before metadata, so that a new coordinator knows which groups have slots.</summary>
@@ -273,5 +274,6 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     }
 
     private async Task WaitAsync(Task woken, TimeSpan timeout) =>
-        await woken.WaitAsync(timeout, Platform.Time, _stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await woken.WaitAsync(timeout, Platform.Time, _stop.Token)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 }

@@ -27,7 +27,7 @@ internal sealed class MetadataService : IDisposable
     }
 
     /// <summary>Whether something waits for the other groups, so that their digests are fetched more often.</summary>
-    public bool IsUrgent => _state.Fence is Fence.Restored or Fence.Joining || _waiters.Count > 0;
+    public bool IsUrgent => _state.IsCatchingUp || _waiters.Count > 0;
 
     /// <summary>How long a change may take to reach the coordinator, and again to reach all groups.</summary>
     public TimeSpan Timeout => _services.Options.Raft.ConnectionTimeout + _services.Options.Raft.ResponseTimeout;
@@ -135,30 +135,39 @@ internal sealed class MetadataService : IDisposable
             return new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes).Entry(EntryId.None);
         }
 
-        if (!Coordination.IsGossiping && !Coordination.IsOrdered && _messengers.Any(one => one.Digest is { Position: null }))
+        if (!Coordination.IsGossiping && !Coordination.IsOrdered
+            && _messengers.Any(one => one.Digest is { Position: null }))
+        {
             return new ShardWriter(ShardAction.BeginGossip).Text(table.Own.Id);
+        }
 
-        if (_state.IsRestored ? HasHeardAll(table)
-            : _state.Fence == Fence.Joining && (_services.Options.Sharding.IsExternal || HasJoined(table)))
+        // With raft.external-sharding, groups do not exchange tables, and only the operator can vouch for them.
+        bool isExternal = _services.Options.Sharding.IsExternal;
+        if ((_state.IsRestored && !isExternal && HasHeardAll(table))
+            || (_state.Fence == Fence.Joining && (isExternal || HasJoined(table))))
         {
             // Release 0.2.0 lifts the fence at any table entry.
-            return IsOrderingSupported ? new ShardWriter(ShardAction.Resume).Flag(false) : new ShardWriter(ShardAction.Table).Table(table);
+            return IsOrderingSupported ? new ShardWriter(ShardAction.Resume).Flag(false)
+                : new ShardWriter(ShardAction.Table).Table(table);
         }
 
         return IsOrderingSupported && !_state.IsRestored ? NextRoleChange(table, Coordination.Position) : null;
     }
 
-    /// <summary>The role belongs to a group that serves slots: by default, the one with the lowest slot.</summary>
+    /// <summary>
+    /// The author of the first epoch becomes the coordinator once all groups have joined it. A coordinator without
+    /// slots hands over. A vacant role is taken by the group with the lowest slot, once no other group is ahead of it.
+    /// </summary>
     private ShardWriter? NextRoleChange(ShardTable table, MetadataPosition own)
     {
+        if (own.Owner == table.Own.Id && own.Coordinator.Length == 0)
+            return _messengers.All(one => one.HasReached(own) || one.IsExempt) ? HandOverTo(table.Own.Id) : null;
+
         if (own.Owner == table.Own.Id)
         {
-            string? next = own.Coordinator.Length == 0
-                ? (_messengers.All(one => one.HasReached(own) || one.IsExempt) ? table.Own.Id : null)
-                : table.Own.ServesSlots ? null
-                : Array.Find(_messengers, one => one.Failure.Length == 0 && one.HasReached(own)
-                    && table.Find(one.Group)!.ServesSlots)?.Group;
-            return next is null ? null : new ShardWriter(ShardAction.HandOver).Text(next);
+            GroupMessenger? next = table.Own.ServesSlots ? null : Array.Find(_messengers,
+                one => one.Failure.Length == 0 && one.HasReached(own) && table.Find(one.Group)!.ServesSlots);
+            return next is null ? null : HandOverTo(next.Group);
         }
 
         return table.Find(own.Owner) is null && Candidate()?.Id == table.Own.Id && _messengers.All(MayFollow)
@@ -166,11 +175,14 @@ internal sealed class MetadataService : IDisposable
                 .Number(_messengers.Max(one => one.Digest?.Position?.Epoch ?? 0))
             : null;
 
+        static ShardWriter HandOverTo(string group) => new ShardWriter(ShardAction.HandOver).Text(group);
+
         // A group that has not joined this lineage lacks its history.
         ShardGroup? Candidate() => table.Groups
             .Where(group => !own.IsOrdered || !_messengers.Any(
                 one => one.Group == group.Id && one.Digest?.Position?.Lineage != own.Lineage))
-            .OrderBy(group => group.Ranges.Where(range => range.Role != SlotRole.Importing).Min(range => (int?)range.First) ?? KeySlot.Count)
+            .OrderBy(group => group.Ranges.Where(range => range.Role != SlotRole.Importing)
+                .Min(range => (int?)range.First) ?? KeySlot.Count)
             .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
 
         // An unreachable group may still run release 0.2.0, which must keep gossiping.
@@ -185,7 +197,7 @@ internal sealed class MetadataService : IDisposable
     /// </summary>
     private bool HasHeardAll(ShardTable table)
     {
-        return !_services.Options.Sharding.IsExternal && _messengers.All(one => one.Digest is { } theirs
+        return _messengers.All(one => one.Digest is { } theirs
             ? theirs.Nodes.ContainsKey(table.Own.Id) && theirs.Position?.IsAfter(Coordination.Position) != true
                 && !_state.Items.IsBehind(theirs) && !TableMerge.IsBehind(table, theirs)
             : one.IsExempt && _messengers.Any(other => HasForgotten(other.Digest, one.Group)));
@@ -233,10 +245,14 @@ internal sealed class MetadataService : IDisposable
     }
 
     /// <summary>Names the matching groups and why they lag; null if there is none.</summary>
-    private string? Describe(Func<GroupMessenger, bool> isMissing) => !_messengers.Any(isMissing) ? null
-        : string.Join(", ", _messengers.Where(isMissing).Select(one => $"{one.Group} ({(one.Failure.Length > 0
-            ? one.Failure : one.Digest is { Position: null } && Coordination.IsOrdered ? "it must be upgraded"
-            : "it does not answer")})"));
+    private string? Describe(Func<GroupMessenger, bool> isMissing)
+    {
+        string[] groups = [.. _messengers.Where(isMissing).Select(one => $"{one.Group} ({ReasonOf(one)})")];
+        return groups.Length == 0 ? null : string.Join(", ", groups);
+
+        string ReasonOf(GroupMessenger one) => one.Failure.Length > 0 ? one.Failure
+            : one.Digest is { Position: null } && Coordination.IsOrdered ? "it must be upgraded" : "it does not answer";
+    }
 
     private void UpdateMessengers()
     {
@@ -260,6 +276,7 @@ internal sealed class MetadataService : IDisposable
         public Completion<string?> Result { get; } = new();
 
         public bool TryComplete() =>
-            Obstacle() is var obstacle && (obstacle is null || Platform.TickCount >= Deadline) && Result.TrySetResult(obstacle);
+            Obstacle() is var obstacle && (obstacle is null || Platform.TickCount >= Deadline)
+                && Result.TrySetResult(obstacle);
     }
 }

@@ -88,7 +88,8 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
     /// <summary>Drops messages beyond the retention limits.</summary>
     public void Trim(long now)
     {
-        while (_first < _buffer.Count && (_bytes > RetentionBytes || _buffer[_first].Time < now - RetentionMilliseconds))
+        while (_first < _buffer.Count
+            && (_bytes > RetentionBytes || _buffer[_first].Time < now - RetentionMilliseconds))
         {
             _bytes -= _buffer[_first].Size;
             _buffer[_first++] = default;

@@ -55,7 +55,9 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
             _changes.Remove(key);
     }
 
-    /// <summary>The coordinator's backup counts for all groups, so any other group needs its whole state again.</summary>
+    /// <summary>
+    /// The coordinator's backup counts for all groups, so any other group needs its whole state again.
+    /// </summary>
     public void OnBackupRestored()
     {
         if (state.Table is not null || Coordination.IsOrdered)
@@ -197,8 +199,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
 
     private void Record(string key, long time, int repeats)
     {
-        long stamp = Coordination.IsOrdered ? Ordered
-            : Stamp.FromClock(_changes.TryGetValue(key, out Change known) ? known.Stamp : null, time, state.Table!.Own.Id);
+        long? previous = _changes.TryGetValue(key, out Change known) ? known.Stamp : null;
+        long stamp = Coordination.IsOrdered ? Ordered : Stamp.FromClock(previous, time, state.Table!.Own.Id);
         Advance();
         _changes[key] = new Change(stamp, Latest, Math.Min(repeats, byte.MaxValue));
     }
@@ -226,7 +228,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
         string error = "";
         switch (item.Kind)
         {
-            case CommonKind.User when item is { Name: UserDirectory.DefaultName, Value: null } && Coordination.IsOrdered:
+            case CommonKind.User when item is { Name: UserDirectory.DefaultName, Value: null }
+                && Coordination.IsOrdered:
                 context.Users.Forget(item.Name); // a restored backup did not have it, and it cannot be deleted
                 break;
             case CommonKind.User:

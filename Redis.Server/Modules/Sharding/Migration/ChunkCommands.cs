@@ -50,6 +50,7 @@ internal sealed class ChunkCommands(CommandContext context)
     private bool IsAbout(ReadOnlySpan<byte> key, Command command, CommandArgs args)
     {
         _found.Clear();
-        return KeyFinder.TryFind(command, args, _found) && _found.Count == 1 && args[_found[0].Position].SequenceEqual(key);
+        return KeyFinder.TryFind(command, args, _found) && _found.Count == 1
+            && args[_found[0].Position].SequenceEqual(key);
     }
 }

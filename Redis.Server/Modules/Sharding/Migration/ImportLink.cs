@@ -23,7 +23,8 @@ internal readonly record struct ImportOutcome(bool IsImported, bool IsInDoubt, s
 /// <param name="nodeClient">Opens connections.</param>
 /// <param name="login">The user to log in as; null for the nodes' own login.</param>
 /// <param name="connectTimeout">The timeout for connecting to one node.</param>
-internal sealed class ImportLink(NodeClient nodeClient, (string User, string Password)? login, TimeSpan connectTimeout) : IDisposable
+internal sealed class ImportLink(NodeClient nodeClient, (string User, string Password)? login, TimeSpan connectTimeout)
+    : IDisposable
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(20);
 

@@ -93,7 +93,8 @@ internal static class ImportRequest
         foreach (Range range in text.Split((byte)':'))
         {
             if (count == numbers.Length || !Numbers.TryParseInteger(text[range], out numbers[count])
-                || numbers[count] < (count == 0 ? 0 : 1) || numbers[count] > (count == 2 ? int.MaxValue : long.MaxValue))
+                || numbers[count] < (count == 0 ? 0 : 1)
+                    || numbers[count] > (count == 2 ? int.MaxValue : long.MaxValue))
             {
                 number = default;
                 return false;

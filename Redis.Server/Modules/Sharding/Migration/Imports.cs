@@ -131,13 +131,14 @@ internal sealed class Imports(CommandContext context, ShardState state)
             return "ERR not an importing slot";
 
         // A fenced group cannot serve the keys, so they stay at the source.
-        if (state.Fence is Fence.Restored or Fence.Joining && context.Version >= GroupVersion.OrderedMetadata)
+        if (state.IsCatchingUp && context.Version >= GroupVersion.OrderedMetadata)
             return state.IsRestored ? ShardState.RestoredError : ShardState.JoiningError;
 
         if (Array.Exists(slots, slot => table.Own.RangeOf(slot, SlotRole.Importing).Session != session))
             return "ERR invalid migration_session_key";
 
-        return Array.Exists(slots, slot => IsStale(number, _latest.GetValueOrDefault(slot))) ? "ERR invalid term" : null;
+        return Array.Exists(slots, slot => IsStale(number, _latest.GetValueOrDefault(slot)))
+            ? "ERR invalid term" : null;
     }
 
     /// <summary>Operators give only a term, so any number of their imports may have the same one.</summary>

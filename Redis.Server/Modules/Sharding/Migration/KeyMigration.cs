@@ -130,7 +130,8 @@ internal sealed class KeyMigration(
             {
                 logger.LogWarning("Keys of slot {Slot} cannot be moved to shard group {Group}: {Reason}", slot,
                     target.Id, failure);
-                return InjectedFailure == MigrationFailure.Connect ? "ERR failed to connect to import cluster, try again"
+                return InjectedFailure == MigrationFailure.Connect
+                    ? "ERR failed to connect to import cluster, try again"
                     : $"ERR failed to connect to cluster for migrate, please check logs: {failure}";
             }
 
@@ -314,7 +315,8 @@ internal sealed class KeyMigration(
         long start = Platform.Timestamp;
         TimeSpan transfer = TimeSpan.FromMilliseconds(request.Length / MinBytesPerMillisecond);
         ImportOutcome outcome = await link.SendAsync(target, request, _importTimeout + transfer).ConfigureAwait(false);
-        TimeSpan needed = outcome.HasTimedOut ? 2 * _importTimeout : TimeoutFactor * (Platform.ElapsedSince(start) - transfer);
+        TimeSpan needed = outcome.HasTimedOut
+            ? 2 * _importTimeout : TimeoutFactor * (Platform.ElapsedSince(start) - transfer);
         _importTimeout = TimeSpan.FromMilliseconds(Math.Clamp(needed.TotalMilliseconds, LockMilliseconds,
             Math.Max(LockMilliseconds, options.Raft.ConnectionTimeout.TotalMilliseconds)));
         return outcome;

@@ -20,7 +20,9 @@ internal readonly record struct TimeShift(long Milliseconds)
         theirs > received + ToleranceMilliseconds || theirs < sent - ToleranceMilliseconds
             ? new TimeShift(theirs - sent) : default;
 
-    /// <summary>An expiry time in the other group's terms. A negative time means none, and is returned as it is.</summary>
+    /// <summary>
+    /// An expiry time in the other group's terms. A negative time means none, and is returned as it is.
+    /// </summary>
     public long Apply(long time, long latest = long.MaxValue) =>
         time < 0 || Milliseconds == 0 ? time : (long)Int128.Clamp((Int128)time + Milliseconds, 1, latest);
 }

@@ -28,7 +28,8 @@ internal sealed class TokenMigration(ClientServices services)
         return null;
     }
 
-    private static void Collect(ReadOnlySpan<byte> block, IReadOnlyList<(int First, int Last)> slots, MemoryStream batch)
+    private static void Collect(ReadOnlySpan<byte> block, IReadOnlyList<(int First, int Last)> slots,
+        MemoryStream batch)
     {
         while (!block.IsEmpty)
         {
@@ -48,7 +49,8 @@ internal sealed class TokenMigration(ClientServices services)
         if (await link.ConnectAsync(target).ConfigureAwait(false) is { } reason)
             return $"ERR failed to connect to cluster for migrate: {reason}";
 
-        (TimeShift shift, string? failure) = await services.Sharding.Clocks.CompareAsync(link, target).ConfigureAwait(false);
+        (TimeShift shift, string? failure) =
+            await services.Sharding.Clocks.CompareAsync(link, target).ConfigureAwait(false);
         if (failure is not null)
             return failure;
 
@@ -58,7 +60,8 @@ internal sealed class TokenMigration(ClientServices services)
         request.BulkString(AnswersCommand.Row.OwnName);
         request.BulkString(batch.GetBuffer().AsSpan(0, (int)batch.Length));
         batch.SetLength(0);
-        ImportOutcome outcome = await link.SendAsync(target, request.WrittenMemory, services.Options.Raft.ResponseTimeout)
+        ImportOutcome outcome =
+            await link.SendAsync(target, request.WrittenMemory, services.Options.Raft.ResponseTimeout)
             .ConfigureAwait(false);
         return outcome.IsImported ? null : outcome.Reason;
     }

@@ -158,9 +158,9 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     private ProxyLink Open(string groupId, string address)
     {
         Raft.Core.Member leader = new(PeerHandshake.OtherGroup, IsVoter: true, address);
-        ProxyLink link = new(leader,
-            dialer.DialAsync(() => identity() with { ClusterId = groupId, NodeId = PeerHandshake.OtherGroup }, leader), application,
-            counters, this, logger);
+        Task<Transport> dialing = dialer.DialAsync(
+            () => identity() with { ClusterId = groupId, NodeId = PeerHandshake.OtherGroup }, leader);
+        ProxyLink link = new(leader, dialing, application, counters, this, logger);
         _links = [.. _links, link];
         return link;
     }

@@ -18,7 +18,8 @@ internal sealed class GroupRoute(Func<string, ProxyLink> open, RaftSection optio
         if (_link is { IsBroken: false })
             return _link;
 
-        string? address = _redirectedTo ?? (group.Nodes.Count > 0 ? group.Nodes[_skipped % group.Nodes.Count].Address : null);
+        string? address = _redirectedTo
+            ?? (group.Nodes.Count > 0 ? group.Nodes[_skipped % group.Nodes.Count].Address : null);
         return _link = address is null ? null : open(address);
     }
 

@@ -17,7 +17,8 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         "-ERR the leader does not take WAIT from a follower of release 0.2.0: send it to the leader\r\n"u8.ToArray();
 
     private readonly CrossGroupRequests? _crossGroup =
-        from == PeerHandshake.OtherGroup ? new CrossGroupRequests(services.Commands, () => services.IsOutOfMemory) : null;
+        from == PeerHandshake.OtherGroup
+            ? new CrossGroupRequests(services.Commands, () => services.IsOutOfMemory) : null;
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, ProxiedClient> _clients = [];
     private readonly Dictionary<long, RemoteLogin> _unverifiedLogins = [];

@@ -180,7 +180,8 @@ internal sealed class ProxyLink : IPeerReceiver
             // A reply out of order is a bug at the other end, and must not reach a client.
             if (!session.Calls.TryPeek(out ProxiedCall call) || call.InSession != number)
             {
-                throw new FormatException($"A reply to request {number} of a session where {call.InSession} is the oldest.");
+                throw new FormatException(
+                    $"A reply to request {number} of a session where {call.InSession} is the oldest.");
             }
 
             session.Calls.Dequeue();

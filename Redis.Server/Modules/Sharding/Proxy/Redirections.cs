@@ -34,7 +34,8 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (isForCoordinator ? head.Watches is not null : !proxy.IsOn || (IsWatch(head) && !routing.IsFirstWatch))
             return false;
 
-        TimeSpan timeout = isForCoordinator ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout;
+        TimeSpan timeout = isForCoordinator
+            ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout;
         RedirectState state = routing.Redirect = earlier
             ?? new RedirectState(head.Number, Platform.TickCount + (long)timeout.TotalMilliseconds, isForCoordinator);
         string? address = SlotRefusal.AddressIn(refusal);
@@ -76,10 +77,12 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
         ShardTable? groups = shards.Table;
         ShardGroup? group = groups is null ? null
-            : state.IsForCoordinator ? (shards.Coordination.AcceptsChanges ? groups.Own : shards.Coordination.Coordinator)
+            : state.IsForCoordinator
+                ? (shards.Coordination.AcceptsChanges ? groups.Own : shards.Coordination.Coordinator)
             : address is not null ? groups.GroupAt(address) ?? groups.Own
             : _commands.FirstSlot(head.Payload.Span) is { } slot ? groups.Serving(slot) : groups.Own;
-        if (group is null || proxy.LinkTo(group, address ?? (group == groups!.Own ? ownLeader() : null)) is not { } link)
+        if (group is null || proxy.LinkTo(group, address ?? (group == groups!.Own ? ownLeader() : null))
+            is not { } link)
         {
             Refuse(stream, Admission.NoLeader);
             return;

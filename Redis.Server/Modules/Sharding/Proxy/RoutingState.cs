@@ -21,7 +21,9 @@ internal sealed class RoutingState
 /// <summary>A request that is being redirected.</summary>
 /// <param name="Number">Its number in the client's stream.</param>
 /// <param name="Deadline">The tick count at which retries end.</param>
-/// <param name="IsForCoordinator">Whether it changes metadata, and goes to the coordinator instead of a key's owner.</param>
+/// <param name="IsForCoordinator">
+/// Whether it changes metadata, and goes to the coordinator instead of a key's owner.
+/// </param>
 internal sealed record RedirectState(long Number, long Deadline, bool IsForCoordinator)
 {
     /// <summary>The number of consecutive redirects.</summary>

@@ -219,5 +219,5 @@ internal sealed class GroupLink : IDisposable
     }
 
     private IOException ConcurrentChange() =>
-        new($"{Name} has other slots than before: somebody else moves them, too");
+        new($"{Name} has other slots than before: another tool is moving slots too");
 }

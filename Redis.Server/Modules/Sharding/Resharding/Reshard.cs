@@ -74,8 +74,8 @@ internal sealed class Reshard
 
                 if (isLast)
                 {
-                    throw new IOException($"{restored.Name} was restored, and has not heard from all other groups. Start "
-                        + "them, or send it RAFT.SHARDGROUP RESUME if they are lost");
+                    throw new IOException($"{restored.Name} was restored, and has not heard from all other groups. "
+                        + "Start them, or send it RAFT.SHARDGROUP RESUME if they are lost");
                 }
             }
             catch (FormatException exception)
@@ -94,13 +94,13 @@ internal sealed class Reshard
     {
         foreach (GroupLink gone in _groups.Where(group => group.IsGone))
         {
-            _output.WriteLine($"{gone.Name} does not answer: slots that were on their route there go back without it. Keys that "
-                + "had arrived there are missing from now on");
+            _output.WriteLine($"{gone.Name} does not answer: slots that were migrating there are taken back. "
+                + "Keys that had already moved there are lost");
         }
 
         foreach (SlotBatch unfinished in _plan.Unfinished)
         {
-            _output.WriteLine($"{unfinished.Slots.Count} slots were on their route from {Name(unfinished.From)} to "
+            _output.WriteLine($"{unfinished.Slots.Count} slots were migrating from {Name(unfinished.From)} to "
                 + $"{Name(unfinished.To)}{(_arguments.Reverts ? ": they go back" : "")}");
             if (_arguments.IsDryRun)
                 _plan.End(_arguments.Reverts ? unfinished.Back : unfinished);
@@ -114,7 +114,8 @@ internal sealed class Reshard
                 ? _plan.Give(_arguments.Slots, Find(_arguments.To)) : _plan.Spread(Weights());
             foreach (IGrouping<(int From, int To), SlotBatch> route in batches.GroupBy(batch => (batch.From, batch.To)))
             {
-                _output.WriteLine($"{route.Sum(batch => batch.Slots.Count)} slots go from {Name(route.Key.From)} to {Name(route.Key.To)}");
+                int count = route.Sum(batch => batch.Slots.Count);
+                _output.WriteLine($"{count} slots go from {Name(route.Key.From)} to {Name(route.Key.To)}");
                 foreach (SlotBatch batch in route)
                 {
                     if (_arguments.IsDryRun)

@@ -17,7 +17,7 @@ internal sealed class ShardProposals(IConsensus consensus, NodeIdentity self, Sh
     {
         if (self.GroupVersion < GroupVersion.Shards)
         {
-            return "ERR several groups can be used once all nodes of the cluster run a release that knows them: INFO raft shows their versions";
+            return "ERR sharding needs a newer release on all nodes of the group: INFO raft shows their versions";
         }
 
         byte[] payload = entry.ToArray();

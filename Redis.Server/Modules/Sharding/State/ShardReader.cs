@@ -84,7 +84,8 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
 
     public List<ShardGroup> Groups() => List(static (ref ShardReader r) => r.Group());
 
-    public Dictionary<string, string> Successors() => List(static (ref ShardReader r) => (r.Text(), r.Text())).ToDictionary();
+    public Dictionary<string, string> Successors() =>
+        List(static (ref ShardReader r) => (r.Text(), r.Text())).ToDictionary();
 
     public void Versions(Span<long> versions)
     {

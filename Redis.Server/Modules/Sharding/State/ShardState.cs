@@ -13,7 +13,9 @@ internal enum Fence : byte
     /// <summary>It imports its first slots, and has not caught up with the coordinator.</summary>
     Joining = 2,
 
-    /// <summary>It was restored while slots were migrating away, and cannot tell which of their keys had moved.</summary>
+    /// <summary>
+    /// It was restored while slots were migrating away, and cannot tell which of their keys had moved.
+    /// </summary>
     MigratingSlots = 3,
 }
 
@@ -60,15 +62,21 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>Whether the table has other groups. Any thread.</summary>
     public bool HasOthers => _table is { Groups.Count: > 1 };
 
-    /// <summary>Rises with each change of the slots. REPLACEIF compares it, so a delayed request changes nothing.</summary>
+    /// <summary>
+    /// Rises with each change of the slots. REPLACEIF compares it, so a delayed request changes nothing.
+    /// </summary>
     public long Revision { get; private set; }
 
     public Fence Fence { get; private set; }
 
     public bool IsRestored => Fence == Fence.Restored;
 
+    /// <summary>Whether the group may lack changes that other groups have acknowledged.</summary>
+    public bool IsCatchingUp => Fence is Fence.Restored or Fence.Joining;
+
     /// <summary>Why no key may be sent to another group; null if keys may.</summary>
-    public string? MigrationRefusal => IsRestored ? RestoredError : Fence == Fence.MigratingSlots ? UnfinishedMoveError : null;
+    public string? MigrationRefusal =>
+        IsRestored ? RestoredError : Fence == Fence.MigratingSlots ? UnfinishedMoveError : null;
 
     /// <summary>Counts the changes of the table and the metadata that originated in this group.</summary>
     public long Changes { get; private set; }
@@ -90,6 +98,8 @@ internal sealed class ShardState : ISnapshotPart
     private Keyspace Keyspace => _context.Databases[0];
 
     private bool IsMigrating => _table?.Own.Ranges.Any(range => range.Role == SlotRole.Migrating) == true;
+
+    private bool HasSlotVersions => _context.Version >= GroupVersion.ShardAgreement;
 
     private bool HasFences => _context.Version >= GroupVersion.OrderedMetadata;
 
@@ -114,7 +124,8 @@ internal sealed class ShardState : ISnapshotPart
             ShardAction.Release => Release(reader.Entry(), isInDoubt: reader.Flag()),
             ShardAction.Import => _imports.Apply(ref reader),
             _ when !Enum.IsDefined(action) =>
-                throw new InvalidDataException($"A sharding entry of unknown kind {(byte)action}: a newer version wrote it."),
+                throw new InvalidDataException(
+                    $"A sharding entry of unknown kind {(byte)action}: a newer version wrote it."),
             _ when !HasOthers => AloneError,
             ShardAction.Published => Messages.Apply(ref reader),
             _ => Coordination.Apply(action, ref reader),
@@ -138,10 +149,11 @@ internal sealed class ShardState : ISnapshotPart
         if (_table is null && Revision == 0)
             return;
 
-        ShardWriter writer = new ShardWriter().Number(Revision).Text(_table?.Own.Id ?? "").Groups([.. _table?.Groups ?? []]);
+        ShardWriter writer =
+            new ShardWriter().Number(Revision).Text(_table?.Own.Id ?? "").Groups([.. _table?.Groups ?? []]);
         Moving.Write(writer);
         _imports.Write(writer);
-        if (_table is { } table && _context.Version >= GroupVersion.ShardAgreement)
+        if (_table is { } table && HasSlotVersions)
             writer.Table(table).Byte((byte)Fence);
 
         extras.Add(Field, writer.ToArray());
@@ -200,20 +212,26 @@ internal sealed class ShardState : ISnapshotPart
     private string Add(string ownId, ShardGroup group) =>
         (_table ?? WithAllSlots(ownId)).TryAdd(group, out string error) is { } next ? SetTable(next) : error;
 
-    /// <summary>An operator's REPLACE is forced, and lifts any fence. The reshard tool's REPLACEIF does neither.</summary>
+    /// <summary>
+    /// An operator's REPLACE is forced, and lifts any fence. The reshard tool's REPLACEIF does neither.
+    /// </summary>
     private string Replace(ref ShardReader reader, bool isForced)
     {
-        if (ShardTable.TryCreate(reader.Text(), reader.Groups(), out string error)?.WithKnownNodes(_table) is not { } given)
+        if (ShardTable.TryCreate(reader.Text(), reader.Groups(), out string error)?.WithKnownNodes(_table)
+            is not { } given)
+        {
             return error;
+        }
 
-        if (_context.Version < GroupVersion.ShardAgreement)
+        if (!HasSlotVersions)
             return SetTable(given);
 
         ShardTable known = _table ?? WithAllSlots(given.Own.Id);
         long latest = Math.Max(known.Latest, reader.IsAtEnd ? 0 : reader.Number());
         long version = Coordination.IsGossiping
             ? Stamp.FromClock(latest, _context.Now, known.Own.Id) : Stamp.Next(latest, known.Own.Id);
-        ShardTable next = isForced ? TableMerge.Force(known, given, version) : TableMerge.Request(known, given, version);
+        ShardTable next = isForced ? TableMerge.Force(known, given, version)
+            : TableMerge.Request(known, given, version);
         if (HasFences && !isForced
             && (IsRestored || (Fence == Fence.Joining && next.Own.Ranges.Any(range => range.Role == SlotRole.Stable))))
         {
@@ -221,9 +239,10 @@ internal sealed class ShardState : ISnapshotPart
         }
 
         error = SetTable(next);
+        bool importsFirstSlots = known.Own.Ranges.Count == 0 && next.Own is { Ranges.Count: > 0, ServesSlots: false };
         if (!HasFences || (isForced && error.Length == 0))
             Fence = Fence.None;
-        else if (error.Length == 0 && HasOthers && known.Own.Ranges.Count == 0 && next.Own is { Ranges.Count: > 0, ServesSlots: false })
+        else if (error.Length == 0 && HasOthers && importsFirstSlots)
             Fence = Fence.Joining;
 
         return error;
@@ -252,7 +271,8 @@ internal sealed class ShardState : ISnapshotPart
 
     private string Resume(bool isForced)
     {
-        Fence = !isForced && Fence is Fence.Restored or Fence.MigratingSlots && IsMigrating ? Fence.MigratingSlots : Fence.None;
+        bool wasRestored = Fence is Fence.Restored or Fence.MigratingSlots;
+        Fence = !isForced && wasRestored && IsMigrating ? Fence.MigratingSlots : Fence.None;
         return "";
     }
 
@@ -261,8 +281,8 @@ internal sealed class ShardState : ISnapshotPart
         if (id == _table?.Own.Id)
         {
             OnLocalChange();
-            version = _context.Version < GroupVersion.ShardAgreement ? _context.Entry.Id : new EntryId(
-                Math.Max(Coordination.IsGossiping ? _context.Now : 0, _table.Own.Version.Term + 1), _context.Entry.Index);
+            long next = Math.Max(Coordination.IsGossiping ? _context.Now : 0, _table.Own.Version.Term + 1);
+            version = HasSlotVersions ? new EntryId(next, _context.Entry.Index) : _context.Entry.Id;
         }
 
         _table = _table?.WithNodes(id, nodes, version);
@@ -285,7 +305,7 @@ internal sealed class ShardState : ISnapshotPart
 
         // A restored group keeps the revision of its snapshot, but its log indexes start again.
         if (!isRemote || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
-            Revision = Math.Max(_context.Entry.Index, _context.Version < GroupVersion.ShardAgreement ? 0 : Revision + 1);
+            Revision = Math.Max(_context.Entry.Index, HasSlotVersions ? Revision + 1 : 0);
 
         Install(next.IsTrivial ? null : next);
         Moving.RetainMigrating(next);
@@ -297,11 +317,15 @@ internal sealed class ShardState : ISnapshotPart
         else if (!HasOthers)
         {
             Messages.Clear();
-            Coordination.OnAlone(next.Own, mayBeStale: Fence is Fence.Restored or Fence.Joining || next.Own.Ranges.Count == 0);
+            Coordination.OnAlone(next.Own, mayBeStale: IsCatchingUp || next.Own.Ranges.Count == 0);
         }
 
-        if (Fence == Fence.Joining ? !HasOthers || next.Own.Ranges.Count == 0 : Fence == Fence.MigratingSlots && !IsMigrating)
+        // These fences end with the migration that has caused them.
+        if ((Fence == Fence.Joining && (!HasOthers || next.Own.Ranges.Count == 0))
+            || (Fence == Fence.MigratingSlots && !IsMigrating))
+        {
             Fence = Fence.None;
+        }
 
         if (!isRemote)
             OnLocalChange();

@@ -141,7 +141,8 @@ internal sealed class ShardWriter
     public ShardWriter Ranges(IReadOnlyCollection<SlotRange> ranges) =>
         List(ranges, range => Count(range.First).Count(range.Last).Byte((byte)range.Role).Number(range.Session));
 
-    public ShardWriter Nodes(IReadOnlyCollection<ShardNode> nodes) => List(nodes, node => Text(node.Id).Text(node.Address));
+    public ShardWriter Nodes(IReadOnlyCollection<ShardNode> nodes) =>
+        List(nodes, node => Text(node.Id).Text(node.Address));
 
     public ShardWriter Group(ShardGroup group) =>
         Text(group.Id).Ranges(group.Ranges).Nodes(group.Nodes).Entry(group.Version);

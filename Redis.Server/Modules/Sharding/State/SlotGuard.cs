@@ -18,6 +18,9 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     public const string ForCoordinator =
         "CLUSTERDOWN The coordinator of the shard groups cannot be reached: see RAFT.SHARDGROUP COORDINATOR";
 
+    private const string MixedTransaction = "EXECABORT Transaction discarded because of: users and functions are "
+        + "changed in the coordinator's shard group, so they need a transaction of their own";
+
     private const string TryAgain = "TRYAGAIN";
     private const int None = -1;
 
@@ -218,7 +221,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
                 return ForCoordinator;
 
             if (_kinds.HasFlag(CommandKinds.UserOrFunction))
-                return "EXECABORT Transaction discarded because of: users and functions are changed in the coordinator's shard group, so they need a transaction of their own";
+                return MixedTransaction;
         }
 
         if (_slot == None)

@@ -77,7 +77,8 @@ internal static class TableMerge
         successors[id] = successor;
         ShardGroup? known = table.Find(successor);
         List<ShardGroup> groups = [.. table.Groups.Where(group => known is null || group.Id != id).Select(
-            group => group.Id == id ? group with { Id = successor, Version = resetsNodes ? EntryId.None : group.Version }
+            group => group.Id == id
+                ? group with { Id = successor, Version = resetsNodes ? EntryId.None : group.Version }
                 : group == known && table.Find(id) is { } old ? group with { Ranges = [.. old.Ranges, .. group.Ranges] }
                 : group)];
         return ShardTable.Restore(table.Own.Id == id ? successor : table.Own.Id, groups,
@@ -92,7 +93,8 @@ internal static class TableMerge
     /// <param name="table">The base.</param>
     /// <param name="other">The other table.</param>
     /// <param name="decide">For each slot, whether the other table's owners win, and the new version.</param>
-    private static ShardTable Combine(ShardTable table, ShardTable other, Func<int, (bool IsOther, long Version)> decide)
+    private static ShardTable Combine(
+        ShardTable table, ShardTable other, Func<int, (bool IsOther, long Version)> decide)
     {
         List<ShardGroup> groups = [.. table.Groups.Select(group => other.Find(group.Id) is { } known
             && known.Version > group.Version ? group with { Nodes = known.Nodes, Version = known.Version } : group)];
