@@ -10,11 +10,15 @@ namespace Redis.Server.Frontend;
 /// </remarks>
 internal sealed class NodeLogin(RaftSection options, UserDirectory users)
 {
-    private const string Rules =
-        "on -@all +raft.peer +raft.node +raft.nodeshutdown +raft.bootstrap +raft.access +raft.shardgroup +raft.import "
-        + "+raft.backup +cluster|nodes +replconf +sync";
+    private static readonly string[] Commands =
+    [
+        "raft.peer", "raft.node", "raft.nodeshutdown", "raft.bootstrap", "raft.access", "raft.shardgroup",
+        "raft.import", "raft.answers", "raft.backup", "cluster|nodes", "cluster|myid", "replconf", "sync",
+    ];
 
-    private AclRights Rights => field ??= users.Rules.Parse(Rules);
+    // Some of the commands belong to modules that a build may lack.
+    private AclRights Rights => field ??= users.Rules.Parse("on -@all" + string.Concat(Commands
+        .Where(name => users.Table.Find(ByteText.Bytes(name.Split('|')[0])) is not null).Select(name => $" +{name}")));
 
     /// <summary>
     /// Returns a user restricted to the inter-node commands, or null if the credentials do not match this node's
