@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Shards;
 /// <summary>
 /// One group orders the changes of users and functions, and restored or joining groups catch up first.
 /// </summary>
+[Category("Long")]
 internal sealed class CoordinatorTests
 {
     private const string Bob = "ACL SETUSER bob on >secret +@all ~*";
@@ -142,7 +143,8 @@ internal sealed class CoordinatorTests
     [Test]
     public void ADeletedUserDoesNotReturnWithARemovedGroup([Values(0, 1)] int removed, [Values] bool isToldOfRemoval)
     {
-        _shards = new SimulatedShards(new ClusterSettings { Nodes = 1 }, "0:99", "100:16383");
+        _shards = new SimulatedShards(
+            new ClusterSettings { Nodes = 1 }, removed == 0 ? ["0:99", "100:16383"] : ["0:16283", "16284:16383"]);
         _shards.LinkAll();
         (SimulatedShard leaving, SimulatedShard staying) = (_shards[removed], _shards[1 - removed]);
         leaving.Call(Bob);

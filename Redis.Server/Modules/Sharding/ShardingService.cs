@@ -16,7 +16,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     public ShardingService(ClientServices services)
     {
         _services = services;
-        var host = services.Host;
+        IServerHost host = services.Host;
         ILogger logger = services.Loggers.CreateRaftLogger<ShardingService>();
         State = services.Context.Shards;
         Proposals = new ShardProposals(host.Consensus, host.Self, State);
