@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Data;
 internal sealed class BitmapTests
 {
     [FsCheck.NUnit.Property(MaxTest = 500)]
-    public bool Count_and_Find_agree_with_a_look_at_every_bit(byte[] bytes, byte repetitions, ushort a, ushort b,
+    public bool Count_and_Find_agree_with_a_bit_by_bit_scan(byte[] bytes, byte repetitions, ushort a, ushort b,
         bool value)
     {
         byte[] map = [.. bytes, .. new byte[repetitions & 63], .. bytes,
@@ -27,7 +27,7 @@ internal sealed class BitmapTests
     }
 
     [FsCheck.NUnit.Property(MaxTest = 500)]
-    public bool A_field_keeps_its_neighbours_and_comes_back(byte[] bytes, ushort offset, byte width, long value,
+    public bool A_field_round_trips_and_keeps_its_neighbours(byte[] bytes, ushort offset, byte width, long value,
         bool signed)
     {
         byte[] map = [.. bytes, .. new byte[10]];

@@ -8,9 +8,9 @@ namespace Redis.Server.Tests.Data;
 
 internal sealed class DatabasesTests
 {
-    /// <summary>What is known of all databases together, against what each of them says.</summary>
+    /// <summary>Totals over all databases must match the individual databases.</summary>
     [FsCheck.NUnit.Property(MaxTest = 300)]
-    public bool All_together_are_what_each_of_them_is(ushort[] operations)
+    public bool Totals_match_the_individual_databases(ushort[] operations)
     {
         Databases databases = new() { Now = 100 };
         foreach (ushort operation in operations)
@@ -57,7 +57,7 @@ internal sealed class DatabasesTests
 
     [Test]
     [Category("Long")]
-    public void AWrite_CostsNoMoreBesideManyDatabases()
+    public void AWrite_CostsNoMoreWithManyDatabases()
     {
         Databases few = new(), many = new();
         for (int number = 0; number < 5000; number++)
@@ -81,7 +81,9 @@ internal sealed class DatabasesTests
         return Stopwatch.GetElapsedTime(start).TotalMicroseconds;
     }
 
-    /// <summary>How many keys each database has once so many due ones are gone, those of the first databases first.</summary>
+    /// <summary>
+    /// Each database's key count after the given number of expired keys is removed, lowest database first.
+    /// </summary>
     private static int[] ExpectedAfter(Databases databases, int budget)
     {
         return [.. databases.Used.ToArray().Select(keyspace =>

@@ -8,8 +8,8 @@ namespace Redis.Server.Tests.Data;
 internal sealed class DictTests
 {
     /// <summary>
-    /// Against a Dictionary for contents and a List for the order: added at the end, the last fills the gap of a
-    /// removed one.
+    /// The model is a Dictionary for the contents and a List for the order: new entries are appended, and the last
+    /// entry fills the gap of a removed one.
     /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 300)]
     public bool Behaves_as_a_dictionary_in_a_defined_order(short[] operations)
@@ -53,7 +53,7 @@ internal sealed class DictTests
 
     [Test]
     [Category("Long")]
-    public async Task Its_size_may_be_asked_by_another_thread_while_it_grows()
+    public async Task Its_size_may_be_read_by_another_thread_while_it_grows()
     {
         Dict<int> dict = new();
         using CancellationTokenSource stop = new();
@@ -68,9 +68,7 @@ internal sealed class DictTests
         await asking;
     }
 
-    /// <summary>
-    /// A frozen copy stays as it was, whatever is done to the table, and freezing changes nothing for the table.
-    /// </summary>
+    /// <summary>A frozen copy is unaffected by changes to the table, and freezing does not affect the table.</summary>
     [FsCheck.NUnit.Property(MaxTest = 100)]
     public bool A_frozen_copy_stays_as_it_was(ushort count, short[] operations)
     {
@@ -95,9 +93,11 @@ internal sealed class DictTests
         return Content(frozen) == before && Content(dict) == Content(same);
     }
 
-    /// <summary>SCAN's guarantee: what is there from start to end is seen, whatever comes and goes meanwhile.</summary>
+    /// <summary>
+    /// SCAN's guarantee: an entry that is present for the whole scan is returned, whatever else is added or removed.
+    /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 300)]
-    public bool Scan_sees_all_that_stays(byte stable, int[] changes)
+    public bool Scan_returns_every_entry_present_throughout(byte stable, int[] changes)
     {
         Dict<int> dict = new();
         for (int i = 0; i < stable * 8; i++)
@@ -151,12 +151,12 @@ internal sealed class DictTests
     }
 
     [Test]
-    public void Scan_of_a_resting_table_sees_everything_once()
+    public void Scan_of_an_unchanged_table_returns_everything_once()
     {
         Dict<int> dict = new();
         for (int i = 0; i < 10_000; i++)
             dict.GetOrAdd(Key("k", i), out _);
-        // Ten thousand adds leave a rehash in progress or not; both must hold, so go on until one is.
+        // Ten thousand adds may or may not leave a rehash in progress. Both cases must work, so continue until one is.
         for (int i = 10_000; !dict.IsRehashing; i++)
             dict.GetOrAdd(Key("k", i), out _);
         List<int> found = [];
@@ -178,7 +178,7 @@ internal sealed class DictTests
         long full = dict.TableBytes;
         for (int i = 0; i < 99_990; i++)
             dict.Remove(Key("k", i));
-        // A few more changes pay for the last steps.
+        // A few more changes complete the incremental rehash.
         for (int i = 0; i < 10_000; i++)
         {
             dict.GetOrAdd(Key("x", i), out _);

@@ -5,7 +5,7 @@ using Redis.Server.Engine;
 namespace Redis.Server.Tests.Data;
 
 /// <summary>
-/// Elements made from numbers: integers of every width and texts about every length where the encoding changes.
+/// Elements derived from numbers: integers of every width, and strings near every length at which the encoding changes.
 /// </summary>
 internal static class Elements
 {

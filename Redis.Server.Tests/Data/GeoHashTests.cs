@@ -46,7 +46,7 @@ internal sealed class GeoHashTests
     }
 
     [FsCheck.NUnit.Property]
-    public bool Moving_there_and_back_is_no_move(ulong bits, byte step, bool east, bool north)
+    public bool Moving_there_and_back_returns_to_the_start(ulong bits, byte step, bool east, bool north)
     {
         int steps = 1 + (step % GeoHash.MaxStep);
         GeoHash cell = new(bits & (ulong.MaxValue >> (64 - (2 * steps))), steps);

@@ -51,7 +51,7 @@ internal sealed class HyperLogLogTests
     }
 
     [FsCheck.NUnit.Property(MaxTest = 1000)]
-    public bool Damaged_registers_are_refused_not_followed(byte[] runs, byte element)
+    public bool Damaged_registers_are_rejected(byte[] runs, byte element)
     {
         byte[] value = [.. HyperLogLog.Create().AsSpan(0, HyperLogLog.HeaderLength), .. runs];
         bool isWhole = HllSparse.IsComplete(runs);

@@ -4,13 +4,14 @@ using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 
-/// <summary>Where keys and their values lie, whatever is done to them.</summary>
+/// <summary>The storage of keys and values under arbitrary changes.</summary>
 internal sealed class KeyTableTests
 {
     private static readonly DataOptions Options = new();
 
     /// <summary>
-    /// Values of all sizes come, change in place, take each other's places and go; a small arena is full at times.
+    /// Values of all sizes are added, changed in place, replaced and removed. The arena is small, so it sometimes fills
+    /// up.
     /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 100)]
     public void Every_key_keeps_its_value(ushort[] steps, bool isTight)
@@ -36,7 +37,7 @@ internal sealed class KeyTableTests
                 case 2:
                     HashValue added = new();
                     table.SetValue(table.GetOrAdd(key, out _), new RedisValue(added));
-                    // as commands do: behind setting it
+                    // after setting the value, as commands do
                     added.Set("field"u8, Encoding.ASCII.GetBytes(Text(step)), Options);
                     model[name] = $"{Text(step)}!";
                     break;
@@ -66,7 +67,7 @@ internal sealed class KeyTableTests
 
     [Test]
     [Category("Long")]
-    public void Room_that_many_removed_keys_leave_is_given_back()
+    public void Memory_is_released_after_many_keys_are_removed()
     {
         RecordArena records = new();
         KeyTable table = new(records);

@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Data;
 internal sealed class KeyspaceTests
 {
     [Test]
-    public void A_due_key_is_absent_to_readers_and_stays_until_an_entry_removes_it()
+    public void An_expired_key_is_absent_to_readers_and_stays_until_an_entry_removes_it()
     {
         Databases databases = new() { Now = 1000 };
         Redis.Server.Engine.Keyspace keyspace = databases[0];
@@ -25,7 +25,9 @@ internal sealed class KeyspaceTests
         Assert.That(keyspace.ExpiredKeys, Is.EqualTo(1));
     }
 
-    /// <summary>Which keys a budget removes depends on times and names, not on how the keyspace came about.</summary>
+    /// <summary>
+    /// Which keys are removed within a budget depends on expiry times and names, not on the keyspace's history.
+    /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 200)]
     public bool Active_expiry_is_the_same_on_every_replica(byte[] times, int seed, byte budget)
     {
@@ -93,7 +95,7 @@ internal sealed class KeyspaceTests
     }
 
     [Test]
-    public void The_memory_account_returns_to_the_empty_tables()
+    public void Accounted_memory_returns_to_that_of_the_empty_tables()
     {
         Redis.Server.Engine.Keyspace keyspace = new Databases()[0];
         long empty = keyspace.UsedMemory;

@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Data;
 
 internal sealed class ListPackTests
 {
-    /// <summary>Each number is one change: what to do, where, and with which element.</summary>
+    /// <summary>Each number encodes one change: the operation, the position and the element.</summary>
     [FsCheck.NUnit.Property(MaxTest = 20, EndSize = 200)]
     public void Behaves_as_a_list(int[] script)
     {
@@ -53,7 +53,7 @@ internal sealed class ListPackTests
     public void Behaves_as_a_list_in_many_runs(int[] script) =>
         Behaves_as_a_list(script);
 
-    /// <summary>Whatever a payload says, loading it neither fails hard nor lets a walk leave the array.</summary>
+    /// <summary>No payload may crash the loader or let an iteration run past the array.</summary>
     [FsCheck.NUnit.Property(MaxTest = 2000)]
     public void Damage_is_refused_or_harmless(byte[] script, ushort where, byte change)
     {

@@ -5,13 +5,13 @@ using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 
-/// <summary>The answers that are kept for requests with a token, against a dictionary.</summary>
+/// <summary>Tests the stored replies to requests with a token against a dictionary model.</summary>
 internal sealed class OnceAnswersTests
 {
     private const int Kept = 1000;
 
     [Test]
-    public void FindsAllThatIsNotDue_AndForgetsTheRest()
+    public void FindsUnexpiredAnswers_AndForgetsTheRest()
     {
         OnceAnswers answers = new();
         Random random = new(1);
@@ -41,7 +41,7 @@ internal sealed class OnceAnswersTests
     }
 
     [Test]
-    public void ASnapshot_HoldsAllOfThem_AndNoneThatCameLater()
+    public void ASnapshot_HoldsAllEarlierAnswers_AndNoLaterOnes()
     {
         OnceAnswers answers = new();
         Add(answers, 0, 5000);

@@ -37,7 +37,7 @@ internal sealed class PortableMathTests
 
     private static IEnumerable<string> Names => Functions.Keys;
 
-    /// <summary>C libraries themselves are up to two units off in some of these.</summary>
+    /// <summary>C libraries are themselves up to two ulps off for some of these.</summary>
     [TestCaseSource(nameof(Names))]
     public void A_function_agrees_with_the_C_library_but_for_the_last_digit(string name)
     {

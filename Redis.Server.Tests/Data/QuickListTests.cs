@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Data;
 
 internal sealed class QuickListTests
 {
-    /// <summary>Each number is one change: what to do, where, and with which element.</summary>
+    /// <summary>Each number encodes one change: the operation, the position and the element.</summary>
     [FsCheck.NUnit.Property(MaxTest = 20, EndSize = 300)]
     public void Behaves_as_a_list(int[] script, byte fillChoice)
     {

@@ -18,7 +18,7 @@ internal sealed class ScoreTreeTests
 
     [TestCase(true)]
     [TestCase(false)]
-    public void In_order_or_backwards_a_large_set_holds_together(bool isForward)
+    public void A_large_set_stays_consistent_in_either_order(bool isForward)
     {
         ScoreTree tree = new();
         const int Size = 100_000;

@@ -7,7 +7,7 @@ using Benchmarks.Measuring;
 namespace Redis.Server.Tests.Documents;
 
 /// <summary>
-/// What docs/performance.md says of ClusterBenchmark, made from the figures that a run of it left: they are the one
+/// Generates the ClusterBenchmark results in docs/performance.md from the figures of a run, which are their only
 /// source.
 /// </summary>
 internal static partial class ClusterFigures
@@ -41,7 +41,7 @@ internal static partial class ClusterFigures
         return text.Append(End).ToString();
     }
 
-    /// <summary>What the chart says of each load.</summary>
+    /// <summary>The chart's label for each load.</summary>
     public static IEnumerable<string> OnTheChart(string json)
     {
         using JsonDocument report = JsonDocument.Parse(json);
@@ -55,7 +55,7 @@ internal static partial class ClusterFigures
         Medians.Of(load.GetProperty(target).EnumerateArray()
             .Select(round => round.GetProperty("PerSecond").GetDouble()));
 
-    /// <summary>"SET c=50 P=16" as people say it.</summary>
+    /// <summary>Turns "SET c=50 P=16" into a readable label.</summary>
     private static string Words(string name) => Name().Replace(name, match =>
         $"{match.Groups[1].Value}, {match.Groups[2].Value} client{(match.Groups[2].Value == "1" ? "" : "s")}{(match.Groups[3].Value == "1" ? "" : $", {match.Groups[3].Value} pipelined")}");
 

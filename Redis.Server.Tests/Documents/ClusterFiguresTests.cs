@@ -6,9 +6,9 @@ internal sealed class ClusterFiguresTests
 {
     private static string Figures => File.ReadAllText(SourceTree.PathOf("docs", "cluster-benchmark.json"));
 
-    /// <summary>With REWRITE_DOCS=1 in the environment the table is written anew.</summary>
+    /// <summary>With REWRITE_DOCS=1 in the environment the table is regenerated.</summary>
     [Test]
-    public void TheTable_IsWhatWasMeasured()
+    public void TheTable_MatchesTheMeasurements()
     {
         string path = SourceTree.PathOf("docs", "performance.md");
         string page = File.ReadAllText(path).ReplaceLineEndings("\n");

@@ -8,7 +8,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Tests.Documents;
 
 /// <summary>
-/// What the documents tell people to type exists; and each line of it is run by a test, or it is said why not.
+/// Every command in the documents exists, and each command line is either run by a test or listed with the reason why
+/// not.
 /// </summary>
 internal sealed partial class CommandLineExampleTests
 {
@@ -49,11 +50,11 @@ internal sealed partial class CommandLineExampleTests
     }
 
     /// <summary>
-    /// The list names a test or target of that name, or says "not run" and why. A test has to speak of the command that
-    /// it is said to try.
+    /// Each entry of the list names an existing test or target, or says "not run" and why. The test's source must
+    /// mention the command that it is listed for.
     /// </summary>
     [Test]
-    public void EveryLineToType_IsRunByATest_OrSaidNotToBe()
+    public void EveryCommandLine_IsRunByATest_OrListedAsNotRun()
     {
         (string How, string Pattern)[] known =
             [.. File.ReadAllLines(SourceTree.PathOf("Redis.Server.Tests", "Documents", "examples.txt"))
@@ -87,7 +88,7 @@ internal sealed partial class CommandLineExampleTests
         });
     }
 
-    /// <summary>What the workflow and the gate call is there, with the options that they give it.</summary>
+    /// <summary>The targets and options that the workflow and the gate call exist.</summary>
     [Test]
     public void TheWorkflow_CallsTargetsAndOptionsThatExist()
     {

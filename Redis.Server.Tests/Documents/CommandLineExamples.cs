@@ -12,7 +12,7 @@ internal static partial class CommandLineExamples
         .. Directory.GetFiles(SourceTree.PathOf(".github"), "*.md").Order(StringComparer.Ordinal),
     ];
 
-    /// <summary>Each once, without its prompt and what is remarked about it.</summary>
+    /// <summary>The distinct lines, without prompts and comments.</summary>
     public static IEnumerable<string> Of(string document) =>
         Fence().Matches(File.ReadAllText(document).ReplaceLineEndings("\n"))
         .SelectMany(fence => fence.Groups[1].Value.Replace("\\\n", "", StringComparison.Ordinal).Split('\n'))
@@ -22,7 +22,7 @@ internal static partial class CommandLineExamples
             Remark().Replace(line.StartsWith("$ ", StringComparison.Ordinal) ? line[2..] : line, ""), " ").Trim())
         .Distinct();
 
-    /// <summary>The same, and those in code marks within the text.</summary>
+    /// <summary>The command lines in fenced blocks and in inline code.</summary>
     public static IEnumerable<string> EverywhereIn(string document) =>
         [.. Of(document),
             .. Marked().Matches(File.ReadAllText(document)).Select(mark => Blanks().Replace(mark.Groups[1].Value, " "))

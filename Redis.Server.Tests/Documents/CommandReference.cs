@@ -6,7 +6,8 @@ using Redis.Server.Frontend;
 namespace Redis.Server.Tests.Documents;
 
 /// <summary>
-/// Makes the chapter "All commands" of docs/commands.md from the command table; only the remarks are written by hand.
+/// Generates the chapter "All commands" of docs/commands.md from the command table. Only the remarks are written by
+/// hand.
 /// </summary>
 internal static class CommandReference
 {
@@ -99,7 +100,7 @@ internal static class CommandReference
     private static string Names(IEnumerable<Command> commands, string kind) =>
         string.Join(' ', commands.Select(command => NameIn(command, kind)).Where(name => name.Length > 0));
 
-    /// <summary>The command, with those of its subcommands that are of this kind; empty where there is none.</summary>
+    /// <summary>The command with its subcommands of this kind; empty if there are none.</summary>
     private static string NameIn(Command command, string kind)
     {
         if (command.Subcommands.Count == 0)

@@ -4,9 +4,9 @@ namespace Redis.Server.Tests.Documents;
 
 internal sealed class CommandReferenceTests
 {
-    /// <summary>With REWRITE_DOCS=1 in the environment the chapter is written anew.</summary>
+    /// <summary>With REWRITE_DOCS=1 in the environment the chapter is regenerated.</summary>
     [Test]
-    public void TheChapter_IsWhatTheCommandTableSays()
+    public void TheChapter_MatchesTheCommandTable()
     {
         string path = SourceTree.PathOf("docs", "commands.md");
         string page = File.ReadAllText(path).ReplaceLineEndings("\n");

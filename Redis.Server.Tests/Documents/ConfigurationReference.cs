@@ -3,7 +3,7 @@ using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Documents;
 
-/// <summary>Makes docs/configuration.md from the option table.</summary>
+/// <summary>Generates docs/configuration.md from the option table.</summary>
 internal static class ConfigurationReference
 {
     private const string Preface = """

@@ -5,9 +5,9 @@ namespace Redis.Server.Tests.Documents;
 
 internal sealed class ConfigurationReferenceTests
 {
-    /// <summary>With REWRITE_DOCS=1 in the environment the page is written anew.</summary>
+    /// <summary>With REWRITE_DOCS=1 in the environment the page is regenerated.</summary>
     [Test]
-    public void ThePage_IsWhatTheOptionTableSays()
+    public void ThePage_MatchesTheOptionTable()
     {
         string path = SourceTree.PathOf("docs", "configuration.md");
         if (Environment.GetEnvironmentVariable("REWRITE_DOCS") == "1")

@@ -3,7 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Documents;
 
-/// <summary>Links between documents, and the files and folders they name in code marks, exist.</summary>
+/// <summary>The targets of links between documents exist, as do the files and folders named in inline code.</summary>
 internal sealed partial class LinkTests
 {
     private static IEnumerable<string> Documents =>
@@ -12,7 +12,7 @@ internal sealed partial class LinkTests
             .. Directory.GetFiles(SourceTree.PathOf(".github"), "*.md").Order(StringComparer.Ordinal)];
 
     [TestCaseSource(nameof(Documents))]
-    public void EveryLocalLink_LeadsSomewhere(string document)
+    public void EveryLocalLink_Resolves(string document)
     {
         string folder = Path.GetDirectoryName(document)!;
         Assert.Multiple(() =>

@@ -3,19 +3,19 @@ using System.Globalization;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>Waits for what other processes do in their own time, and gives up when that takes too long.</summary>
+/// <summary>Polls for a condition that depends on other processes, with a timeout.</summary>
 internal static class Eventually
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(15);
 
     /// <summary>
-    /// Generous: the machine may be busy with other things. Only a failing test waits that long. TEST_PATIENCE, in
-    /// seconds, is for long runs beside others.
+    /// Generous, because the machine may be busy; only a failing test waits this long. TEST_PATIENCE overrides it, in
+    /// seconds, for long runs on a shared machine.
     /// </summary>
     public static TimeSpan Limit { get; } = TimeSpan.FromSeconds(
         int.Parse(Environment.GetEnvironmentVariable("TEST_PATIENCE") ?? "30", CultureInfo.InvariantCulture));
 
-    /// <summary>Asks until the answer is not null.</summary>
+    /// <summary>Polls until the result is not null.</summary>
     public static async Task<T> GetAsync<T>(string what, Func<Task<T?>> ask)
         where T : class
     {
@@ -30,7 +30,7 @@ internal static class Eventually
         }
     }
 
-    /// <summary>Asks until it is so.</summary>
+    /// <summary>Polls until the condition is true.</summary>
     public static Task TrueAsync(string what, Func<Task<bool>> condition) =>
         GetAsync(what, async () => await condition() ? "yes" : null);
 }

@@ -2,22 +2,22 @@ using System.Diagnostics;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>Programs that tests use where they are installed.</summary>
+/// <summary>External programs that tests use if they are installed.</summary>
 internal static class InstalledProgram
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);
 
-    /// <summary>Its path, or null.</summary>
+    /// <summary>The program's path, or null.</summary>
     public static string? Find(string name) => (Environment.GetEnvironmentVariable("PATH") ?? "")
         .Split(Path.PathSeparator)
         .Select(directory => Path.Combine(directory, name))
         .FirstOrDefault(File.Exists);
 
-    /// <summary>Runs it to its end; both its outputs, one after the other.</summary>
+    /// <summary>Runs a program to completion and returns its two output streams, concatenated.</summary>
     public static Task<(int Code, string Output)> RunAsync(string program, params string[] arguments) =>
         RunAsync(new ProcessStartInfo(program, arguments));
 
-    /// <summary>The same with an environment or a directory of its own.</summary>
+    /// <summary>Runs a program to completion with its own environment or working directory.</summary>
     public static async Task<(int Code, string Output)> RunAsync(ProcessStartInfo start)
     {
         start.RedirectStandardOutput = true;
@@ -27,8 +27,8 @@ internal static class InstalledProgram
     }
 
     /// <summary>
-    /// Waits for a program whose outputs are redirected to end; both of them, one after the other. Ends it when it
-    /// takes too long.
+    /// Waits for a program with redirected output to exit, and returns its two output streams, concatenated. Kills it
+    /// on timeout.
     /// </summary>
     public static async Task<(int Code, string Output)> EndAsync(Process process, TimeSpan within)
     {

@@ -2,7 +2,7 @@ using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>Where the sources of this build are, for tests that read documents.</summary>
+/// <summary>Locates the source tree, for tests that read documents.</summary>
 internal static class SourceTree
 {
     public static string Root { get; } = Find();

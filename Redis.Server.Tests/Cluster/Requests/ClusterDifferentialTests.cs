@@ -8,8 +8,8 @@ using Redis.Server.Tests.Oracle.Families;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>
-/// Generated commands of all families on real nodes, over the wire, in RESP2 and RESP3: the replies and the dataset are
-/// those of a real redis-server, and all nodes' digests are equal, whatever happened to the followers meanwhile.
+/// Generated commands of all families on real nodes, in RESP2 and RESP3. The replies and the dataset match those of a
+/// real redis-server, and all nodes' digests are equal despite faults on the followers.
 /// </summary>
 [Category("Long")]
 [TestFixture]
@@ -17,11 +17,11 @@ internal sealed class ClusterDifferentialTests
 {
     private const int Length = 400;
 
-    // A busy machine must not lose a leader to it.
+    // Long enough that load on the machine does not cause an election.
     private static readonly string[] Options = ["--raft.election-timeout", "5000", "--raft.request-timeout", "200",
         "--enable-debug-command", "yes"];
 
-    // REDIS_ORACLE_SEED=<number> explores.
+    // Set REDIS_ORACLE_SEED=<number> to try other sequences.
     private static readonly ulong Seed =
         ulong.Parse(Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") ?? "20260101",
             CultureInfo.InvariantCulture);
@@ -33,7 +33,7 @@ internal sealed class ClusterDifferentialTests
         Gen.OneOf(AllFamilies.List.Select(family => family.RequestsFor(OracleRelease.Redis88)).ToArray());
 
     [Test]
-    public async Task ALoneNode_AnswersAsRedis_AndReplaysItsLog()
+    public async Task ASingleNode_AnswersAsRedis_AndReplaysItsLog()
     {
         using TestCluster cluster = await TestCluster.FormAsync(1, Options);
         try
@@ -56,7 +56,7 @@ internal sealed class ClusterDifferentialTests
     }
 
     [Test]
-    public async Task ThreeNodes_AnswerAsRedis_AndStayAlike_WhateverHappensToTheFollowers()
+    public async Task ThreeNodes_AnswerAsRedis_AndStayEqual_DespiteFollowerFaults()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3, Options);
         try
@@ -94,7 +94,9 @@ internal sealed class ClusterDifferentialTests
         }
     }
 
-    /// <summary>One generated sequence from an empty dataset, and then all that it left.</summary>
+    /// <summary>
+    /// Compares the replies to one generated sequence, starting from an empty dataset, and then the resulting data.
+    /// </summary>
     private static void Compare(TestNode leader, ulong round)
     {
         long started = Stopwatch.GetTimestamp();

@@ -86,7 +86,7 @@ internal sealed partial class ClusterReplyTests() : SharedCluster(1)
         string[] known = Fields(await theirs.CallAsync("CLUSTER", "INFO"));
         Assert.That(Fields(await ours.CallAsync("CLUSTER", "INFO")), Is.SubsetOf(known));
 
-        // Cut at LF: a CR that is too much, or missing, shows.
+        // Splits at LF only, so that an extra or missing CR is detected.
         static string[] Fields(Reply info) => Digits().Replace(info.AsString, "0").Split('\n');
     }
 

@@ -3,14 +3,14 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>Several databases, as clients of any node find them.</summary>
+/// <summary>Multiple databases, as seen by clients of any node.</summary>
 [TestFixture]
 internal sealed partial class DatabaseTests() : SharedCluster(
     3, "--raft.follower-proxy", "yes", "--enable-debug-command", "yes", "--notify-keyspace-events", "KEA")
 {
     [TestCase(true, TestName = "A pipeline at the leader selects as it goes")]
     [TestCase(false, TestName = "A pipeline at a follower selects as it goes")]
-    public async Task APipeline_SelectsAsItGoes(bool atLeader)
+    public async Task SelectInAPipeline_AppliesToTheFollowingRequests(bool atLeader)
     {
         TestNode node = atLeader ? await Cluster.LeaderAsync() : await Cluster.FollowerAsync();
         using TestClient client = await node.ConnectAsync();
@@ -33,7 +33,7 @@ internal sealed partial class DatabaseTests() : SharedCluster(
     }
 
     [Test]
-    public async Task AWatch_IsOfItsDatabase()
+    public async Task AWatch_IsScopedToItsDatabase()
     {
         using TestClient client = await (await Cluster.FollowerAsync()).ConnectAsync();
         using TestClient other = await (await Cluster.LeaderAsync()).ConnectAsync();
@@ -91,7 +91,7 @@ internal sealed partial class DatabaseTests() : SharedCluster(
 
     [Test]
     [Category("Long")]
-    public async Task EveryNode_KeepsThem_ThroughSnapshots_Restarts_AndOtherLeaders()
+    public async Task Databases_SurviveSnapshotsRestartsAndFailovers_OnEveryNode()
     {
         TestNode leader = await Cluster.LeaderAsync();
         using (TestClient client = await leader.ConnectAsync())
@@ -118,7 +118,7 @@ internal sealed partial class DatabaseTests() : SharedCluster(
         Assert.That(await KeyspaceAsync(leader), Is.EqualTo("db0:keys=1 db2:keys=1 db4:keys=1 db15:keys=1"));
     }
 
-    /// <summary>A pipeline of these lines.</summary>
+    /// <summary>Sends these lines as one pipeline.</summary>
     private static async Task<string[]> AskAsync(TestClient client, params string[] lines) =>
         [.. (await client.PipelineAsync([.. lines.Select(Request.Parse)])).Select(ReplyText.Of)];
 

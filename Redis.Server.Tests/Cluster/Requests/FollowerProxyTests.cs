@@ -6,7 +6,7 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>raft.follower-proxy: a client of a follower finds there what it would find at the leader.</summary>
+/// <summary>raft.follower-proxy: a follower's client sees the same behaviour as the leader's.</summary>
 [Category("Long")]
 internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-proxy", "yes")
 {
@@ -39,9 +39,9 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
         Assert.That(info.Number("raft_proxy_outstanding_reqs"), Is.Zero);
     }
 
-    /// <summary>Some in one block, some in many, and frames of many megabytes, which are not copied.</summary>
+    /// <summary>Some replies fit in one block and some span many. Frames of many megabytes are not copied.</summary>
     [Test]
-    public async Task LongReplies_ComeWhole_BetweenShortOnes()
+    public async Task LongReplies_ArriveComplete_BetweenShortOnes()
     {
         const int length = 300_000;
         int[] times = [1, 3, 20, 1, 0, 20, 2];
@@ -70,7 +70,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     [Test]
-    public async Task ATransaction_MayHoldWhatConcernsTheClientsOwnNode()
+    public async Task ATransaction_MayContainNodeLocalCommands()
     {
         TestNode follower = await FollowerAsync();
         using TestClient client = await follower.ConnectAsync();
@@ -130,7 +130,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     [Test]
-    public async Task Wait_IsAboutTheLeadersFollowers()
+    public async Task Wait_CountsTheLeadersFollowers()
     {
         TestNode follower = await FollowerAsync();
         using TestClient client = await follower.ConnectAsync();
@@ -151,11 +151,11 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     /// <summary>
-    /// All of them, with arguments that mostly mean nothing. What operators say to the leader is not passed on, as in
-    /// RedisRaft.
+    /// Tries every command, mostly with meaningless arguments. As in RedisRaft, administrative commands for the leader
+    /// are not forwarded.
     /// </summary>
     [Test]
-    public async Task NoCommand_IsRefusedThatTheLeaderTakes()
+    public async Task NoCommandThatTheLeaderAccepts_IsRefused()
     {
         string[] others = ["migrate", "psync", "replicaof", "shutdown", "slaveof", "sync"];
         TestNode leader = await Cluster.LeaderAsync();
@@ -176,7 +176,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     [Test]
-    public async Task BehindABlockedCommand_EverythingKeepsItsOrder()
+    public async Task RequestsAfterABlockedCommand_KeepTheirOrder()
     {
         TestNode follower = await FollowerAsync();
         using TestClient client = await follower.ConnectAsync();
@@ -193,7 +193,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     [Test]
-    public async Task Watch_KnowsWhatChangesAnywhere()
+    public async Task Watch_SeesChangesMadeThroughAnyNode()
     {
         TestNode follower = await FollowerAsync();
         using TestClient client = await follower.ConnectAsync();
@@ -224,7 +224,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     [Test]
-    public async Task ALeadersDeath_IsAPause_AlsoForWhoWaits()
+    public async Task ALeadersDeath_IsOnlyAPause_AlsoForBlockedClients()
     {
         TestNode leader = await Cluster.LeaderAsync();
         TestNode follower = await FollowerAsync();
@@ -280,7 +280,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     [Test]
-    public async Task ALeaderThatLosesItsOffice_KeepsItsClients()
+    public async Task ADeposedLeader_KeepsItsClients()
     {
         TestNode leader = await Cluster.LeaderAsync();
         using TestClient waiting = await leader.ConnectAsync();
@@ -293,7 +293,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     [Test]
-    public async Task ALeaderThatFallsSilent_IsNotWaitedFor_AndGoesOnWithItsClients()
+    public async Task AnUnresponsiveLeader_IsReplaced_AndKeepsItsClientsWhenItResumes()
     {
         TestNode leader = await Cluster.LeaderAsync();
         TestNode follower = await FollowerAsync();
@@ -319,9 +319,9 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
         Assert.That(ReplyText.Of(await waiting.ReadAsync()), Is.EqualTo("[$silent list, $one]"));
     }
 
-    /// <summary>A job that is taken for a client that is gone would be lost.</summary>
+    /// <summary>A job popped for a disconnected client would be lost.</summary>
     [Test]
-    public async Task ADeadNodesClients_WaitForNothing()
+    public async Task BlockedClientsOfADeadNode_AreRemoved()
     {
         TestNode leader = await Cluster.LeaderAsync();
         foreach (TestNode dying in new[] { await FollowerAsync(), leader })
@@ -359,7 +359,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     [Test]
-    public async Task ABlockedClient_IsServed_Unblocked_AndLetGo()
+    public async Task ABlockedClient_CanBeServed_Unblocked_OrDisconnected()
     {
         TestNode follower = await FollowerAsync();
         using TestClient waiting = await follower.ConnectAsync();
@@ -422,7 +422,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     /// <summary>
-    /// Writes and reads keys of its own in pipelines: every reply names its request, or is an error that is known.
+    /// Writes and reads its own keys in pipelines. Every reply must identify its request or be an expected error.
     /// </summary>
     private static async Task<int> AskOwnKeysAsync(TestNode node, int number, CancellationToken stop)
     {
@@ -490,7 +490,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
         return await client.AskAsync("EXEC");
     }
 
-    /// <summary>A follower that passes requests on.</summary>
+    /// <summary>A follower that proxies requests.</summary>
     private async Task<TestNode> FollowerAsync()
     {
         TestNode leader = await Cluster.LeaderAsync();

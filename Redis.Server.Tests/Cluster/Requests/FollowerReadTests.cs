@@ -2,11 +2,11 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>READONLY at a follower, and the leader's own choices between asking and not asking for reads.</summary>
+/// <summary>READONLY at a follower, and when the leader does or does not confirm its leadership for a read.</summary>
 [Category("Long")]
 internal sealed class FollowerReadTests
 {
-    // Long enough that a leader whose followers stand still goes on leading while the test looks at it.
+    // Long enough that a leader whose followers are paused keeps its leadership during the test.
     private readonly string[] _patient = ["--raft.election-timeout", "20000", "--raft.follower-proxy", "no"];
 
     private TestCluster _cluster = null!;
@@ -19,7 +19,7 @@ internal sealed class FollowerReadTests
     }
 
     [Test]
-    public async Task A_follower_answers_as_fresh_as_the_leader()
+    public async Task A_follower_read_is_as_fresh_as_a_leader_read()
     {
         _cluster = await TestCluster.FormAsync(3, "--raft.follower-proxy", "no");
         using TestClient leader = await (await _cluster.LeaderAsync()).ConnectAsync();
@@ -46,9 +46,12 @@ internal sealed class FollowerReadTests
         Assert.That(await follower.AskAsync("GET", "n"), Does.StartWith("-MOVED 3432 "));
     }
 
-    /// <summary>The leader asks only one of them at once while reads are frequent. Heartbeats would come too late.</summary>
+    /// <summary>
+    /// While reads are frequent, the leader asks only one follower immediately. Falling back on heartbeats would be too
+    /// slow.
+    /// </summary>
     [Test]
-    public async Task Frequent_reads_go_on_whichever_follower_stands_still()
+    public async Task Frequent_reads_continue_whichever_follower_stalls()
     {
         _cluster = await TestCluster.FormAsync(3, _patient);
         TestNode leader = await _cluster.LeaderAsync();
@@ -116,12 +119,13 @@ internal sealed class FollowerReadTests
         Assert.That(waiting.IsCompleted, Is.False);
         leader.Process.Continue();
         other.Process.Continue();
-        // Answered now, or given up when the nodes noticed how long the leader had been silent; never answered before.
+        // The read is answered now, or was abandoned when the nodes noticed the leader's silence, but never answered
+        // earlier.
         Assert.That(ReplyText.Of(await waiting), Is.EqualTo("$v").Or.StartsWith("-TIMEOUT "));
     }
 
     [Test]
-    public async Task A_leader_may_be_told_to_answer_alone()
+    public async Task A_leader_can_be_configured_to_read_without_a_quorum()
     {
         _cluster = await TestCluster.FormAsync(3, _patient);
         TestNode leader = await _cluster.LeaderAsync();
@@ -140,7 +144,7 @@ internal sealed class FollowerReadTests
     }
 
     /// <summary>
-    /// Stale is what was true once: keys that the node has on disk and has not replayed yet were never missing.
+    /// A stale read returns a past state. Keys that are in the node's log but not yet replayed must not appear missing.
     /// </summary>
     [TestCase("--raft.quorum-reads", "no")]
     [TestCase("--raft.follower-reads", "stale")]
@@ -163,7 +167,7 @@ internal sealed class FollowerReadTests
     }
 
     [Test]
-    public async Task A_lease_saves_the_rounds()
+    public async Task A_lease_avoids_quorum_rounds()
     {
         _cluster = await TestCluster.FormAsync(3, "--raft.quorum-reads", "lease", "--raft.election-timeout", "5000");
         TestNode leader = await _cluster.LeaderAsync();

@@ -2,7 +2,9 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>What enters the log, seen by raft_current_index: one entry a client command, none for a read.</summary>
+/// <summary>
+/// What enters the log, observed through raft_current_index: one entry per write command, none for a read.
+/// </summary>
 [TestFixture]
 internal sealed class LogEntryTests() : SharedCluster(1)
 {
@@ -44,7 +46,7 @@ internal sealed class LogEntryTests() : SharedCluster(1)
     }
 
     [Test]
-    public async Task TransactionOfReads_IsNone()
+    public async Task TransactionOfReads_WritesNoEntry()
     {
         long before = await Cluster.IndexAsync();
         Reply[] replies = await _client.PipelineAsync(
@@ -54,7 +56,7 @@ internal sealed class LogEntryTests() : SharedCluster(1)
     }
 
     [Test]
-    public async Task DiscardedTransaction_IsNone()
+    public async Task DiscardedTransaction_WritesNoEntry()
     {
         long before = await Cluster.IndexAsync();
         Reply[] replies = await _client.PipelineAsync(

@@ -2,7 +2,9 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>Requests with a token (RAFT.ONCE) that are sent again to other nodes, leaders and processes.</summary>
+/// <summary>
+/// Requests with an idempotency token (RAFT.ONCE) that are retried on other nodes, leaders and processes.
+/// </summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class OnceTests()
@@ -25,7 +27,7 @@ internal sealed class OnceTests()
         await AssertSameAsync(count, script);
         await Cluster.AssertAlikeAsync();
 
-        // From snapshots alone, too.
+        // The same after recovery from snapshots alone.
         foreach (TestNode node in Cluster.Nodes)
             Assert.That(await node.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
         foreach (TestNode node in Cluster.Nodes)
@@ -36,9 +38,11 @@ internal sealed class OnceTests()
         await Cluster.AssertAlikeAsync();
     }
 
-    /// <summary>Only the client's node knows a typed password, and only the one that has read a key its idle time.</summary>
+    /// <summary>
+    /// Only the client's node knows a submitted password, and only a node that has read a key knows its idle time.
+    /// </summary>
     [Test]
-    public async Task WhatOneNodeKnows_IsNotStored()
+    public async Task NodeLocalReplies_AreNotStored()
     {
         using TestClient client = await (await Cluster.FollowerAsync()).ConnectAsync();
         Reply[] replies = await client.PipelineAsync([new("MULTI"), new("RAFT.ONCE", "password"),
@@ -53,7 +57,7 @@ internal sealed class OnceTests()
     }
 
     [Test]
-    public async Task StoredAnswers_AreShownWithTheMemory()
+    public async Task StoredAnswers_AppearInMemoryStatistics()
     {
         using TestClient client = await (await Cluster.LeaderAsync()).ConnectAsync();
         await client.AskAsync("RAFT.ONCE", "shown", "INCR", "shown");
@@ -62,7 +66,7 @@ internal sealed class OnceTests()
         Assert.That(await client.AskAsync("MEMORY", "STATS"), Does.Match(@"once\.answers, :[1-9]"));
     }
 
-    /// <summary>A copy and a stack frame for each prefix would end the node.</summary>
+    /// <summary>A copy and a stack frame for each prefix would crash the node.</summary>
     [Test]
     public async Task ManyRaftPrefixes_AreSkippedAtOnce()
     {
@@ -72,7 +76,9 @@ internal sealed class OnceTests()
             Is.EqualTo(":1"));
     }
 
-    /// <summary>Each snapshot has all answers, so they have to become rarer.</summary>
+    /// <summary>
+    /// Every snapshot contains all stored replies, so snapshots must become less frequent as these grow.
+    /// </summary>
     [Test]
     public async Task ManyAnswers_AreNotSavedAgainAndAgain()
     {
@@ -89,9 +95,9 @@ internal sealed class OnceTests()
         Assert.That((await alone.Nodes[0].InfoAsync()).Number("raft_snapshots_created"), Is.Zero);
     }
 
-    /// <summary>The follower has not heard yet that it is over.</summary>
+    /// <summary>The follower does not know yet that the restore has finished.</summary>
     [Test]
-    public async Task WhatARestoreHasRefused_RunsAsSoonAsThatIsOver()
+    public async Task ARequestRefusedDuringARestore_RunsOnceItHasFinished()
     {
         TestNode leader = await Cluster.LeaderAsync(), follower = await Cluster.FollowerAsync();
         using TestClient client = await follower.ConnectAsync();
@@ -104,9 +110,9 @@ internal sealed class OnceTests()
         Assert.That(ReplyText.Of((await client.PipelineAsync(transaction))[^1]), Is.EqualTo("[+OK, :2]"));
     }
 
-    /// <summary>As on an Arm processor. So many tokens need a larger filter.</summary>
+    /// <summary>As on an Arm processor. This many tokens need a larger filter.</summary>
     [Test]
-    public async Task ANodeWithoutTheInstructionsOfX86_KeepsThousandsOfAnswers()
+    public async Task ANodeWithoutX86Intrinsics_KeepsThousandsOfAnswers()
     {
         using TestCluster alone = new();
         TestNode node = alone.Place("plain", LoopbackPorts.Next());
@@ -125,7 +131,7 @@ internal sealed class OnceTests()
     }
 
     [Test]
-    public async Task ANewNode_KnowsWhatHasAToken_AndWhoWaits()
+    public async Task ANewNode_LearnsTheTokensAndTheBlockedClients()
     {
         TestNode leader = await Cluster.LeaderAsync();
         using TestClient waiting = await leader.ConnectAsync(), other = await leader.ConnectAsync();
@@ -148,7 +154,9 @@ internal sealed class OnceTests()
         await Cluster.AssertAlikeAsync();
     }
 
-    /// <summary>A node that was taken for gone lets its clients go on waiting, and for the same answer.</summary>
+    /// <summary>
+    /// The clients of a node that was presumed dead stay blocked, and get the reply that they asked for.
+    /// </summary>
     [Test]
     public async Task AClientOfASlowNode_IsAnsweredAsItAsked()
     {
@@ -171,7 +179,7 @@ internal sealed class OnceTests()
     }
 
     [Test]
-    public async Task AnswersGo_WhenNobodyMayAskAnyMore()
+    public async Task StoredAnswers_ExpireAfterTheRetentionTime()
     {
         TestNode leader = await Cluster.LeaderAsync();
         Assert.That(await leader.AskAsync("CONFIG", "SET", "once-retention", "1"), Is.EqualTo("+OK"));
@@ -182,9 +190,9 @@ internal sealed class OnceTests()
         Assert.That(await leader.AskAsync("CONFIG", "SET", "once-retention", "600"), Is.EqualTo("+OK"));
     }
 
-    /// <summary>What has run is answered although nothing may be written any more.</summary>
+    /// <summary>The retry of an executed request is answered even though writes are refused.</summary>
     [Test]
-    public async Task FullMemory_HidesNoAnswer()
+    public async Task StoredAnswers_AreReturnedAtMaxMemory()
     {
         TestNode leader = await Cluster.LeaderAsync();
         string[] set = ["RAFT.ONCE", "before", "SET", "full", "1"];
@@ -217,7 +225,7 @@ internal sealed class OnceTests()
         }
     }
 
-    /// <summary>As clients do: what was not done is sent again.</summary>
+    /// <summary>Retries a request that had no effect, as clients do.</summary>
     private static Task<string> EventuallyAsync(Func<Task<string>> ask) => Eventually.GetAsync("an answer", async () =>
         await ask() is var answer && answer[..Math.Min(3, answer.Length)] is "-CL" or "-TR" or "-NO" or "-TI" or "-LO"
             or "-EX" ? null : answer);

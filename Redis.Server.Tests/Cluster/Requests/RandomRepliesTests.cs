@@ -3,7 +3,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>
-/// Only the node that owes a reply makes it: what it draws by lot for that must not show in the data.
+/// Only the client's node builds a reply, so the random numbers that it draws for the reply must not affect the data.
 /// </summary>
 [TestFixture]
 [Category("Long")]
@@ -12,7 +12,7 @@ internal sealed class RandomRepliesTests() : FreshCluster(3, "--enable-debug-com
     [TestCase("SRANDMEMBER", "set")]
     [TestCase("HRANDFIELD", "hash")]
     [TestCase("ZRANDMEMBER", "sorted")]
-    public async Task ARandomReply_DoesNotChangeWhatIsPoppedBehindIt(string command, string key)
+    public async Task ARandomReply_DoesNotChangeWhatIsPoppedAfterIt(string command, string key)
     {
         using TestClient client = await (await Cluster.LeaderAsync()).ConnectAsync();
         string[] members = [.. Enumerable.Range(0, 200).Select(n => $"member:{n}")];

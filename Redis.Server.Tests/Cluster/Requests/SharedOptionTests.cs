@@ -3,7 +3,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>
-/// Options that decide data hold for the whole group, and what the group says of itself in Redis's words.
+/// Options that affect data apply to the whole group, and the group describes itself in Redis's terms.
 /// </summary>
 [TestFixture]
 [Category("Long")]
@@ -69,7 +69,7 @@ internal sealed class SharedOptionTests() : SharedCluster(3, "--enable-debug-com
     }
 
     [Test]
-    public async Task Role_and_replication_tell_who_leads()
+    public async Task Role_and_replication_report_the_leader()
     {
         TestNode leader = await Cluster.LeaderAsync();
         await Cluster.SettledAsync();

@@ -2,13 +2,13 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Cluster;
 
-/// <summary>Commands that wait, and what clients watch, when nodes come from snapshots and leadership moves.</summary>
+/// <summary>Blocking commands and WATCH, when nodes are restored from snapshots and leadership changes.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class WaitingAcrossNodesTests() : SharedCluster(3, "--enable-debug-command", "yes")
 {
     [Test]
-    public async Task ANewNode_LearnsFromTheSnapshotWhoWaits()
+    public async Task ANewNode_LearnsTheBlockedClientsFromTheSnapshot()
     {
         TestNode leader = await Cluster.LeaderAsync();
         using TestClient first = await leader.ConnectAsync(), second = await leader.ConnectAsync(),
@@ -39,7 +39,7 @@ internal sealed class WaitingAcrossNodesTests() : SharedCluster(3, "--enable-deb
         await Cluster.AssertAlikeAsync();
     }
 
-    /// <summary>All nodes run the script, and each would count others.</summary>
+    /// <summary>All nodes run the script, and each would otherwise get a different count.</summary>
     [Test]
     public async Task WAIT_InAScript_CountsTheMajority()
     {
@@ -51,7 +51,7 @@ internal sealed class WaitingAcrossNodesTests() : SharedCluster(3, "--enable-deb
     }
 
     [Test]
-    public async Task ANewLeader_LetsThemWait_AndNobodyIsServedTwice()
+    public async Task ANewLeader_KeepsClientsBlocked_AndServesNoneTwice()
     {
         TestNode leader = await Cluster.LeaderAsync();
         using TestClient waiting = await leader.ConnectAsync(), other = await leader.ConnectAsync();
@@ -66,7 +66,7 @@ internal sealed class WaitingAcrossNodesTests() : SharedCluster(3, "--enable-deb
     }
 
     [Test]
-    public async Task AWatch_OutlivesTheLeadership([Values] bool isTouched)
+    public async Task AWatch_SurvivesALeaderChange([Values] bool isTouched)
     {
         TestNode leader = await Cluster.LeaderAsync();
         using TestClient client = await leader.ConnectAsync();

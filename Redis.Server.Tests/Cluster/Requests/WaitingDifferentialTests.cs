@@ -7,8 +7,8 @@ using Redis.Server.Tests.Oracle;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>
-/// Several clients of a cluster of three, some of them waiting: each gets the same replies because of the same line as
-/// from a real redis-server, in RESP2 and RESP3, and the nodes are alike afterwards. Written conversations
+/// Several clients of a three-node cluster, some of them blocked. After each line, each gets the same replies as from a
+/// real redis-server, in RESP2 and RESP3, and the nodes end up equal. Covers written conversations
 /// (Oracle/WaitingCases) and generated ones.
 /// </summary>
 [Category("Long")]
@@ -23,7 +23,8 @@ internal sealed class WaitingDifferentialTests()
     private static readonly Gen<byte[][]> Key = Words.OneOf("a", "b", "c");
     private static readonly Gen<byte[][]> End = Words.OneOf("LEFT", "RIGHT");
 
-    // Each waits for one key: of several, a newer Redis gives from another (Wire/Conversations/waiters.txt).
+    // Each client blocks on one key. With several keys, a newer Redis serves a different one
+    // (Wire/Conversations/waiters.txt).
     private static readonly Gen<Request> Requests = Gen.OneOf(
         Words.Command("BLPOP", Key, Words.Text("0")),
         Words.Command("BRPOP", Key, Words.Text("0")),
@@ -104,7 +105,7 @@ internal sealed class WaitingDifferentialTests()
             }
         }
 
-        // Nothing more comes afterwards.
+        // No further replies may arrive.
         (string Heard, int Waiting) end = ours.AtOnce();
         return end == heard ? "" : $"{said}\n ours: {end}\nredis: {heard}\n\n";
     }

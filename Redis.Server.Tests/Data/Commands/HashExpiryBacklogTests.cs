@@ -9,7 +9,7 @@ internal sealed class HashExpiryBacklogTests
     private const int Fields = 2000;
     private const long Start = 1_700_000_000_000;
 
-    /// <summary>Release 0.2.0 removes all due fields first, which gives the right replies slowly.</summary>
+    /// <summary>Release 0.2.0 removes all expired fields first, which is slow but gives the correct replies.</summary>
     [TestCase("HSET h last 5 new 6")]
     [TestCase("HMSET h last 5")]
     [TestCase("HSETNX h last 5")]
@@ -24,7 +24,7 @@ internal sealed class HashExpiryBacklogTests
     [TestCase("HGETEX h PERSIST FIELDS 1 last")]
     [TestCase("HSETEX h KEEPTTL FIELDS 1 last 5")]
     [TestCase("HSETEX h FXX FIELDS 1 last 5")]
-    public void AWrite_RemovesFewOfThem_AndSeesNone(string line)
+    public void AWrite_RemovesFewExpiredFields_AndSeesNone(string line)
     {
         using LocalExecutor bounded = Filled(GroupVersion.BoundedFieldExpiry);
         using LocalExecutor eager = Filled(GroupVersion.BoundedFieldExpiry - 1);

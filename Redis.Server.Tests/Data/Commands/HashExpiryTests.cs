@@ -4,8 +4,8 @@ using Redis.Server.Engine;
 namespace Redis.Server.Tests.Data;
 
 /// <summary>
-/// HEXPIRE and its kin are younger than the redis-server compared with: examples from their documentation, and cluster
-/// time.
+/// HEXPIRE and related commands are newer than the reference redis-server, so these tests use examples from their
+/// documentation, and cluster time.
 /// </summary>
 internal sealed class HashExpiryTests
 {
@@ -77,7 +77,7 @@ internal sealed class HashExpiryTests
     [TestCase("HTTL h FIELDS 1 t", "[:-2]")]
     [TestCase("HSCAN h 0", "[$0, [$a, $1, $b, $2]]")]
     [TestCase("HRANDFIELD h 9", "[$a, $b]")]
-    public void AFieldThatIsDue_IsGone(string line, string reply)
+    public void AnExpiredField_IsGone(string line, string reply)
     {
         using LocalExecutor local = Prepare();
         local.Now = Start + 100_001;
@@ -85,7 +85,7 @@ internal sealed class HashExpiryTests
     }
 
     [Test]
-    public void AHashWhoseLastFieldIsDue_IsGone_AndAnEntryRemovesIt()
+    public void AHashWhoseLastFieldExpired_IsGone_AndAnEntryRemovesIt()
     {
         using LocalExecutor local = Prepare();
         local.Run("HDEL", "h", "a", "b");
@@ -130,7 +130,7 @@ internal sealed class HashExpiryTests
     [TestCase("HINCRBY h t 5", "[:100]", TestName = "HINCRBY leaves it")]
     [TestCase("RENAME h h", "[:100]", TestName = "so does RENAME")]
     [TestCase("HSETNX h t 5", "[:100]", TestName = "and HSETNX")]
-    public void WhatBecomesOfAnExpiry(string line, string ttl)
+    public void CommandsKeepOrClearAFieldsExpiry(string line, string ttl)
     {
         using LocalExecutor local = Prepare();
         local.Run(line.Split(' '));
@@ -138,7 +138,7 @@ internal sealed class HashExpiryTests
     }
 
     [Test]
-    public void CopyKeepsThem_AndTheDigestKnowsThem()
+    public void FieldExpiries_AreCopied_AndPartOfTheDigest()
     {
         using LocalExecutor local = Prepare(), other = Prepare();
         local.Run("COPY", "h", "c");

@@ -6,7 +6,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Data;
 
-/// <summary>ACLs, slots and tracking go by the keys that are found, so a handler must use no others.</summary>
+/// <summary>ACLs, slots and tracking rely on the extracted keys, so a handler must not access any others.</summary>
 internal sealed class KeyFinderTests
 {
     private static readonly CommandTable Table = new([.. ReplicatedCommands.Rows, MigrateCommand.Row]);
@@ -30,7 +30,7 @@ internal sealed class KeyFinderTests
     [TestCase("GEORADIUS g 0 0 1 km", "STORE a,STORE store,STORE storedist,STOREDIST b,STOREDIST store,COUNT 1,ASC")]
     [TestCase("GEORADIUSBYMEMBER g m 1 km", "STORE a,STORE count,STOREDIST b,STOREDIST storedist,COUNT 1,ASC")]
     [TestCase("SORT l", "STORE a,STORE store,STORE get,STORE limit,STORE by,GET store,BY store,LIMIT 0 1,ALPHA")]
-    public void WhatIsWritten_IsAmongTheKeys(string head, string clauses)
+    public void EveryWrittenKey_IsAmongTheExtractedKeys(string head, string clauses)
     {
         string[] all = ["", .. clauses.Split(',')];
         using LocalExecutor node = new();

@@ -4,8 +4,8 @@ using Redis.Server.Engine;
 namespace Redis.Server.Tests.Data;
 
 /// <summary>
-/// While a group has members of an earlier release, all of them refuse what these do not know, and tell scripts what
-/// these tell them.
+/// While a group has members of an earlier release, all members reject the command forms that those do not know, and
+/// give scripts the same replies as those do.
 /// </summary>
 internal sealed class NewerFormsTests
 {
@@ -48,7 +48,7 @@ internal sealed class NewerFormsTests
     [TestCase("return redis.call('GEOPOS', 'g', 'm')[1][1]", "13.36138933897018433", "13.361389338970184")]
     [TestCase("return #redis.call('XINFO', 'STREAM', 's')", "20", "32")]
     [TestCase("return #redis.pcall('SORT', 'l')", "2", "0")]
-    public void Are_told_to_scripts_once_all_members_tell_them(string script, string earlier, string today)
+    public void Reach_scripts_once_all_members_support_them(string script, string earlier, string today)
     {
         using LocalExecutor older = Begin(GroupVersion.Redis88 - 1), newer = Begin(GroupVersion.Redis88);
         Assert.That(older.Run("EVAL", script, "0").AsString, Is.EqualTo(earlier));

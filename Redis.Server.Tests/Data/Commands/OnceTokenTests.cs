@@ -49,7 +49,7 @@ internal sealed class OnceTokenTests
     [TestCase("owner", ReadsSecret)]
     [TestCase(null, "RAFT.ONCE t SORT public BY nosort GET sec*")]
     [TestCase(null, "RAFT.ONCE t FCALL peek 0")]
-    public void AnAnswerAboutKeysThatTheRequestDoesNotName_IsForItsUserAlone(string? owner, string request)
+    public void AnAnswerAboutUndeclaredKeys_IsReturnedOnlyToItsUser(string? owner, string request)
     {
         Ask("SET secret hidden");
         Ask("RPUSH public ret");
@@ -64,7 +64,7 @@ internal sealed class OnceTokenTests
     }
 
     [Test]
-    public void LongRequestsThatDifferInTheMiddle_AreToldApart([Values] bool isTransaction)
+    public void LongRequestsThatDifferInTheMiddle_AreDistinguished([Values] bool isTransaction)
     {
         string Send(char middle)
         {
@@ -114,7 +114,7 @@ internal sealed class OnceTokenTests
         Assert.That(_node.Databases.Count, Is.Zero);
     }
 
-    /// <summary>Redis takes any byte after a CR, and such a request enters the log as it came.</summary>
+    /// <summary>Redis accepts any byte after a CR, and such a request enters the log unchanged.</summary>
     [Test]
     public void AnEntryWithoutLineFeeds_IsApplied()
     {
@@ -138,7 +138,7 @@ internal sealed class OnceTokenTests
     }
 
     [Test]
-    public void TheOomError_NamesStoredAnswers_WhereTheyMatter()
+    public void TheOomError_MentionsStoredAnswers_WhenTheyAreSignificant()
     {
         _node.Run("RPUSH", "jobs", new string('j', 200_000));
         _node.IsOutOfMemory = true;
@@ -149,7 +149,7 @@ internal sealed class OnceTokenTests
 
     [Test]
     [Category("Long")]
-    public void AnAnswerWithoutEnd_IsCutOff()
+    public void AnUnboundedAnswer_IsCutOff()
     {
         _node.Run("SADD", "set", new string('m', 1_000_000));
         byte[] entry = OncePayload.Wrap(2, "t"u8.ToArray(), TransactionPayload.Build(

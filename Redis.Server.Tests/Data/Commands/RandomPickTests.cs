@@ -5,16 +5,17 @@ using Redis.Server.Engine;
 namespace Redis.Server.Tests.Data;
 
 /// <summary>
-/// SPOP, SRANDMEMBER, HRANDFIELD, ZRANDMEMBER and RANDOMKEY pick what is there, evenly, and the same on every replica.
+/// SPOP, SRANDMEMBER, HRANDFIELD, ZRANDMEMBER and RANDOMKEY pick existing elements, uniformly, and identically on every
+/// replica.
 /// </summary>
 internal sealed class RandomPickTests
 {
     private const int Members = 20;
 
-    // Both encodings: an intset, listpack; a table.
+    // Covers the compact encodings (intset, listpack) and the hash table.
     [TestCase("")]
     [TestCase("a long name that does not fit into any compact encoding, for it has more than sixty-four bytes ")]
-    public void EveryMember_IsPickedAboutAsOften(string prefix)
+    public void Members_ArePickedUniformly(string prefix)
     {
         using LocalExecutor local = Prepare(prefix);
         string[] expected = [.. Enumerable.Range(0, Members).Select(i => $"{prefix}{i}").Order(StringComparer.Ordinal)];
@@ -55,7 +56,7 @@ internal sealed class RandomPickTests
     }
 
     [Test]
-    public void SPop_TakesThemAllOnce_TheSameOnEveryReplica([Values(1, 3, 19)] int count,
+    public void SPop_PopsEachMemberOnce_TheSameOnEveryReplica([Values(1, 3, 19)] int count,
         [Values("", "x")] string prefix)
     {
         using LocalExecutor local = Prepare(prefix), replica = Prepare(prefix);

@@ -7,8 +7,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Tests.Data;
 
 /// <summary>
-/// What stream commands do otherwise than the redis-server 7.0 they are compared with, as later versions do; and the
-/// cluster's time.
+/// Stream behaviour that follows later Redis versions rather than the reference redis-server 7.0, and its use of
+/// cluster time.
 /// </summary>
 internal sealed class StreamReplyTests
 {
@@ -53,9 +53,7 @@ internal sealed class StreamReplyTests
         }
     }
 
-    /// <summary>
-    /// A new leader's clock may be behind; entries bear a time that never goes back, and ids follow it.
-    /// </summary>
+    /// <summary>A new leader's clock may lag. Entry timestamps never go back, and ids follow them.</summary>
     [Test]
     public void An_id_from_the_clock_is_the_time_of_the_entry()
     {
@@ -67,7 +65,7 @@ internal sealed class StreamReplyTests
     }
 
     [Test]
-    public void Idle_times_go_on_while_no_entry_comes()
+    public void Idle_times_advance_without_new_entries()
     {
         using LocalExecutor local = Prepare();
         local.Now += 5000; // by the leader's clock, as reads know it
@@ -85,7 +83,7 @@ internal sealed class StreamReplyTests
     [TestCase("RENAME other s", NoGroup)]
     [TestCase("SET s x", "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")]
     [TestCase("PEXPIREAT s 1", NoGroup)]
-    public void A_consumer_that_waits_hears_when_its_group_goes(string line, string reply)
+    public void A_blocked_consumer_is_woken_when_its_group_is_deleted(string line, string reply)
     {
         using LocalExecutor local = Prepare();
         using Received received = new();
@@ -98,7 +96,7 @@ internal sealed class StreamReplyTests
     }
 
     [Test]
-    public void A_consumer_that_waits_hears_when_its_key_expires()
+    public void A_blocked_consumer_is_woken_when_its_key_expires()
     {
         using LocalExecutor local = Prepare();
         using Received received = new();
@@ -112,11 +110,11 @@ internal sealed class StreamReplyTests
     }
 
     /// <summary>
-    /// Where the last delivered entry is, is remembered. Deleting, trimming and adding must not mislead.
+    /// The position of the last delivered entry is cached. Deleting, trimming and adding must not leave it stale.
     /// </summary>
     [TestCase(100)]
     [TestCase(300, TestName = "Also where a node's own part grows")]
-    public void A_group_goes_on_behind_its_last_entry(int nodeEntries)
+    public void A_group_resumes_after_its_last_delivered_entry(int nodeEntries)
     {
         using LocalExecutor local = new() { Now = Start };
         local.Options = new DataOptions { StreamNodeMaxEntries = nodeEntries };
@@ -157,8 +155,8 @@ internal sealed class StreamReplyTests
     }
 
     /// <summary>
-    /// Three entries that a consumer has, another stream, one whose last entry is deleted, one whose millisecond is
-    /// full.
+    /// Creates a stream with three pending entries, a second stream, one whose last entry is deleted, and one whose
+    /// millisecond has no sequence numbers left.
     /// </summary>
     private static LocalExecutor Prepare()
     {

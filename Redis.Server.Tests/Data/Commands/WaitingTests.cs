@@ -5,7 +5,9 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Data;
 
-/// <summary>What ends a wait besides a push, which is compared with Redis elsewhere.</summary>
+/// <summary>
+/// The ways in which a blocking command ends other than by a push, which is compared with Redis elsewhere.
+/// </summary>
 internal sealed class WaitingTests
 {
     private const string ForceUnblocked =
@@ -29,7 +31,7 @@ internal sealed class WaitingTests
     }
 
     /// <summary>
-    /// An entry that comes after the deadline finds the wait ended, even if it brings what was waited for.
+    /// An entry after the deadline finds the wait already ended, even if it pushes the awaited element.
     /// </summary>
     [Test]
     public void A_push_after_the_deadline_serves_the_next_in_line()

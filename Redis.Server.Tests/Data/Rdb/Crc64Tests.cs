@@ -10,7 +10,7 @@ internal sealed class Crc64Tests
         => Assert.That(Crc64.Update(0, "123456789"u8), Is.EqualTo(0xe9c6d914c4b8d9caUL));
 
     [Test]
-    public void Data_of_any_length_gives_what_its_single_bytes_give()
+    public void Bulk_and_bytewise_checksums_agree_for_any_length()
     {
         byte[] data = new byte[600];
         new Random(1).NextBytes(data);
@@ -23,6 +23,6 @@ internal sealed class Crc64Tests
     }
 
     [FsCheck.NUnit.Property]
-    public bool Parts_give_what_the_whole_gives(byte[] first, byte[] second)
+    public bool Incremental_and_one_shot_checksums_agree(byte[] first, byte[] second)
         => Crc64.Update(Crc64.Update(0, first), second) == Crc64.Update(0, (byte[])[.. first, .. second]);
 }

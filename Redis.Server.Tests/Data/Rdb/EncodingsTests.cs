@@ -6,8 +6,8 @@ using static Redis.Server.Tests.Data.ZipListBuilder;
 namespace Redis.Server.Tests.Data;
 
 /// <summary>
-/// Every form of a value that redis-server of 6.2 to 7.4, or older, writes, built by hand from the format's
-/// description. What the redis-server at hand can restore it restores too, and both must then hold the same.
+/// Every value encoding written by redis-server 6.2 to 7.4 or older, built by hand from the format's description.
+/// Values that the installed redis-server supports are restored there too, and both must then hold the same data.
 /// </summary>
 internal sealed class EncodingsTests
 {

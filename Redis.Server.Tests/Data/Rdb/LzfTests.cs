@@ -6,14 +6,14 @@ namespace Redis.Server.Tests.Data;
 internal sealed class LzfTests
 {
     [FsCheck.NUnit.Property(MaxTest = 500)]
-    public bool What_is_compressed_expands_to_itself(byte[] unit, byte repetitions, bool noisy)
+    public bool Compression_round_trips(byte[] unit, byte repetitions, bool noisy)
     {
         byte[] input = Repeat(unit, repetitions);
         for (int i = 0; noisy && i < input.Length; i += 97)
             input[i]++;
         Lzf lzf = new();
         byte[] compressed = new byte[(input.Length * 2) + 64];
-        // Twice: what the first call leaves in the table must not matter.
+        // Compress twice: state that the first call leaves in the hash table must not matter.
         int first = lzf.Compress(input, compressed);
         byte[] again = new byte[compressed.Length];
         int second = lzf.Compress(input, again);

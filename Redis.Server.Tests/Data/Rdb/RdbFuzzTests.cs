@@ -3,7 +3,9 @@ using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 
-/// <summary>Whatever the bytes, a reader ends, says what is wrong and takes no more memory than they justify.</summary>
+/// <summary>
+/// For any input, the reader terminates, reports the error, and uses memory in proportion to the input.
+/// </summary>
 [NonParallelizable]
 internal sealed class RdbFuzzTests
 {
@@ -34,7 +36,7 @@ internal sealed class RdbFuzzTests
             Assert.That(GC.GetAllocatedBytesForCurrentThread() - before, Is.LessThan(MaxAllocation));
         }
 
-        // The checksum finds nearly all.
+        // The checksum detects nearly all damage.
         Assert.That(refused, Is.GreaterThan(3900));
     }
 
@@ -47,12 +49,12 @@ internal sealed class RdbFuzzTests
         {
             for (int round = 0; round < 1500; round++)
             {
-                // With the checksum left out of it, as an attacker would make it right.
+                // Leave the checksum out of the test, because an attacker would recompute it.
                 byte[] damaged = [.. Damage(whole[..^RdbFormat.DumpFooterLength], random),
                     .. new byte[RdbFormat.DumpFooterLength]];
                 if (DumpPayload.TryRead(damaged, options, out RedisValue value) && value.Object is { } found)
                 {
-                    // What was let in can be read and copied.
+                    // An accepted value can be read and copied.
                     Digest digest = default;
                     found.AddTo(ref digest);
                     Assert.That(found.Clone().Count, Is.EqualTo(found.Count));
@@ -105,7 +107,7 @@ internal sealed class RdbFuzzTests
     }
 
     [Test]
-    public void What_RedisRaft_notes_of_itself_is_passed_over()
+    public void RedisRafts_own_metadata_is_skipped()
     {
         // A number, a string, a float, a double, the end; then a key.
         const string file = "REDIS0010\u00f7\u0081\u00ad\u00e7\u0062\u00b2\u00b6\u009f\u00b4\u0001"

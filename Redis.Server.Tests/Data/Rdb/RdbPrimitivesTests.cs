@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Data;
 internal sealed class RdbPrimitivesTests
 {
     [FsCheck.NUnit.Property]
-    public bool Lengths_come_back(ulong value, byte shift)
+    public bool Lengths_round_trip(ulong value, byte shift)
     {
         ulong length = value >> (shift & 63);
         using RdbOutput output = new(compress: false);
@@ -29,7 +29,7 @@ internal sealed class RdbPrimitivesTests
     }
 
     [FsCheck.NUnit.Property]
-    public bool Strings_come_back(byte[] value, byte repetitions, bool compress)
+    public bool Strings_round_trip(byte[] value, byte repetitions, bool compress)
     {
         byte[] text = [.. Enumerable.Repeat(value, repetitions).SelectMany(part => part)];
         using RdbOutput output = new(compress);
@@ -68,7 +68,7 @@ internal sealed class RdbPrimitivesTests
     }
 
     [Test]
-    public void A_length_that_is_not_there_costs_no_memory()
+    public void A_length_beyond_the_input_allocates_no_memory()
     {
         byte[] claim = [RdbFormat.Length32, 0x7f, 0xff, 0xff, 0x00, 1, 2, 3];
         long before = GC.GetAllocatedBytesForCurrentThread();

@@ -7,7 +7,7 @@ using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Data;
 
-/// <summary>A snapshot is the keyspace at the instant it began, whatever is written while it goes on.</summary>
+/// <summary>A snapshot holds the keyspace as of its start, whatever is written while it is in progress.</summary>
 [NonParallelizable]
 internal sealed class SnapshotViewTests
 {
@@ -61,9 +61,11 @@ internal sealed class SnapshotViewTests
             .Check(Config.QuickThrowOnFailure.WithMaxTest(150).WithReplay(20_260_104, 1));
     }
 
-    /// <summary>Redis 7.0 has one form for both, and what a set was made by may have changed since.</summary>
+    /// <summary>
+    /// Redis 7.0 saves both encodings in one format, and what chose a set's encoding may have changed since.
+    /// </summary>
     [Test]
-    public void Sets_stay_the_packs_and_tables_that_they_are()
+    public void Sets_keep_their_encoding()
     {
         using LocalExecutor executor = new();
         executor.Run("SADD", "pack", "a", "b");
@@ -80,12 +82,12 @@ internal sealed class SnapshotViewTests
     }
 
     [Test]
-    public void Aborted_snapshots_leave_the_next_one_whole()
+    public void Aborted_snapshots_do_not_affect_the_next_one()
     {
         using LocalExecutor executor = new();
         for (int i = 0; i < 300; i++)
             executor.RunRaw(new Request("SET", $"k{i}", "v"));
-        // More than a byte can count, each leaving some keys marked.
+        // More aborts than a byte can count, each leaving some keys marked.
         for (int round = 0; round < 600; round++)
         {
             using SnapshotView aborted = SnapshotView.Begin(executor.Databases, [], new SnapshotSink(),
@@ -150,7 +152,7 @@ internal sealed class SnapshotViewTests
             && CanBeChanged(loaded);
     }
 
-    /// <summary>Values that take many steps, under names that the writes meet.</summary>
+    /// <summary>Values that take many steps to save, under keys that the writes also use.</summary>
     private static void AddLarge(LocalExecutor executor)
     {
         for (int i = 0; i < 30; i++)

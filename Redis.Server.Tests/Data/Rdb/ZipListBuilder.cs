@@ -41,7 +41,7 @@ internal static class ZipListBuilder
         return list;
     }
 
-    /// <summary>Keys and values by turns.</summary>
+    /// <summary>Keys and values alternate.</summary>
     public static byte[] ZipMap(params IReadOnlyList<string> pairs)
     {
         using MemoryStream map = new();

@@ -4,7 +4,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Data;
 
-/// <summary>Fields and values as a command brings them.</summary>
+/// <summary>Fields and values as they appear in a command.</summary>
 internal sealed class Pairs(params string[] words)
 {
     private readonly byte[] _frame = Encoding.Latin1.GetBytes(string.Concat(words));
@@ -14,7 +14,7 @@ internal sealed class Pairs(params string[] words)
     public IReadOnlyList<string> Words => words;
 
     /// <summary>
-    /// A stream of some nodes with deleted entries, two groups, and entries that three consumers have.
+    /// A stream of several nodes with deleted entries, two groups, and pending entries for three consumers.
     /// </summary>
     public static StreamValue StreamWithGroup(int entries = 250)
     {

@@ -3,12 +3,12 @@ using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 
-/// <summary>Pending entries are where a plain table would have them, for the group and for each consumer.</summary>
+/// <summary>The pending entries of the group and of each consumer match a simple table model.</summary>
 internal sealed class StreamGroupTests
 {
     private static readonly string[] Names = ["ann", "bob", "", "12"];
 
-    /// <summary>Each number is one change: what to do, with whom, and with which entry.</summary>
+    /// <summary>Each number encodes one change: the operation, the consumer and the entry.</summary>
     [FsCheck.NUnit.Property(MaxTest = 200, EndSize = 2000)]
     public void Behaves_as_a_table(int[] script)
     {

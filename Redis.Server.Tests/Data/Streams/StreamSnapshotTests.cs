@@ -7,7 +7,7 @@ using Redis.Server.Tests.Oracle.Families;
 
 namespace Redis.Server.Tests.Data;
 
-/// <summary>A snapshot has streams as they were when it began, groups and the times of consumers included.</summary>
+/// <summary>A snapshot holds streams as of its start, including groups and consumer timestamps.</summary>
 internal sealed class StreamSnapshotTests
 {
     [TestCase(50)]
@@ -35,7 +35,7 @@ internal sealed class StreamSnapshotTests
         Assert.That(Digest.Of(databases), Is.Not.EqualTo(before));
     }
 
-    /// <summary>Redis 7.0's form has no place for producers, nor for entries that were given back.</summary>
+    /// <summary>Redis 7.0's format cannot store producers or released entries.</summary>
     [Test]
     public void Generated_streams_are_loaded_as_they_were_saved()
     {

@@ -5,7 +5,7 @@ using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Data;
 
-/// <summary>A stream does what a sorted list of entries would; copies stay as they were.</summary>
+/// <summary>A stream behaves like a sorted list of entries, and its copies are unaffected by later changes.</summary>
 [NonParallelizable]
 internal sealed class StreamValueTests
 {
@@ -50,7 +50,9 @@ internal sealed class StreamValueTests
         }
     }
 
-    /// <summary>Ten million entries would take no longer: pages and nodes are found, not walked.</summary>
+    /// <summary>
+    /// Ten million entries would take no longer, because pages and nodes are looked up rather than scanned.
+    /// </summary>
     [Test]
     public void A_deletion_in_the_middle_of_many_touches_little()
     {
@@ -69,9 +71,9 @@ internal sealed class StreamValueTests
         Assert.That(frozen.Count, Is.EqualTo(200_000));
     }
 
-    /// <summary>Nodes of large streams lie in blocks, which they leave, and which are filled again.</summary>
+    /// <summary>The nodes of large streams are stored in blocks, which are freed and reused.</summary>
     [Test]
-    public void A_large_one_behaves_so_too([Values(1, 2, 3)] int seed, [Values(0, 1)] int size)
+    public void A_large_stream_behaves_as_a_sorted_list([Values(1, 2, 3)] int seed, [Values(0, 1)] int size)
     {
         Random random = new(seed);
         StreamValue stream = new();
@@ -101,7 +103,7 @@ internal sealed class StreamValueTests
     }
 
     [Test]
-    public void One_that_is_trimmed_as_it_grows_uses_its_memory_again()
+    public void A_stream_trimmed_as_it_grows_reuses_its_memory()
     {
         StreamValue stream = new();
         Pairs pairs = new("field", new string('x', 100));
@@ -120,9 +122,9 @@ internal sealed class StreamValueTests
         Assert.That(stream.MemoryBytes, Is.InRange(5_500_000, 6_500_000));
     }
 
-    /// <summary>Those that are stuck do not keep the memory of all others.</summary>
+    /// <summary>A few surviving entries must not retain the memory of all the others.</summary>
     [Test]
-    public void Few_entries_that_are_left_take_little()
+    public void Few_remaining_entries_use_little_memory()
     {
         StreamValue stream = new();
         Pairs pairs = new("field", new string('x', 100));

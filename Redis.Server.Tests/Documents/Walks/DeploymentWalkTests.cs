@@ -6,7 +6,7 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Documents.Walks;
 
 /// <summary>
-/// docs/deployment.md and docs/operations.md, line by line as they stand there, on machines with names.
+/// Follows docs/deployment.md and docs/operations.md verbatim, on simulated machines with host names.
 /// </summary>
 [Category("Long")]
 [UnsupportedOSPlatform("windows")]
@@ -55,7 +55,7 @@ internal sealed class DeploymentWalkTests
     }
 
     [Test]
-    public async Task AClusterFormsItself_WhateverTheOrder()
+    public async Task AClusterBootstraps_InAnyStartOrder()
     {
         Example server = _page.Find(ByItself, "redis-raft-server --dir");
         foreach (int machine in (int[])[3, 1, 2])
@@ -79,7 +79,7 @@ internal sealed class DeploymentWalkTests
         await _machines.FollowAsync(1, join);
         await _machines.FollowAsync(1, join.With("node2", "node3"));
         await EverybodyVotesAsync(1, 3);
-        // whoever leads
+        // whichever node leads
         Example status = Status.With("leader node 1", "leader node …").With("leader     yes", "… yes")
             .With("follower   yes", "… yes");
         await Eventually.TrueAsync("status to look as it does in the document",
@@ -128,7 +128,7 @@ internal sealed class DeploymentWalkTests
         }
     }
 
-    /// <summary>Node 3 is the one whose disk is left.</summary>
+    /// <summary>Node 3 is the one whose disk survives.</summary>
     private async Task LoseTheMajorityAsync()
     {
         foreach (int machine in Enumerable.Range(1, 5))
@@ -139,7 +139,7 @@ internal sealed class DeploymentWalkTests
             Does.Contain("This makes a NEW cluster of this node alone.").And.Contain("Type \"recover\" to go on:")
                 .And.Contain("Recovered: cluster "));
 
-        // It was a mistake; and then it was not.
+        // Undo the recovery as if it had been a mistake, then run it again.
         Assert.That(await _machines.TypeAsync(3, _page.Find(Recovering, "cd /var/lib/redis-raft").Command), Is.Empty);
         string again = await _machines.TypeAsync(3, _page.Find(Recovering, "redis-raft-server recover").Command,
             "recover");
@@ -174,7 +174,7 @@ internal sealed class DeploymentWalkTests
         Assert.That(await _machines.TypeAsync(2, "redis-cli -c -h node2.example GET greeting"), Does.StartWith("hello"));
     }
 
-    /// <summary>Groups and backups have others each time.</summary>
+    /// <summary>Ids of groups and backups differ in each run.</summary>
     private static Example WithoutNames(Example example) =>
         example.With("139d2eae", "…").With("5f0d8bb3", "…").With("20260731T041500Z", "…")
             .With("2026-07-31 04:15:00", "…");
@@ -194,7 +194,7 @@ internal sealed class DeploymentWalkTests
         (await _machines.TypeAsync(machine, $"redis-cli -h node{machine}.example PING")).StartsWith("PONG",
             StringComparison.Ordinal));
 
-    /// <summary>As status shows it, and all of them have applied the same.</summary>
+    /// <summary>Waits until status shows the expected members and all have applied the same entries.</summary>
     private Task EverybodyVotesAsync(int machine, int nodes) =>
         Eventually.TrueAsync($"{nodes} nodes to vote", async () =>
     {
@@ -222,8 +222,8 @@ internal sealed class DeploymentWalkTests
     }
 
     /// <summary>
-    /// What was written at each step before is there, and something more is. An election may be under way, so all of it
-    /// may be done twice.
+    /// Checks the writes of all earlier steps and adds another. An election may be in progress, so all of this may be
+    /// retried.
     /// </summary>
     private async Task KeepsDataAsync(int machine, string step)
     {

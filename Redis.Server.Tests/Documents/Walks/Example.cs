@@ -2,17 +2,17 @@ using System.Text.RegularExpressions;
 
 namespace Redis.Server.Tests.Documents.Walks;
 
-/// <summary>A line that a document tells people to type, and what it says will come back.</summary>
+/// <summary>A command line from a document, and the output that the document shows for it.</summary>
 internal sealed partial record Example(string Command, string Output)
 {
-    /// <summary>For another machine, or with a name in the place of one that was made up.</summary>
+    /// <summary>Adapts the example to another machine, or replaces a placeholder name.</summary>
     public Example With(string old, string replacement) =>
         new(Command.Replace(old, replacement, StringComparison.Ordinal),
             Output.Replace(old, replacement, StringComparison.Ordinal));
 
     /// <summary>
-    /// Whether an output is the promised one: line by line, in which "…" and "..." are anything, numbers and ids may be
-    /// others, and blanks do not count; redis-cli says (error) and quotation marks to a terminal only.
+    /// Whether an output matches the documented one, line by line. "…" and "..." match anything, numbers and ids may
+    /// differ, and blanks are ignored. redis-cli prints (error) and quotation marks only to a terminal.
     /// </summary>
     public bool IsAnsweredBy(string output)
     {
@@ -35,7 +35,7 @@ internal sealed partial record Example(string Command, string Output)
     [GeneratedRegex(@"(?<![0-9a-f])[0-9a-f]{32}(?![0-9a-f])")]
     private static partial Regex Id();
 
-    /// <summary>Figures that stand alone; not those in names and addresses.</summary>
+    /// <summary>Matches standalone numbers, not those inside names and addresses.</summary>
     [GeneratedRegex(@"(?<=^|\\ |=)[0-9]+(\\\.[0-9]+)?([BKMGT]|[kmg]b)?(?=$|\\ |,)")]
     private static partial Regex Number();
 

@@ -20,11 +20,11 @@ internal sealed class ExampleTests
     [TestCase("1  node1.example:6379  leader", "1  node2.example:6379  leader", false,
         TestName = "Numbers in names count")]
     [TestCase("cluster …\n...", "cluster of three\nand more", true)]
-    public void AnOutput_IsThePromisedOne_OrNot(string promised, string came, bool expected) =>
+    public void AnOutput_IsMatchedAgainstTheDocumentedOne(string promised, string came, bool expected) =>
         Assert.That(new Example("", promised).IsAnsweredBy(came), Is.EqualTo(expected));
 
     [Test]
-    public void APage_KnowsWhatWasNotTyped()
+    public void APage_ReportsLinesThatWereNotRun()
     {
         Page page = new(
             "# Title\n\n## One\n\n```\n$ first --long \\\n    line   # a remark\nOK\n$ second\n```\n\n## Two\n\n```\n$ third\n```\n");

@@ -7,8 +7,9 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Documents.Walks;
 
 /// <summary>
-/// Machines with names, addresses and directories of their own, for commands as they stand in a document: network and
-/// mount namespaces below one that ends, with all that runs in it, when the test does. Nothing of it is seen outside.
+/// Simulated machines with their own names, addresses and directories, for running a document's commands verbatim. Each
+/// is a network and mount namespace inside a parent namespace that ends, with all its processes, when the test does.
+/// Nothing is visible outside.
 /// </summary>
 [UnsupportedOSPlatform("windows")]
 internal sealed class Machines : IDisposable
@@ -23,7 +24,7 @@ internal sealed class Machines : IDisposable
 
     private Machines()
     {
-        // As root of a user namespace where this is not root anyway.
+        // Unless already root, run as root of a user namespace.
         string[] user = Environment.UserName == "root" ? [] : ["--user", "--map-root-user"];
         ProcessStartInfo start = new("unshare",
             [.. user, "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash"])
@@ -41,10 +42,10 @@ internal sealed class Machines : IDisposable
         _shell.BeginErrorReadLine();
     }
 
-    /// <summary>Machines 1, 2, ... Skips the test where they cannot be had.</summary>
-    /// <param name="count">How many.</param>
-    /// <param name="address">Of each.</param>
-    /// <param name="names">Of each, besides nodeN.example.</param>
+    /// <summary>Creates machines 1, 2, ... Skips the test if namespaces are unavailable.</summary>
+    /// <param name="count">The number of machines.</param>
+    /// <param name="address">Each machine's address.</param>
+    /// <param name="names">Each machine's host names besides nodeN.example.</param>
     public static async Task<Machines> StartAsync(int count, Func<int, string> address,
         Func<int, string[]>? names = null)
     {
@@ -65,7 +66,7 @@ internal sealed class Machines : IDisposable
         return machines;
     }
 
-    /// <summary>Types a line on a machine, and returns what came back.</summary>
+    /// <summary>Runs a line on a machine and returns its output.</summary>
     public async Task<string> TypeAsync(int machine, string command, string input = "")
     {
         string answer = await AskAsync($"machine {machine} {Quoted(command)} <<< {Quoted(input)}");
@@ -74,8 +75,8 @@ internal sealed class Machines : IDisposable
     }
 
     /// <summary>
-    /// Types a line of a document, and looks whether what it promises comes back. What did nothing for now is typed
-    /// again, as people would.
+    /// Runs a line of a document and checks its output against the documented one. A line that fails temporarily
+    /// without effect is retried, as a user would.
     /// </summary>
     public async Task FollowAsync(int machine, Example example)
     {
@@ -86,7 +87,7 @@ internal sealed class Machines : IDisposable
             answer), $"{example.Command}\npromises:\n{example.Output}\nthis came:\n{answer}");
     }
 
-    /// <summary>Types a line until what comes back contains this text.</summary>
+    /// <summary>Repeats a line until its output contains this text.</summary>
     public Task ExpectAsync(int machine, string command, string text) => Eventually.TrueAsync(
         $"'{text}' from {command} on node{machine}",
         async () => (await TypeAsync(machine, command)).Contains(text, StringComparison.Ordinal));
@@ -95,7 +96,7 @@ internal sealed class Machines : IDisposable
     public void SetHosts(IEnumerable<string> lines) =>
         File.WriteAllLines(Path.Combine(_root, "hosts"), lines.Prepend("127.0.0.1 localhost"));
 
-    /// <summary>Types a line that does not come back: a server in its terminal.</summary>
+    /// <summary>Starts a line that does not return, such as a server in the foreground.</summary>
     public Task LeaveRunningAsync(int machine, Example example)
     {
         Note(machine, example.Command);
@@ -103,14 +104,14 @@ internal sealed class Machines : IDisposable
         return AskAsync($"rm -f $ROOT/{machine}/exit; {{ machine {machine} {Quoted(typed)}; echo $? > $ROOT/{machine}/exit; }} > $ROOT/{machine}/output 2>&1 < /dev/null &");
     }
 
-    /// <summary>kill -9, as a failing machine does it.</summary>
+    /// <summary>Sends kill -9, to simulate a machine failure.</summary>
     public async Task CutPowerAsync(int machine)
     {
         await AskAsync($"kill -9 $(cat $ROOT/{machine}/pid)");
         await EndAsync(machine);
     }
 
-    /// <summary>Waits for the server of a machine to end; its exit code.</summary>
+    /// <summary>Waits for a machine's server to exit and returns its exit code.</summary>
     public Task<string> EndAsync(int machine)
     {
         string file = Path.Combine(_root, $"{machine}", "exit");
@@ -119,28 +120,28 @@ internal sealed class Machines : IDisposable
                 ? code.Trim() : null);
     }
 
-    /// <summary>What the server of a machine printed.</summary>
+    /// <summary>The output of a machine's server.</summary>
     public string OutputOf(int machine) =>
         Path.Combine(_root, $"{machine}", "output") is var file && File.Exists(file) ? File.ReadAllText(file) : "";
 
-    /// <summary>A new, empty disk for the data.</summary>
+    /// <summary>Replaces the data disk with an empty one.</summary>
     public void Wipe(int machine)
     {
         Directory.Delete(Path.Combine(_root, $"{machine}", "data"), recursive: true);
         Directory.CreateDirectory(Path.Combine(_root, $"{machine}", "data"));
     }
 
-    /// <summary>A file in the directory that commands are typed in.</summary>
+    /// <summary>A file in the commands' working directory.</summary>
     public void Write(int machine, string name, string text) =>
         File.WriteAllText(Path.Combine(_root, $"{machine}", "home", name), text);
 
-    /// <summary>Copies one from there into the data directory of another machine.</summary>
+    /// <summary>Copies a file from the working directory into another machine's data directory.</summary>
     public void Carry(int from, string name, int to) =>
         File.Copy(Path.Combine(_root, $"{from}", "home", name), Path.Combine(_root, $"{to}", "data", name));
 
     public void Dispose()
     {
-        // The shell is the first process of its pid namespace: when it ends, everything in there has ended before.
+        // The shell is the init process of its pid namespace, so all other processes in it have ended when it exits.
         _shell.StandardInput.Close();
         if (!_shell.WaitForExit(Eventually.Limit))
             _shell.Kill();

@@ -3,8 +3,8 @@ using System.Text.RegularExpressions;
 namespace Redis.Server.Tests.Documents.Walks;
 
 /// <summary>
-/// A document as somebody follows it. Each line is asked for by its section and its beginning; what nobody asked for
-/// was not followed.
+/// A document that a test follows. The test requests each line by section and prefix; lines never requested count as
+/// not covered.
 /// </summary>
 internal sealed partial class Page(string text)
 {
@@ -13,17 +13,17 @@ internal sealed partial class Page(string text)
     public static Page Read(params string[] path) =>
         new(File.ReadAllText(SourceTree.PathOf(path)).ReplaceLineEndings("\n"));
 
-    /// <summary>Pages of docs that somebody reads one after the other.</summary>
+    /// <summary>Several pages of docs, read in sequence.</summary>
     public static Page ReadAll(params string[] names) =>
         new(string.Concat(
             names.Select(name => File.ReadAllText(SourceTree.PathOf("docs", name)).ReplaceLineEndings("\n"))));
 
-    /// <summary>The lines to type in a section, in order.</summary>
+    /// <summary>The command lines of a section, in order.</summary>
     public IReadOnlyList<Example> Examples(string heading) =>
         [.. Fences(heading).Select(fence => fence.Replace(" \\\n", " ", StringComparison.Ordinal)).SelectMany(Prompts)
             .Distinct()];
 
-    /// <summary>The one that begins so.</summary>
+    /// <summary>The command line with this prefix.</summary>
     public Example Find(string heading, string beginning)
     {
         Example example = Examples(heading).First(one => one.Command.StartsWith(beginning, StringComparison.Ordinal));
@@ -31,7 +31,7 @@ internal sealed partial class Page(string text)
         return example;
     }
 
-    /// <summary>The fenced block that begins so, as it stands there.</summary>
+    /// <summary>The fenced block with this prefix, verbatim.</summary>
     public string Block(string heading, string beginning) =>
         Fences(heading).First(fence => fence.StartsWith(beginning, StringComparison.Ordinal));
 
@@ -47,7 +47,7 @@ internal sealed partial class Page(string text)
         return Fence().Matches(end < 0 ? text[begin..] : text[begin..end]).Select(match => match.Groups[1].Value);
     }
 
-    /// <summary>What stands behind a "$ " up to the next one; the first line is typed, the rest comes back.</summary>
+    /// <summary>The text from one "$ " to the next: the first line is the command, the rest its output.</summary>
     private static IEnumerable<Example> Prompts(string fence) => $"\n{fence}".Split("\n$ ")[1..].Select(prompt =>
     {
         string[] parts = prompt.Split('\n', 2);

@@ -4,7 +4,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Documents.Walks;
 
-/// <summary>docs/quick-start.md as it stands there, on an empty machine.</summary>
+/// <summary>Follows docs/quick-start.md verbatim on an empty machine.</summary>
 [TestFixture]
 [UnsupportedOSPlatform("windows")]
 [Category("Long")]

@@ -4,7 +4,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Documents.Walks;
 
 /// <summary>
-/// docs/security.md: users, an authority by openssl, and a cluster that speaks TLS only, as they stand there.
+/// Follows docs/security.md verbatim: users, a certificate authority made with openssl, and a TLS-only cluster.
 /// </summary>
 [Category("Long")]
 [TestFixture]
@@ -35,7 +35,7 @@ internal sealed class SecurityWalkTests
     public void TearDown() => _machines?.Dispose();
 
     [Test]
-    public async Task Users_AreMade()
+    public async Task Users_AreCreated()
     {
         await _machines.LeaveRunningAsync(1,
             new Example("redis-raft-server --dir /var/lib/redis-raft --raft.bootstrap 10.0.0.1:6379 --raft.addr 10.0.0.1:6379 --protected-mode no", ""));
@@ -46,7 +46,7 @@ internal sealed class SecurityWalkTests
     }
 
     [Test]
-    public async Task ThreeMachines_SpeakTlsAlone()
+    public async Task ThreeMachines_UseOnlyTls()
     {
         await MakeCertificatesAsync();
         string configuration = _page.Block(StepByStep, "# redis.conf");
@@ -86,7 +86,7 @@ internal sealed class SecurityWalkTests
             Does.Contain("requests per second"));
     }
 
-    /// <summary>The new certificates are copies of the old ones: what matters here is what is typed.</summary>
+    /// <summary>The new certificates are copies of the old ones, because only the commands are under test.</summary>
     private async Task RenewAsync()
     {
         foreach (int machine in (int[])[1, 2, 3])
@@ -103,7 +103,9 @@ internal sealed class SecurityWalkTests
         }
     }
 
-    /// <summary>On the first machine, as the document has it; then each gets its own.</summary>
+    /// <summary>
+    /// Create the certificates on the first machine, as the document does, then give each machine its own.
+    /// </summary>
     private async Task MakeCertificatesAsync()
     {
         await _machines.TypeAsync(1, _page.Block(Tls, "openssl req"));
@@ -114,7 +116,7 @@ internal sealed class SecurityWalkTests
         }
     }
 
-    /// <summary>A line that rests on those before it in the same terminal.</summary>
+    /// <summary>Runs a line that depends on earlier lines in the same shell.</summary>
     private Example AsClient(string beginning)
     {
         string before = $"{_page.Find(StepByStep, "export").Command}\n{_page.Find(StepByStep, "cli()").Command}\n";

@@ -4,20 +4,20 @@ using System.Text;
 namespace Redis.Server.Tests.Harness;
 
 /// <summary>
-/// Several clients of one server, by name, and what each of them is sent: replies and pushed messages in the order of
-/// the wire. A client whose name ends in 3 speaks RESP3.
+/// Several named clients of one server, and what each receives: replies and push messages in wire order. A client whose
+/// name ends in 3 uses RESP3.
 /// </summary>
 internal sealed class Conversation(int port) : IDisposable
 {
     private readonly SortedDictionary<string, TestClient> _clients = new(StringComparer.Ordinal);
     private int _sync;
 
-    /// <summary>What came, a line a message: "name: message".</summary>
+    /// <summary>The received messages, one per line: "name: message".</summary>
     public List<string> Heard { get; } = [];
 
     /// <summary>
-    /// Lines such as "a: SUBSCRIBE c1 c2" or "a: MULTI | SET k v | EXEC", which is sent in one go; {b} is the id of
-    /// client b, {addr:b} its address. Quotes and escapes are those of redis-cli; # begins a comment.
+    /// Runs lines such as "a: SUBSCRIBE c1 c2" or "a: MULTI | SET k v | EXEC", which is sent as one pipeline. {b} is
+    /// the id of client b and {addr:b} its address. Quotes and escapes are those of redis-cli; # begins a comment.
     /// </summary>
     public async Task HoldAsync(string script)
     {
@@ -55,7 +55,7 @@ internal sealed class Conversation(int port) : IDisposable
         return new Request(words);
     }
 
-    /// <summary>A client's id; with "addr:" before its name, its address.</summary>
+    /// <summary>A client's id, or its address if the name is prefixed with "addr:".</summary>
     private async Task<string> MeaningOfAsync(string placeholder)
     {
         string[] parts = placeholder.Split(':');
@@ -76,8 +76,9 @@ internal sealed class Conversation(int port) : IDisposable
     }
 
     /// <summary>
-    /// Lets everything come that is on its way: the answer to a PING comes behind it. The speaker first, and twice: the
-    /// first PING may share a batch with the command, whose consequences for others are told after the batch.
+    /// Drains all messages in flight by sending a PING, whose reply follows them. The sending client goes first, and
+    /// twice: its first PING may share a batch with the command, whose effects on other clients are sent after the
+    /// batch.
     /// </summary>
     private async Task SynchronizeAsync(TestClient speaker)
     {

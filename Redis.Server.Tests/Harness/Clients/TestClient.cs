@@ -8,7 +8,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>A client connection that shows the wire as it is: raw bytes out, replies in as they come.</summary>
+/// <summary>A low-level client connection that sends raw bytes and returns replies as they arrive.</summary>
 internal sealed class TestClient : IDisposable
 {
     private readonly Socket _socket = new(AddressFamily.InterNetwork, SocketType.Stream,
@@ -26,8 +26,8 @@ internal sealed class TestClient : IDisposable
     /// <summary>The address this end has, as CLIENT LIST shows it.</summary>
     public string Address => $"{_socket.LocalEndPoint}";
 
-    /// <param name="port">On loopback.</param>
-    /// <param name="receiveBuffer">Bytes the system may keep for this client; 0 for the usual.</param>
+    /// <param name="port">The loopback port.</param>
+    /// <param name="receiveBuffer">The socket's receive buffer size; 0 for the default.</param>
     public static async Task<TestClient> ConnectAsync(int port, int receiveBuffer = 0)
     {
         TestClient client = new();
@@ -46,10 +46,10 @@ internal sealed class TestClient : IDisposable
         }
     }
 
-    /// <summary>Comes in by a door: shakes hands, shows what it has, logs in.</summary>
-    /// <param name="port">On loopback.</param>
-    /// <param name="door">Which.</param>
-    /// <param name="version">Of TLS; None: the newest.</param>
+    /// <summary>Connects, performs the TLS handshake if any, and authenticates.</summary>
+    /// <param name="port">The loopback port.</param>
+    /// <param name="door">The TLS settings and credentials.</param>
+    /// <param name="version">The TLS version; None for the newest.</param>
     /// <exception cref="AuthenticationException">One side does not trust the other.</exception>
     public static async Task<TestClient> ConnectAsync(int port, TestDoor door, SslProtocols version = SslProtocols.None)
     {
@@ -141,7 +141,7 @@ internal sealed class TestClient : IDisposable
         }
     }
 
-    /// <summary>Whether the server ends the connection without another byte.</summary>
+    /// <summary>Whether the server closes the connection without sending another byte.</summary>
     public async Task<bool> IsClosedAsync()
     {
         if (_start < _end)
@@ -157,7 +157,7 @@ internal sealed class TestClient : IDisposable
         }
     }
 
-    /// <summary>No more requests will come; replies are still read.</summary>
+    /// <summary>Shuts down the sending side; replies can still be read.</summary>
     public void EndSending() => _socket.Shutdown(SocketShutdown.Send);
 
     public void Dispose()

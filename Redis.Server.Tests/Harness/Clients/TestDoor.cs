@@ -2,13 +2,13 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>How a test's clients come in: over TLS, with which certificate, and as whom.</summary>
-/// <param name="Authority">Whom to trust; null: no TLS.</param>
-/// <param name="Certificate">What to show.</param>
-/// <param name="Login">The words behind AUTH; empty: none.</param>
+/// <summary>How a test's clients connect: TLS settings and credentials.</summary>
+/// <param name="Authority">The trusted certificate authority; null for no TLS.</param>
+/// <param name="Certificate">The client certificate.</param>
+/// <param name="Login">The arguments of AUTH; empty for no authentication.</param>
 internal sealed record TestDoor(TestAuthority? Authority, X509Certificate2? Certificate, params string[] Login)
 {
-    /// <summary>Trusted as well, while an authority is renewed.</summary>
+    /// <summary>A second trusted authority, used while the authority is rotated.</summary>
     public TestAuthority? Successor { get; init; }
 
     public static TestDoor Plain { get; } = new(null, null);

@@ -5,8 +5,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Harness;
 
 /// <summary>
-/// Clients that write all the time, find the leader again when it changes, and remember what was acknowledged: each
-/// number n of each writer is set once as a key of its own and pushed once to the writer's list, and never tried again.
+/// Clients that write continuously, follow leader changes, and record what was acknowledged. Each writer's number n is
+/// set once as its own key and pushed once to the writer's list, and is never retried.
 /// </summary>
 internal sealed class WriteLoad : IAsyncDisposable
 {
@@ -31,14 +31,14 @@ internal sealed class WriteLoad : IAsyncDisposable
     /// <summary>Writes acknowledged so far.</summary>
     public int Acknowledged => Volatile.Read(ref _acknowledged);
 
-    /// <summary>Waits until so many more writes are acknowledged.</summary>
+    /// <summary>Waits until the given number of further writes is acknowledged.</summary>
     public Task ProgressAsync(int writes)
     {
         int goal = Acknowledged + writes;
         return Eventually.TrueAsync($"{writes} more acknowledged writes", () => Task.FromResult(Acknowledged >= goal));
     }
 
-    /// <summary>What every node must hold from now on, once it has applied what is committed now.</summary>
+    /// <summary>The writes that every node must hold once it has applied everything committed so far.</summary>
     public Acknowledgements Snapshot() => new([.. _writers.Select(writer => writer.Snapshot())]);
 
     public async Task StopAsync()
@@ -67,7 +67,7 @@ internal sealed class WriteLoad : IAsyncDisposable
             }
             catch (Exception exception) when (exception is SocketException or IOException)
             {
-                // That node is gone, and with it the fate of what was under way.
+                // The node is down, and the outcome of the requests in flight is unknown.
             }
 
             client?.Dispose();
@@ -75,7 +75,7 @@ internal sealed class WriteLoad : IAsyncDisposable
         }
     }
 
-    /// <summary>False when this node does not take writes.</summary>
+    /// <summary>Returns false if this node does not accept writes.</summary>
     private async Task<bool> WriteAsync(Writer writer, TestClient client)
     {
         List<Request> requests = [];
@@ -106,9 +106,9 @@ internal sealed class WriteLoad : IAsyncDisposable
     /// <summary>The acknowledged numbers of all writers at one moment.</summary>
     internal sealed class Acknowledgements(IReadOnlyList<(Writer Writer, int[] Keys, int[] Elements)> writers)
     {
-        /// <summary>Asserts that a node holds every acknowledged write, reading its own state past the log.</summary>
-        /// <param name="node">Has applied all that was committed when this was taken.</param>
-        /// <param name="since">Keys that were checked before.</param>
+        /// <summary>Asserts that a node holds every acknowledged write, reading its local state directly.</summary>
+        /// <param name="node">A node that has applied everything committed when this was captured.</param>
+        /// <param name="since">The writes that were already checked.</param>
         public async Task AssertHeldByAsync(TestNode node, Acknowledgements? since = null)
         {
             using TestClient client = await node.ConnectAsync();

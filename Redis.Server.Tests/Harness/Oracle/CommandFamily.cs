@@ -12,11 +12,11 @@ internal sealed record CommandFamily(string Name, Gen<Request> Requests, IReadOn
     /// <summary>Commands and options that <see cref="OracleRelease.Redis70"/> does not have.</summary>
     public Gen<Request>? Newer { get; init; }
 
-    /// <summary>What can be compared with this server.</summary>
+    /// <summary>The part of the family that can be compared with this server.</summary>
     public Gen<Request> RequestsFor(OracleRelease release) => release == OracleRelease.Redis88 && Newer is { } newer
         ? Gen.Frequency((3, Requests), (1, newer)) : Requests;
 
-    /// <summary>In place of <see cref="Rules"/> for commands of which later servers say more.</summary>
+    /// <summary>Replaces <see cref="Rules"/> for commands whose replies have more fields in later servers.</summary>
     public IReadOnlyDictionary<string, ReplyRule> NewerRules { get; init; } = new Dictionary<string, ReplyRule>();
 
     public override string ToString() => Name;

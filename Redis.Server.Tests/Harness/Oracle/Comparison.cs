@@ -4,8 +4,9 @@ using Redis.Server.Engine;
 namespace Redis.Server.Tests.Harness;
 
 /// <summary>
-/// Runs sequences of requests on a real redis-server and on our executor, from an empty dataset, and tells where
-/// replies or the datasets left behind differ. A second executor, muted as a follower's, must end with an equal digest.
+/// Runs request sequences on a real redis-server and on our executor, starting from an empty dataset, and reports
+/// differences in the replies or the resulting data. A second executor, muted like a follower's, must end with the same
+/// digest.
 /// </summary>
 internal sealed class Comparison : IDisposable
 {
@@ -25,7 +26,9 @@ internal sealed class Comparison : IDisposable
     /// <summary>Number of commands compared so far.</summary>
     public int Commands { get; private set; }
 
-    /// <summary>Null when all is alike; else the sequence and the difference, as redis-cli lines.</summary>
+    /// <summary>
+    /// Returns null if everything matches, otherwise the sequence and the difference as redis-cli lines.
+    /// </summary>
     public string? FindDifference(IReadOnlyList<Request> requests, int version)
     {
         long started = Stopwatch.GetTimestamp();

@@ -5,12 +5,12 @@ namespace Redis.Server.Tests.Harness;
 /// <summary>Reads everything that a server holds.</summary>
 internal static class Dataset
 {
-    /// <summary>Generated requests use so many databases.</summary>
+    /// <summary>The number of databases that generated requests use.</summary>
     public const int Databases = 3;
 
     /// <summary>
-    /// The commands whose replies are the whole dataset; <paramref name="ask"/> tells which keys there are. They leave
-    /// the connection in database 0.
+    /// The commands whose replies make up the whole dataset; <paramref name="ask"/> is used to list the keys. They
+    /// leave the connection in database 0.
     /// </summary>
     public static IEnumerable<Request> Read(Func<Request, Reply> ask)
     {

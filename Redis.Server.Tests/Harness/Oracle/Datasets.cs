@@ -23,7 +23,7 @@ internal static class Datasets
         IReadOnlyList<Reply> first = one.Run(reads), second = two.Run(reads);
         for (int i = 0; i < reads.Count; i++)
         {
-            // Either may be ours, whose replies are those of a newer Redis.
+            // Either server may be ours, whose replies are those of a newer Redis.
             Assert.That(
                 Rules.AreAlike(reads[i], first[i], second[i]) || Rules.AreAlike(reads[i], second[i], first[i]),
                 $"{reads[i]}\n{first[i]}\n{second[i]}");
@@ -38,7 +38,7 @@ internal static class Datasets
         return known is [var name, var value, _, _, .. var rest and [_, "0", ..]] ? [name, value, .. rest] : known;
     }
 
-    /// <summary>What does not depend on how a value came about.</summary>
+    /// <summary>Reads a value in a form that is independent of its history.</summary>
     private static IEnumerable<Request> Readable(Request request) => request.Name switch
     {
         "object" => [],

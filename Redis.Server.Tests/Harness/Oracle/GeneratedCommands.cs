@@ -5,10 +5,10 @@ using Redis.Server.Tests.Oracle.Families;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>Sequences of commands of all families, as the comparison with a real redis-server makes them.</summary>
+/// <summary>Command sequences of all families, as generated for the comparison with a real redis-server.</summary>
 internal static class GeneratedCommands
 {
-    // REDIS_ORACLE_SEED=<number> explores.
+    // Set REDIS_ORACLE_SEED=<number> to try other sequences.
     private static readonly ulong Seed =
         ulong.Parse(Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") ?? "20260101",
             CultureInfo.InvariantCulture);

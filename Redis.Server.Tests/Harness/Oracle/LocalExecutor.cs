@@ -9,7 +9,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>Our command table, keyspace and the runner of entries alone. No sockets, no Raft.</summary>
+/// <summary>Our command table, keyspace and entry runner, without sockets or Raft.</summary>
 internal sealed class LocalExecutor : IDisposable
 {
     private readonly CommandContext _context;
@@ -24,7 +24,7 @@ internal sealed class LocalExecutor : IDisposable
     {
     }
 
-    /// <param name="release">Whose replies it gives.</param>
+    /// <param name="release">The Redis release whose replies it gives.</param>
     /// <param name="more">Commands besides the server's own.</param>
     public LocalExecutor(OracleRelease release, params Command[] more)
     {
@@ -45,12 +45,13 @@ internal sealed class LocalExecutor : IDisposable
             Reply = Writer,
         };
 
-        // The runner survives a defective handler; a test must not.
+        // The runner tolerates a defective handler, but the test must fail.
         _runner = new CommandRunner(_context, new CommandMeter(new ServerOptions(ModuleList.All)), ExceptionDispatchInfo.Throw);
     }
 
     /// <summary>
-    /// Where replies go: version and mutedness may be set. They are those of the Redis with which they are compared.
+    /// Receives the replies, in the form of the Redis release being compared. Its protocol version and muting may be
+    /// set.
     /// </summary>
     public RespWriter Writer { get; }
 
@@ -60,7 +61,7 @@ internal sealed class LocalExecutor : IDisposable
     /// <summary>The data of database 0.</summary>
     public Redis.Server.Engine.Keyspace Keyspace => _context.Databases[0];
 
-    /// <summary>Which database requests are about: what SELECT has made it.</summary>
+    /// <summary>The database chosen by SELECT.</summary>
     public int Database { get; set; }
 
     /// <summary>Limits and thresholds of the data types.</summary>
@@ -70,20 +71,20 @@ internal sealed class LocalExecutor : IDisposable
         set => _context.Options = value;
     }
 
-    /// <summary>What all members understand (<see cref="GroupVersion"/>).</summary>
+    /// <summary>The group version (<see cref="GroupVersion"/>).</summary>
     public int Version
     {
         get => _context.Version;
         set => _context.Version = value;
     }
 
-    /// <summary>On whose behalf requests run, by the rules of ACL SETUSER; null: anybody's who may do everything.</summary>
+    /// <summary>The user that runs requests, as ACL SETUSER rules; null for an unrestricted user.</summary>
     public (string Name, string Rules)? Caller { get; set; }
 
     /// <summary>Cluster time of the next entries.</summary>
     public long Now { get; set; } = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
 
-    /// <summary>Lets commands wait.</summary>
+    /// <summary>Allows commands to block.</summary>
     public Waiting Waiting => _context.Waiting;
 
     /// <summary>Instructions that scripts may use.</summary>
@@ -92,20 +93,20 @@ internal sealed class LocalExecutor : IDisposable
     /// <summary>Memory that a script may hold.</summary>
     public long ScriptMemory { get; set; } = ScriptLimits.DefaultMemory;
 
-    /// <summary>What runs scripts.</summary>
+    /// <summary>The script engine.</summary>
     public Scripts Scripts => _context.Scripts;
 
     /// <summary>Whether memory is over maxmemory for scripts.</summary>
     public bool IsOutOfMemory { get; set; }
 
-    /// <summary>The entry of the last write. The next one's seeds follow from it.</summary>
+    /// <summary>The entry of the last write. The next entry's random seeds are derived from it.</summary>
     public EntryId LastEntry
     {
         get => new(1, _index);
         set => _index = value.Index;
     }
 
-    /// <summary>Runs a request as the server does: writes as an entry, reads on the state reached.</summary>
+    /// <summary>Runs a request as the server does: a write as a log entry, a read on the current state.</summary>
     public Reply Run(Request request)
     {
         RunRaw(request);
@@ -119,7 +120,7 @@ internal sealed class LocalExecutor : IDisposable
     /// <summary>As <see cref="Run(Request)"/>.</summary>
     public Reply Run(params string[] words) => Run(new Request(words));
 
-    /// <summary>Runs a request; the reply, unless muted, stands in <see cref="Writer"/>.</summary>
+    /// <summary>Runs a request. Unless muted, the reply is left in <see cref="Writer"/>.</summary>
     public void RunRaw(Request request)
     {
         _frame.Clear();
@@ -145,7 +146,7 @@ internal sealed class LocalExecutor : IDisposable
         Database = _context.Keyspace.Number;
     }
 
-    /// <summary>Applies an entry that brings nothing but its time.</summary>
+    /// <summary>Applies an entry that only advances time.</summary>
     public void Tick(long now)
     {
         Now = now;
@@ -154,7 +155,7 @@ internal sealed class LocalExecutor : IDisposable
             client: null);
     }
 
-    /// <summary>Applies an entry as it stands in a log; its reply, if any, stands in <see cref="Writer"/>.</summary>
+    /// <summary>Applies an encoded log entry. Its reply, if any, is left in <see cref="Writer"/>.</summary>
     public void ApplyPayload(ReadOnlyMemory<byte> payload)
     {
         Writer.Clear();

@@ -7,14 +7,14 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Tests.Harness;
 
 /// <summary>
-/// Where our replies are those of a newer Redis than the redis-server 7.0 that they are compared with, and why. What
-/// they are instead is in Wire/Conversations. Requests are lines, replies the text of <see cref="ReplyText"/>.
+/// The cases in which our replies follow a newer Redis than the reference redis-server 7.0, with reasons. The expected
+/// replies are in Wire/Conversations. Requests are given as lines, replies as <see cref="ReplyText"/>.
 /// </summary>
 internal static class NewerReplies
 {
     private static readonly Regex Doubles = new(@"(?<![\d.])\d+\.\d{4,}(e[+-]\d+)?");
 
-    /// <summary>Words that are others now: the pattern finds those of both versions.</summary>
+    /// <summary>Texts that have changed. Each pattern matches both versions.</summary>
     private static readonly Wording[] Words =
     [
         new("the version itself", @"(?<=\$|ver\. )(7\.0\.15|7\.4\.1|8\.8\.0)", "x.y"),
@@ -85,7 +85,7 @@ internal static class NewerReplies
             (ours, theirs) => ours[..10] == theirs[..10] && ours[0] != '-'),
     ];
 
-    /// <summary>Rows that are another since 7.2 or 7.4, and why.</summary>
+    /// <summary>Command table rows that changed in 7.2 or 7.4, with reasons.</summary>
     public static IReadOnlyDictionary<string, string> Rows { get; } = new Dictionary<string, string>
     {
         ["zrank"] = "WITHSCORE",
@@ -105,23 +105,23 @@ internal static class NewerReplies
         ["latency"] = "how to put the answers of several nodes together",
     };
 
-    /// <summary>Whether two replies that are not alike differ as the two versions do.</summary>
+    /// <summary>Whether two unequal replies differ only by a known change between the versions.</summary>
     public static bool Explain(Request request, Reply ours, Reply theirs) =>
         Explain(request.ToString(), ReplyText.Of(ours), ReplyText.Of(theirs));
 
-    /// <summary>The same of a request as a line and replies as text.</summary>
+    /// <summary>Whether two replies, given as text, differ only by a known change between the versions.</summary>
     public static bool Explain(string request, string ours, string theirs) =>
         ours != theirs
             && (InCommonWords(ours) == InCommonWords(theirs)
                 || InCommonWords(ours) == InCommonWords(InFewestDigits(theirs))
                 || Array.Exists(Requests, one => one.Explains(request, ours, theirs)));
 
-    /// <summary>What both versions would say in place of <paramref name="reply"/>.</summary>
+    /// <summary>Normalizes <paramref name="reply"/> to a form that is the same for both versions.</summary>
     public static string InCommonWords(string reply) =>
         Words.Aggregate(reply, (text, one) => one.Pattern.Replace(text, one.Common));
 
     /// <summary>
-    /// The reply's bytes; if doubles are among them, they have their fewest digits, and no length is told.
+    /// The reply's bytes. If it contains doubles, they are in their shortest form and lengths are omitted.
     /// </summary>
     public static string InCommonDigits(Reply reply)
     {
@@ -129,7 +129,7 @@ internal static class NewerReplies
         return Doubles.IsMatch(text) ? Regex.Replace(InFewestDigits(text), @"\$\d+", "$$") : text;
     }
 
-    /// <summary>The replies are alike, or differ as the two versions do.</summary>
+    /// <summary>Asserts that the replies are equal, or differ only by a known change between the versions.</summary>
     public static void AssertAlike(string request, string ours, string theirs)
     {
         if (!Explain(request, ours, theirs))
@@ -137,8 +137,7 @@ internal static class NewerReplies
     }
 
     /// <summary>
-    /// Compares what two servers said in the same conversation (<see cref="PubSub.Conversation"/>), exchange by
-    /// exchange.
+    /// Compares two servers' replies in the same <see cref="PubSub.Conversation"/>, exchange by exchange.
     /// </summary>
     public static void AssertAlike(IReadOnlyList<string> ours, IReadOnlyList<string> theirs)
     {

@@ -4,11 +4,11 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>A connection to the real redis-server: a batch of requests in one go, their replies in order.</summary>
+/// <summary>A connection to the real redis-server that pipelines requests and returns their replies in order.</summary>
 internal sealed class OracleConnection : IDisposable
 {
-    // redis-server 7.0's SORT takes an errno that some earlier command has left for its own failure; to read a time-out
-    // sets it to 0, and a negative one is refused before any key is looked up.
+    // SORT in redis-server 7.0 mistakes an errno left by an earlier command for its own failure. Parsing a timeout
+    // resets errno, and a negative timeout is rejected before any key is looked up.
     private static readonly Request ResetsErrorNumber = new("BLPOP", "nokey", "-1");
 
     private readonly Socket _socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
@@ -23,10 +23,12 @@ internal sealed class OracleConnection : IDisposable
             Run([new Request("HELLO", "3")]);
     }
 
-    /// <summary>Gets the pushed messages that come among the replies of RESP3.</summary>
+    /// <summary>Receives the RESP3 push messages that arrive between replies.</summary>
     public Action<Reply>? Pushed { get; set; }
 
-    /// <summary>CONFIG SET until what this returns is disposed: the next test finds the server as it was.</summary>
+    /// <summary>
+    /// Applies CONFIG SET until the returned object is disposed, so that the next test finds the server unchanged.
+    /// </summary>
     public IDisposable Set(string option, string value)
     {
         string before = Run([new Request("CONFIG", "GET", option)])[0].Elements[1].AsString;
@@ -34,7 +36,7 @@ internal sealed class OracleConnection : IDisposable
         return new Setting(this, option, before);
     }
 
-    /// <summary>Sends a request whose reply may come late.</summary>
+    /// <summary>Sends a request that may block.</summary>
     public void Send(Request request)
     {
         using RespWriter writer = new();
@@ -42,7 +44,7 @@ internal sealed class OracleConnection : IDisposable
         _socket.Send(writer.Written);
     }
 
-    /// <summary>The replies that have come whole by now.</summary>
+    /// <summary>The complete replies received so far.</summary>
     public IEnumerable<Reply> Poll()
     {
         while (_socket.Available > 0)
@@ -74,7 +76,7 @@ internal sealed class OracleConnection : IDisposable
             request.WriteTo(writer);
         }
 
-        // Replies may fill the socket before all is sent.
+        // Replies may fill the socket's buffer before all requests are sent.
         Task sending = SendAsync(writer.Written.ToArray());
         List<Reply> replies = [];
         int start = 0;

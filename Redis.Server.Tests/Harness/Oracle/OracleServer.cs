@@ -8,26 +8,25 @@ namespace Redis.Server.Tests.Harness;
 /// <summary>Which real server replies are compared with.</summary>
 internal enum OracleRelease
 {
-    /// <summary>The one on the PATH. <see cref="NewerReplies"/> says what is newer than it.</summary>
+    /// <summary>The server on the PATH. <see cref="NewerReplies"/> lists what has changed since.</summary>
     Redis70,
 
     /// <summary>
-    /// The one whose behaviour this server's is. <see cref="OracleServer.NewestVariable"/> says where it is.
+    /// The release whose behaviour this server follows. <see cref="OracleServer.NewestVariable"/> gives its path.
     /// </summary>
     Redis88,
 }
 
 /// <summary>
-/// A real redis-server on a free loopback port. Fixtures that run at the same time have one each: a test finds it as the
-/// one before left it, and nobody else changes it. Where there is none the tests are skipped; but with CI=true those
-/// that need 7.0 must run.
+/// A real redis-server on a free loopback port. Concurrent fixtures get one each, so a test finds it as the previous
+/// test left it. If none is installed the tests are skipped, except that with CI=true those that need 7.0 must run.
 /// </summary>
 internal sealed class OracleServer
 {
     /// <summary>The environment variable with the path of a redis-server 8.8.</summary>
     public const string NewestVariable = "REDIS8_SERVER";
 
-    // By the thread that runs fixtures.
+    // Keyed by the thread that runs the fixture.
     private static readonly ConcurrentDictionary<(string, OracleRelease), OracleServer> Running = [];
 
     private readonly string _directory = Directory.CreateTempSubdirectory("oracle").FullName;
@@ -48,14 +47,14 @@ internal sealed class OracleServer
         _process = Process.Start(start)!;
     }
 
-    /// <summary>Where it listens on loopback.</summary>
+    /// <summary>Its loopback port.</summary>
     public static int Port => PortOf(OracleRelease.Redis70);
 
     /// <summary>A new connection that speaks RESP <paramref name="version"/>.</summary>
     public static OracleConnection Connect(int version, OracleRelease release = OracleRelease.Redis70) =>
         new(PortOf(release), version);
 
-    /// <summary>Ends all that were started.</summary>
+    /// <summary>Stops all servers that were started.</summary>
     public static void StopAll()
     {
         foreach (OracleServer server in Running.Values)
@@ -109,7 +108,7 @@ internal sealed class OracleServer
             try
             {
                 using OracleConnection connection = new(_port, 2);
-                // Redis deletes due keys in the background; only what a command does may be compared.
+                // Redis deletes expired keys in the background, but only the effects of commands can be compared.
                 connection.Run([new Request("DEBUG", "SET-ACTIVE-EXPIRE", "0")]);
                 string version = connection.Run([new Request("INFO", "server")])[0].AsString;
                 if (!version.Contains($"redis_version:{wanted}", StringComparison.Ordinal))

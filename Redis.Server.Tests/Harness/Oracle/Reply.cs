@@ -3,7 +3,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>One reply: the bytes on the wire, and the tree they make.</summary>
+/// <summary>One reply: its bytes on the wire and its parsed tree.</summary>
 internal sealed class Reply
 {
     private Reply(char kind, byte[] text, Reply[] elements, byte[] raw)
@@ -17,13 +17,13 @@ internal sealed class Reply
     /// <summary>The first byte: + - : $ * % ~ , # _ …</summary>
     public char Kind { get; }
 
-    /// <summary>What stands behind it; of a bulk string its bytes.</summary>
+    /// <summary>The bytes after the type marker; for a bulk string, its content.</summary>
     public byte[] Text { get; }
 
     /// <summary>The parts of an array, set or map (a map's keys and values alternate).</summary>
     public Reply[] Elements { get; }
 
-    /// <summary>The reply as it came.</summary>
+    /// <summary>The raw bytes of the reply.</summary>
     public byte[] Raw { get; }
 
     /// <summary>Whether this is a null of any kind.</summary>
@@ -33,7 +33,7 @@ internal sealed class Reply
     /// <summary>The text as Latin-1.</summary>
     public string AsString => Encoding.Latin1.GetString(Text);
 
-    /// <summary>Reads one reply from <paramref name="input"/>; null when it is not all there.</summary>
+    /// <summary>Reads one reply from <paramref name="input"/>; null if it is incomplete.</summary>
     public static Reply? TryRead(ReadOnlySpan<byte> input, out int consumed)
     {
         consumed = 0;

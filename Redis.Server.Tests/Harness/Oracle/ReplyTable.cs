@@ -1,8 +1,8 @@
 namespace Redis.Server.Tests.Harness;
 
 /// <summary>
-/// Which commands' replies may differ in bytes from Redis's, and how far: what the families say, and what reading a
-/// whole dataset needs.
+/// The commands whose replies may differ in bytes from Redis's, and how: the families' rules, and those needed to read
+/// a whole dataset.
 /// </summary>
 internal sealed class ReplyTable
 {
@@ -40,10 +40,10 @@ internal sealed class ReplyTable
         }
     }
 
-    /// <summary>How many milliseconds lie between the two servers' answers, if it is many.</summary>
+    /// <summary>The number of milliseconds between the two servers' replies, if it is significant.</summary>
     public long Delay { get; set; }
 
-    /// <summary>This rule for a command, whatever its family says.</summary>
+    /// <summary>Overrides the family's rule for a command.</summary>
     public ReplyTable With(string name, ReplyRule rule)
     {
         _rules[name] = rule;

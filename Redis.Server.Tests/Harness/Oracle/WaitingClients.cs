@@ -5,7 +5,7 @@ using System.Text;
 namespace Redis.Server.Tests.Harness;
 
 /// <summary>
-/// Clients of one server by name, some of which may wait. What each of them receives after each line is noted.
+/// Named clients of one server, some of which may be blocked. Records what each receives after each line.
 /// </summary>
 internal sealed class WaitingClients : IDisposable
 {
@@ -25,8 +25,8 @@ internal sealed class WaitingClients : IDisposable
     }
 
     /// <summary>
-    /// Says a line, such as "a: BLPOP k 0" or "a: MULTI | LPUSH k v | EXEC"; {b} is the id of client b. "a hears" says
-    /// nothing, and waits until client a receives something.
+    /// Sends a line such as "a: BLPOP k 0" or "a: MULTI | LPUSH k v | EXEC"; {b} is the id of client b. "a hears" sends
+    /// nothing and waits until client a receives something.
     /// </summary>
     public void Say(string line)
     {
@@ -48,19 +48,19 @@ internal sealed class WaitingClients : IDisposable
     }
 
     /// <summary>
-    /// Whether the speaker of a line still waits for a reply. What Redis has not read of it when it leaves is lost, and
-    /// here is not.
+    /// Whether a line's client is still waiting for a reply. Redis drops a client's unread requests when it
+    /// disconnects, whereas this server does not.
     /// </summary>
     public bool IsBusy(string line) =>
         _unanswered.GetValueOrDefault(line[..line.IndexOf(':', StringComparison.Ordinal)]) > 0;
 
     /// <summary>
-    /// What came because of the last line, and how many clients wait now, from a server that has answered all it is
-    /// going to when it answers somebody else.
+    /// Returns the replies caused by the last line and the number of blocked clients. The server must have sent all
+    /// those replies by the time it answers another client.
     /// </summary>
     public (string Heard, int Waiting) AtOnce()
     {
-        // Within one turn of its loop Redis writes in any order; the second PING is answered in a later turn.
+        // Within one event-loop iteration Redis writes in any order; the second PING is answered in a later one.
         _control.Run([new Request("PING")]);
         _control.Run([new Request("PING")]);
         Listen();
@@ -68,8 +68,8 @@ internal sealed class WaitingClients : IDisposable
     }
 
     /// <summary>
-    /// The same from a server of which it is known what is to be expected after <paramref name="line"/>: as soon as
-    /// there is that much.
+    /// Collects the replies to <paramref name="line"/> when the expected result is known, and returns as soon as that
+    /// much has arrived.
     /// </summary>
     public (string Heard, int Waiting) Soon(string line, (string Heard, int Waiting) expected)
     {

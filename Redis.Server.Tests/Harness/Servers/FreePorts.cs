@@ -3,11 +3,11 @@ using System.Net.Sockets;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>Neighbouring ports that nobody listens on.</summary>
+/// <summary>Finds a range of consecutive free ports.</summary>
 internal static class FreePorts
 {
-    /// <summary>The first of them.</summary>
-    /// <exception cref="IOException">There are none.</exception>
+    /// <summary>Returns the first port of the range.</summary>
+    /// <exception cref="IOException">No such range is free.</exception>
     public static int Next(int count)
     {
         for (int first = 27100; first < 65000; first += 10)

@@ -2,9 +2,9 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>A cluster of its own for each test.</summary>
-/// <param name="nodes">How many form it before the test begins; 0: the test does that.</param>
-/// <param name="options">For every node.</param>
+/// <summary>A new cluster for each test.</summary>
+/// <param name="nodes">The number of nodes to start before the test; 0 if the test starts them.</param>
+/// <param name="options">Options for every node.</param>
 internal abstract class FreshCluster(int nodes, params string[] options)
 {
     private TestCluster? _cluster;

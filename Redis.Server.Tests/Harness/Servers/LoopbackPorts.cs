@@ -4,9 +4,8 @@ using System.Net.Sockets;
 namespace Redis.Server.Tests.Harness;
 
 /// <summary>
-/// Free loopback ports below the range that outgoing connections are given: a node that is down for a moment finds its
-/// port free when it comes back. Other runs of these tests on the same machine leave it alone, too; otherwise its clients
-/// would talk to a node of theirs.
+/// Free loopback ports below the ephemeral range, so that a restarting node finds its port still free. Concurrent test
+/// runs on the same machine get different ports; otherwise the clients of one run could reach the nodes of another.
 /// </summary>
 internal static class LoopbackPorts
 {
@@ -14,12 +13,12 @@ internal static class LoopbackPorts
     private const int Count = 10_000;
     private const int BlockSize = 50;
 
-    // A block of ports is this process's while it holds the first one for UDP.
+    // This process owns a block of ports while it has the block's first port bound for UDP.
     private static readonly Dictionary<int, Socket> Claims = [];
 
     private static int _next = Environment.ProcessId * 97 % Count;
 
-    /// <summary>The companion of a port: as far from it as those of all others.</summary>
+    /// <summary>The second port that belongs to a port, at a fixed offset.</summary>
     public static int Beside(int port) => port + Count;
 
     public static int Next()

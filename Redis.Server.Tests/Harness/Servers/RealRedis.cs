@@ -3,13 +3,13 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>A redis-server or valkey-server of a test's own, on a port of its own.</summary>
+/// <summary>A redis-server or valkey-server for one test, on its own port.</summary>
 internal sealed class RealRedis : IDisposable
 {
     public const string RedisServer = "redis-server";
     public const string Valkey = "valkey-server";
 
-    /// <summary>A redis-server 8.8, where this variable of the environment says that it is.</summary>
+    /// <summary>A redis-server 8.8, whose path is in this environment variable.</summary>
     public const string Redis8 = "REDIS8_SERVER";
 
     private readonly string _directory = System.IO.Directory.CreateTempSubdirectory("redis").FullName;
@@ -33,23 +33,23 @@ internal sealed class RealRedis : IDisposable
 
     public int Port { get; }
 
-    /// <summary>Where its files are.</summary>
+    /// <summary>Its working directory.</summary>
     public string Directory => _directory;
 
     /// <summary>What it has logged.</summary>
     public string Log => File.ReadAllText(Path.Combine(_directory, "redis.log"));
 
-    /// <summary>Where it saves its data.</summary>
+    /// <summary>The path of its RDB file.</summary>
     public string SavedFile => Path.Combine(_directory, "dump.rdb");
 
-    /// <summary>Starts one; the test is skipped where there is none, except in CI.</summary>
+    /// <summary>Starts a server. If none is installed the test is skipped, except in CI.</summary>
     public static Task<RealRedis> StartAsync(params string[] options) => StartAsync(TestDoor.Plain, options);
 
-    /// <summary>The same with a door for the test's own connections.</summary>
+    /// <summary>Starts a server, with TLS settings and credentials for the test's own connections.</summary>
     public static Task<RealRedis> StartAsync(TestDoor door, params string[] options) =>
         StartAsync(RedisServer, door, options);
 
-    /// <summary>Starts another server that speaks the same: <see cref="Valkey"/>, which CI may lack, too.</summary>
+    /// <summary>Starts a compatible server such as <see cref="Valkey"/>, which may be missing even in CI.</summary>
     public static async Task<RealRedis> StartAsync(string program, TestDoor door, params string[] options)
     {
         string? executable = InstalledProgram.Find(Environment.GetEnvironmentVariable(program) ?? program);
@@ -89,7 +89,7 @@ internal sealed class RealRedis : IDisposable
         return await client.AskAsync(words);
     }
 
-    /// <summary>Runs commands as they are typed, none of which may fail.</summary>
+    /// <summary>Runs command lines, none of which may fail.</summary>
     public async Task RunAsync(string[] lines)
     {
         using TestClient client = await ConnectAsync();
@@ -108,12 +108,12 @@ internal sealed class RealRedis : IDisposable
     }
 
     /// <summary>
-    /// Waits until one replica has all that was written by now. Redis waits for what the connection itself has written.
+    /// Waits until one replica has everything written so far. WAIT covers only the connection's own writes.
     /// </summary>
     public Task FollowedAsync() => Eventually.TrueAsync("the replica to have everything", async () =>
     {
         using TestClient client = await ConnectAsync();
-        // Twice: a write before the first replica has no offset, so WAIT counts one that still loads its copy.
+        // Twice: a write before the first replica has no offset, so WAIT would count a replica that is still loading.
         for (int time = 0; time < 2; time++)
         {
             await client.AskAsync("SET", "followed", "1");

@@ -4,8 +4,8 @@ using System.Net.Sockets;
 namespace Redis.Server.Tests.Harness;
 
 /// <summary>
-/// Stands in front of a node, at the address that the others know: what they send it passes up to a limit, and the
-/// connections can be cut. What the node sends on them passes at once.
+/// A proxy at a node's advertised address. It forwards inbound data up to a limit and can cut connections. The node's
+/// replies are forwarded without limit.
 /// </summary>
 internal sealed class Relay : IDisposable
 {
@@ -27,13 +27,13 @@ internal sealed class Relay : IDisposable
 
     public int Port { get; }
 
-    /// <summary>Where it passes the bytes of new connections on to.</summary>
+    /// <summary>Where new connections are forwarded to.</summary>
     public int Target { get; set; }
 
-    /// <summary>Whether each connection may pass so much by itself, instead of all together.</summary>
+    /// <summary>Whether the limit applies to each connection rather than to their total.</summary>
     public bool LimitsEach { get; init; }
 
-    /// <summary>Connections so far.</summary>
+    /// <summary>The number of connections so far.</summary>
     public int Connections => Volatile.Read(ref _connections);
 
     /// <summary>Whether the limit holds bytes back.</summary>
@@ -41,7 +41,7 @@ internal sealed class Relay : IDisposable
 
     public void Begin() => _ = AcceptAsync();
 
-    /// <summary>Ends all connections; what is under way is lost.</summary>
+    /// <summary>Closes all connections; data in flight is lost.</summary>
     public void Cut()
     {
         lock (_sockets)
@@ -51,7 +51,7 @@ internal sealed class Relay : IDisposable
         }
     }
 
-    /// <summary>Lets everything pass from now on.</summary>
+    /// <summary>Removes the limit.</summary>
     public void Open() => Volatile.Write(ref _limit, long.MaxValue);
 
     public void Dispose()
@@ -95,7 +95,7 @@ internal sealed class Relay : IDisposable
             catch (Exception exception) when (exception is OperationCanceledException or SocketException
                 or ObjectDisposedException)
             {
-                // Cut, or one side is gone: the other is told by the end of its connection.
+                // The connection was cut or one side has gone; the other side sees its connection close.
             }
         }
     }

@@ -7,7 +7,7 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>A running server executable. It ends by itself when this process does, however that goes.</summary>
+/// <summary>A running server process. It exits by itself when the test process ends, for whatever reason.</summary>
 internal sealed class ServerProcess : IDisposable
 {
     private const int LinesKept = 400;
@@ -17,7 +17,7 @@ internal sealed class ServerProcess : IDisposable
     private static readonly int SigStop = OperatingSystem.IsLinux() ? 19 : 17;
     private static readonly string Executable = Published ?? Find();
 
-    // What a server that lives for seconds only pays for.
+    // Runtime features that only cost time in a server that runs for a few seconds.
     private static readonly string[] Unneeded = ["DOTNET_TieredPGO", "DOTNET_EnableDiagnostics"];
 
     private readonly Process _process;
@@ -34,10 +34,7 @@ internal sealed class ServerProcess : IDisposable
         process.BeginErrorReadLine();
     }
 
-    /// <summary>
-    /// A server published as a single file, which these tests are to try instead of the built one (the target
-    /// PublishCheck).
-    /// </summary>
+    /// <summary>A single-file published server to test instead of the built one (the PublishCheck target).</summary>
     public static string? Published =>
         Environment.GetEnvironmentVariable("REDIS_RAFT_SERVER") is { Length: > 0 } path ? path : null;
 
@@ -45,10 +42,10 @@ internal sealed class ServerProcess : IDisposable
 
     public int Id => _process.Id;
 
-    /// <summary>Hears each line from here on.</summary>
+    /// <summary>Receives each further line of output.</summary>
     public Action<string>? Printed { get; set; }
 
-    /// <summary>Any thread, also while another one disposes of it, or has.</summary>
+    /// <summary>Thread-safe, even during or after disposal.</summary>
     public bool HasExited
     {
         get
@@ -68,8 +65,8 @@ internal sealed class ServerProcess : IDisposable
     }
 
     /// <summary>
-    /// The end of what it printed, as far as that has arrived. It is whole only once the process has ended: a line may
-    /// come later than a reply that followed it, so wait for one with <see cref="PrintedAsync"/>.
+    /// The tail of the output received so far. It is complete only after the process has exited: a line may arrive
+    /// later than a reply that followed it, so wait for one with <see cref="PrintedAsync"/>.
     /// </summary>
     public string Output
     {
@@ -83,11 +80,11 @@ internal sealed class ServerProcess : IDisposable
     public static ServerProcess Start(params IEnumerable<string> arguments) =>
         Start(new Dictionary<string, string>(), arguments);
 
-    /// <summary>The same with variables of its own in the environment.</summary>
-    /// <param name="environment">Variables.</param>
-    /// <param name="arguments">Of the server.</param>
-    /// <param name="openFiles">ulimit -n; 0: as this process.</param>
-    /// <param name="program">The server's file, where it is not the one built beside the tests.</param>
+    /// <summary>Starts a server with additional environment variables.</summary>
+    /// <param name="environment">The environment variables.</param>
+    /// <param name="arguments">The server's arguments.</param>
+    /// <param name="openFiles">The limit for ulimit -n; 0 to inherit it.</param>
+    /// <param name="program">The server executable, if not the one built with the tests.</param>
     public static ServerProcess Start(
         IReadOnlyDictionary<string, string> environment, IEnumerable<string> arguments, int openFiles = 0,
         string? program = null)
@@ -123,7 +120,9 @@ internal sealed class ServerProcess : IDisposable
         _process.WaitForExit();
     }
 
-    /// <summary>SIGTERM. Windows has none; there the end of its input shuts the server down in the same way.</summary>
+    /// <summary>
+    /// Sends SIGTERM. Windows has none, so there closing standard input shuts the server down in the same way.
+    /// </summary>
     public void Terminate()
     {
         if (OperatingSystem.IsWindows())
@@ -133,8 +132,8 @@ internal sealed class ServerProcess : IDisposable
     }
 
     /// <summary>
-    /// SIGSTOP. On Linux, when this returns no thread of the process runs any more: the signal alone leaves them a
-    /// moment. Skips the test on Windows.
+    /// Sends SIGSTOP. On Linux, also waits until every thread has stopped, which the signal alone does not guarantee.
+    /// Skips the test on Windows.
     /// </summary>
     public void Stop()
     {
@@ -146,7 +145,7 @@ internal sealed class ServerProcess : IDisposable
 
     public void Continue() => Signal(SigCont);
 
-    /// <summary>Waits for the end and returns the exit code.</summary>
+    /// <summary>Waits for the process to exit and returns the exit code.</summary>
     public async Task<int> ExitAsync()
     {
         using CancellationTokenSource limit = new(Eventually.Limit);
@@ -172,7 +171,7 @@ internal sealed class ServerProcess : IDisposable
         _process.Dispose();
     }
 
-    /// <summary>proc_pid_stat(5): the state of a thread stands behind its name, which is in parentheses.</summary>
+    /// <summary>proc_pid_stat(5): a thread's state follows its name, which is in parentheses.</summary>
     private static bool IsStopped(string task)
     {
         try

@@ -3,8 +3,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Harness;
 
 /// <summary>
-/// One cluster for all tests of a fixture. After each its nodes run again and have settled, whatever the test did to
-/// them.
+/// One cluster for all tests of a fixture. After each test, stopped nodes are restarted and the cluster settles.
 /// </summary>
 internal abstract class SharedCluster(int nodes, TestDoor door, params string[] options)
 {

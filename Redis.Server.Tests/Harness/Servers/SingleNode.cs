@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>One real node that is a cluster of its own, shared by the tests of a fixture.</summary>
+/// <summary>A single-node cluster shared by the tests of a fixture.</summary>
 internal abstract class SingleNode(params string[] options)
 {
     private TestCluster? _cluster;

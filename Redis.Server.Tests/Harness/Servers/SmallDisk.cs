@@ -4,7 +4,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>A directory on a file system of its own, of a few megabytes. Only root may make one.</summary>
+/// <summary>A directory on its own file system of a few megabytes. Creating one requires root.</summary>
 internal sealed class SmallDisk : IDisposable
 {
     private readonly string? _image;
@@ -14,7 +14,7 @@ internal sealed class SmallDisk : IDisposable
 
     public string Path { get; }
 
-    /// <summary>In memory. Ends the test as ignored, saying why, where there can be none.</summary>
+    /// <summary>Creates an in-memory file system, or ignores the test with the reason if that is impossible.</summary>
     public static SmallDisk Mount(int megabytes)
     {
         SmallDisk? disk = TryMount(megabytes, out string failure);
@@ -23,7 +23,7 @@ internal sealed class SmallDisk : IDisposable
         return disk!;
     }
 
-    /// <summary>Null, and why, where there can be none.</summary>
+    /// <summary>Returns null and the reason if no file system can be created.</summary>
     public static SmallDisk? TryMount(int megabytes, out string failure)
     {
         string path = Directory.CreateTempSubdirectory("redis-raft-disk").FullName;
@@ -35,7 +35,8 @@ internal sealed class SmallDisk : IDisposable
     }
 
     /// <summary>
-    /// ext4 in a file, which can be frozen. Ends the test as ignored, saying why, where there can be none.
+    /// Creates an ext4 file system in a file, which can be frozen. Ignores the test with the reason if that is
+    /// impossible.
     /// </summary>
     public static SmallDisk MountImage(int megabytes)
     {
@@ -53,7 +54,7 @@ internal sealed class SmallDisk : IDisposable
         return new SmallDisk(path, image);
     }
 
-    /// <summary>Whoever writes from here on waits until <see cref="Thaw"/>.</summary>
+    /// <summary>Blocks all writes until <see cref="Thaw"/>.</summary>
     public void Freeze()
     {
         if (Run("fsfreeze", "--freeze", Path) is { } failure)
@@ -68,7 +69,7 @@ internal sealed class SmallDisk : IDisposable
         _isFrozen = false;
     }
 
-    /// <summary>Puts a file there that leaves only so much.</summary>
+    /// <summary>Fills the disk with a file, leaving the given free space.</summary>
     public void FillUpTo(int freeKilobytes)
     {
         long size = new DriveInfo(Path).AvailableFreeSpace - (freeKilobytes * 1024L);
@@ -96,7 +97,7 @@ internal sealed class SmallDisk : IDisposable
             File.Delete(_image);
     }
 
-    /// <summary>Null when it succeeded, else what it said.</summary>
+    /// <summary>Returns null on success, otherwise the command's output.</summary>
     private static string? Run(string program, params string[] arguments)
     {
         try

@@ -4,7 +4,7 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>A certificate authority of a test's own: PEM files for servers, certificates for clients.</summary>
+/// <summary>A certificate authority for one test: PEM files for servers, certificates for clients.</summary>
 internal sealed class TestAuthority : IDisposable
 {
     private static readonly DateTimeOffset Start = DateTimeOffset.UtcNow.AddDays(-1);
@@ -37,12 +37,12 @@ internal sealed class TestAuthority : IDisposable
     /// <summary>A certificate and its private key.</summary>
     public X509Certificate2 Issue(string name) => Issue(name, _root, End.AddHours(-1));
 
-    /// <summary>One that is over since a minute.</summary>
+    /// <summary>A certificate that expired a minute ago.</summary>
     public X509Certificate2 IssueExpired(string name) => Issue(name, _root, DateTimeOffset.UtcNow.AddMinutes(-1));
 
     /// <summary>
-    /// One of an authority below this one, whose certificate is kept back: only the address that the certificate gives
-    /// has it, and who was revoked.
+    /// A certificate from an intermediate authority whose own certificate is withheld. That certificate and the
+    /// revocation list are available only at the URL that the certificate names.
     /// </summary>
     public X509Certificate2 IssueWithGap(string name, string address)
     {
@@ -77,7 +77,7 @@ internal sealed class TestAuthority : IDisposable
         return X509CertificateLoader.LoadPkcs12(withKey.Export(X509ContentType.Pkcs12), null);
     }
 
-    /// <summary>The same in files.</summary>
+    /// <summary>Writes a certificate and its private key to files.</summary>
     public (string CertFile, string KeyFile) IssueFiles(string name, string? passphrase = null)
     {
         using X509Certificate2 certificate = Issue(name);

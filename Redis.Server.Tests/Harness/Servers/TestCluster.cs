@@ -12,18 +12,18 @@ internal sealed class TestCluster : IDisposable
     private readonly List<TestNode> _nodes = [];
     private readonly string[] _options;
 
-    /// <param name="options">For every node.</param>
+    /// <param name="options">Options for every node.</param>
     public TestCluster(params string[] options) => _options = options;
 
-    /// <summary>Where the nodes have their directories.</summary>
+    /// <summary>The parent directory of the nodes' data directories.</summary>
     public string Root { get; } = Directory.CreateTempSubdirectory("redis-raft").FullName;
 
     public IReadOnlyList<TestNode> Nodes => _nodes;
 
-    /// <summary>How this test's clients come in.</summary>
+    /// <summary>How this test's clients connect.</summary>
     public TestDoor Door { get; init; } = TestDoor.Plain;
 
-    /// <summary>What nodes that are added run, where it is not this build (<see cref="TestNode.Program"/>).</summary>
+    /// <summary>The executable for added nodes, if not this build (<see cref="TestNode.Program"/>).</summary>
     public string? Program { get; init; }
 
     /// <summary>Environment variables for the first start of nodes that are added.</summary>
@@ -31,11 +31,11 @@ internal sealed class TestCluster : IDisposable
 
     public IEnumerable<TestNode> Running => _nodes.Where(node => node.IsRunning);
 
-    /// <summary>Nodes that form a cluster, all of them voting; the first one leads at the start.</summary>
+    /// <summary>Starts a cluster in which all nodes are voters and the first one initially leads.</summary>
     public static Task<TestCluster> FormAsync(int nodes, params string[] options) =>
         FormAsync(nodes, TestDoor.Plain, options);
 
-    /// <summary>The same with another door.</summary>
+    /// <summary>Starts a cluster whose clients use other TLS settings or credentials.</summary>
     public static async Task<TestCluster> FormAsync(int nodes, TestDoor door, params string[] options)
     {
         TestCluster cluster = new(options) { Door = door };
@@ -59,7 +59,7 @@ internal sealed class TestCluster : IDisposable
     /// <summary>Starts more nodes, which belong to no cluster yet.</summary>
     public Task<IReadOnlyList<TestNode>> AddAsync(int count, params string[] options) => AddAsync(count, Door, options);
 
-    /// <summary>The same with another door.</summary>
+    /// <summary>Starts more nodes whose clients use other TLS settings or credentials.</summary>
     public async Task<IReadOnlyList<TestNode>> AddAsync(int count, TestDoor door, params string[] options)
     {
         List<TestNode> added = [];
@@ -80,7 +80,7 @@ internal sealed class TestCluster : IDisposable
         return added;
     }
 
-    /// <summary>Starts a node on data that is there already, in this directory.</summary>
+    /// <summary>Starts a node on the existing data in this directory.</summary>
     public TestNode Open(string name, int port)
     {
         TestNode node = Place(name, port);
@@ -88,7 +88,7 @@ internal sealed class TestCluster : IDisposable
         return node;
     }
 
-    /// <summary>A node with this directory, which runs nowhere yet.</summary>
+    /// <summary>Creates a node with this directory without starting it.</summary>
     public TestNode Place(string name, int port)
     {
         TestNode node = new(Path.Combine(Root, name), _options) { Port = port };
@@ -106,14 +106,14 @@ internal sealed class TestCluster : IDisposable
         await SettledAsync();
     }
 
-    /// <summary>The node that leads and has a majority behind it: it answers a linearizable read.</summary>
+    /// <summary>The leader, confirmed by a linearizable read.</summary>
     public Task<TestNode> LeaderAsync() => Eventually.GetAsync("a leader", async () =>
     {
         foreach (TestNode node in Running)
         {
             try
             {
-                // a follower may pass the read on
+                // a follower may proxy the read
                 if (await node.TryInfoAsync() is { IsLeader: true }
                     && await node.AskAsync("EXISTS", "any") is [':', ..])
                 {
@@ -122,7 +122,7 @@ internal sealed class TestCluster : IDisposable
             }
             catch (Exception exception) when (exception is IOException or System.Net.Sockets.SocketException)
             {
-                // Just going down: not the one.
+                // This node is shutting down, so it is not the leader.
             }
         }
 
@@ -137,8 +137,8 @@ internal sealed class TestCluster : IDisposable
     }
 
     /// <summary>
-    /// Waits until all running nodes vote under one leader and have applied all that is in its log now; under load the
-    /// log may grow meanwhile.
+    /// Waits until all running nodes are voters under one leader and have applied its current log. Under load the log
+    /// may grow meanwhile.
     /// </summary>
     public async Task SettledAsync()
     {
@@ -160,9 +160,9 @@ internal sealed class TestCluster : IDisposable
     }
 
     /// <summary>
-    /// Asserts that all members run and hold the same data, and answers its digest. They are compared as of the same
-    /// entry: some come without any client of the test, such as the end of a key in a Redis that the cluster follows,
-    /// and the leader applies them first.
+    /// Asserts that all members are running and hold the same data, and returns its digest. They are compared at the
+    /// same log index, because some entries do not come from the test (such as a key's expiry in a Redis that the
+    /// cluster replicates) and the leader applies them first.
     /// </summary>
     public async Task<string> AssertAlikeAsync()
     {
@@ -178,14 +178,14 @@ internal sealed class TestCluster : IDisposable
         return states[0].Digest;
     }
 
-    /// <summary>The leader's index of the last entry, once everything in its log is applied everywhere.</summary>
+    /// <summary>The leader's last log index, once all nodes have applied it.</summary>
     public async Task<long> IndexAsync()
     {
         await SettledAsync();
         return (await (await LeaderAsync()).InfoAsync()).Number("raft_current_index");
     }
 
-    /// <summary>The ends of all nodes' logs, where a test failed.</summary>
+    /// <summary>Prints the tail of every node's log if the test failed.</summary>
     public void ReportIfFailed()
     {
         if (TestContext.CurrentContext.Result.Outcome.Status == TestStatus.Failed)

@@ -11,13 +11,11 @@ internal sealed class TestGroups : IDisposable
     /// <summary>The first node of each.</summary>
     public TestNode this[int group] => _groups[group].Nodes[0];
 
-    /// <summary>
-    /// Starts groups; the first one has all slots and the others none, and they do not know each other yet.
-    /// </summary>
+    /// <summary>Starts groups that do not know each other yet. The first one owns all slots.</summary>
     public static Task<TestGroups> FormAsync(int groups, int nodes, params string[] options) =>
         FormAsync(program: null, groups, nodes, options);
 
-    /// <summary>The same with the server of another release.</summary>
+    /// <summary>Starts groups that run another release.</summary>
     public static async Task<TestGroups> FormAsync(string? program, int groups, int nodes, params string[] options)
     {
         TestGroups formed = new();
@@ -52,8 +50,8 @@ internal sealed class TestGroups : IDisposable
     public static string IdOf(int group) => new((char)('a' + group), 32);
 
     /// <summary>
-    /// Tells groups who has what: for each group "first last type session", several separated by commas. The last is
-    /// told first.
+    /// Assigns slots. Each group's ranges are given as "first last type session", separated by commas. The last group
+    /// is configured first.
     /// </summary>
     public async Task AssignAsync(params string[] ranges)
     {
@@ -63,7 +61,8 @@ internal sealed class TestGroups : IDisposable
     }
 
     /// <summary>
-    /// Has a group do what it can do twice, once it has a leader: the test before may have left it an election.
+    /// Sends an idempotent command to a group, retrying until it has a leader: the previous test may have left an
+    /// election in progress.
     /// </summary>
     public static async Task DoAsync(TestCluster group, params string[] words)
     {
@@ -77,7 +76,7 @@ internal sealed class TestGroups : IDisposable
 
     public void Dispose() => _groups.ForEach(group => group.Dispose());
 
-    /// <summary>The node that leads a group: others say MOVED, whatever slots there are.</summary>
+    /// <summary>A group's leader. Other nodes reply MOVED, regardless of the slots.</summary>
     public static Task<TestNode> LeaderAsync(TestCluster group) => Eventually.GetAsync("a leader", async () =>
     {
         foreach (TestNode node in group.Running)

@@ -5,10 +5,10 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Harness;
 
-/// <summary>One node: a port and a data directory that outlive the process that serves them at the moment.</summary>
+/// <summary>One node: a port and a data directory that outlive its current process.</summary>
 internal sealed class TestNode(string directory, params string[] options) : IDisposable
 {
-    /// <summary>Stands in options for <see cref="SecondPort"/>.</summary>
+    /// <summary>A placeholder for <see cref="SecondPort"/> in options.</summary>
     public const string ItsSecondPort = "its second port";
 
     private readonly string[] _options = options;
@@ -16,22 +16,22 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
 
     public int Port { get; init; } = LoopbackPorts.Next();
 
-    /// <summary>Another one, for whoever gives it a use.</summary>
+    /// <summary>A spare port for tests that need one.</summary>
     public int SecondPort => LoopbackPorts.Beside(Port);
 
     public string Directory { get; } = directory;
 
-    /// <summary>How clients come in: over TLS the node has no other port.</summary>
+    /// <summary>How clients connect. With TLS, the node has no plain-text port.</summary>
     public TestDoor Door { get; set; } = TestDoor.Plain;
 
     public string Address => $"127.0.0.1:{Port}";
 
-    /// <summary>What it tells others its address is, where that is not its own.</summary>
+    /// <summary>The advertised address, if it differs from the real one.</summary>
     public string? Advertised { get; init; }
 
-    /// <summary>How many files it may have open; 0: as many as this process.</summary>
+    /// <summary>The open-file limit; 0 to inherit it.</summary>
     public int OpenFiles { get; init; }
-    /// <summary>The server's file, where it is not the one that was built beside the tests: another release.</summary>
+    /// <summary>The executable of another release, to run instead of the one built with the tests.</summary>
     public string? Program { get; set; }
 
     public ServerProcess Process => _process ?? throw new InvalidOperationException("The node was not started.");
@@ -45,7 +45,7 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
     /// <param name="more">Options for this run only.</param>
     public void Start(params string[] more) => Start(new Dictionary<string, string>(), more);
 
-    /// <summary>The same with variables of its own in the environment.</summary>
+    /// <summary>Starts the process with additional environment variables.</summary>
     public void Start(IReadOnlyDictionary<string, string> environment, params string[] more)
     {
         System.IO.Directory.CreateDirectory(Directory);
@@ -103,14 +103,14 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
         return new RaftInfo(reply.AsString);
     }
 
-    /// <summary>The digest of all in which members must not differ.</summary>
+    /// <summary>The digest of all replicated state.</summary>
     public async Task<string> DigestAsync()
     {
         string digest = await AskAsync("RAFT.DEBUG", "DIGEST");
         return digest.StartsWith('-') ? await AskAsync("DEBUG", "DIGEST") : digest; // its name in release 5397305
     }
 
-    /// <summary>What it holds, and as of which entry.</summary>
+    /// <summary>The node's data digest and the log index that it corresponds to.</summary>
     public async Task<DataState> DataAsync()
     {
         using TestClient client = await ConnectAsync();
@@ -121,7 +121,7 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
             after.Number("raft_num_nodes"), ReplyText.Of(replies[1]));
     }
 
-    /// <summary>INFO raft, or null from a node that is down or goes down.</summary>
+    /// <summary>INFO raft, or null if the node is down or shutting down.</summary>
     public async Task<RaftInfo?> TryInfoAsync()
     {
         try

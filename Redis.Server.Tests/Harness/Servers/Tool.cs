@@ -10,7 +10,7 @@ internal static class Tool
         string command, IReadOnlyList<string> arguments, TextWriter output, CancellationToken stop = default) =>
         (Redis.Server.Program.Tools(TextReader.Null, output) with { Stop = stop }).Run(command, arguments);
 
-    /// <summary>What it printed. It has to end with this exit code.</summary>
+    /// <summary>Asserts the exit code and returns the output.</summary>
     public static async Task<string> RunAsync(int code, string command, params string[] arguments)
     {
         using StringWriter output = new();
