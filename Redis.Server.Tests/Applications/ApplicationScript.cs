@@ -64,7 +64,7 @@ internal static class ApplicationScript
         if (line.Split(' ', 3) is not [['+' or '-' or '!'], var number, .. var reason]
             || !int.TryParse(number, CultureInfo.InvariantCulture, out int id))
         {
-            return; // some talk of a library
+            return; // some print library messages
         }
 
         if (line[0] == '+')

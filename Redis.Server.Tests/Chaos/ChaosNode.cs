@@ -66,7 +66,7 @@ internal sealed class ChaosNode : IDisposable
 
     public async Task StartAsync()
     {
-        WellSince = 0; // what its last process ended is noticed late
+        WellSince = 0; // closes by its previous process are noticed late
         _isStarting = true;
         Server.Start();
         Server.Process.Printed = Printed;
@@ -80,7 +80,7 @@ internal sealed class ChaosNode : IDisposable
         while (!process.HasExited && await TryInfoAsync() is null or { State: "loading" })
             await Task.Delay(20);
 
-        _isStarting &= process != Server.Process; // unless it was killed and begins again
+        _isStarting &= process != Server.Process; // unless it was killed and restarted
     }
 
     public void Kill()

@@ -58,7 +58,7 @@ internal sealed class MovingClients
         using Process process = Process.Start(start)!;
         (int code, string output) = await InstalledProgram.EndAsync(process, Limit);
         Assert.That(code, Is.Zero, $"{library}: {output}");
-        return int.Parse(output.Split('\n')[0], CultureInfo.InvariantCulture); // redis-py goes on about its own end
+        return int.Parse(output.Split('\n')[0], CultureInfo.InvariantCulture); // redis-py prints noise when it exits
     }
 
     private static async Task<int> WriteAsync(IReadOnlyList<TestNode> nodes)
@@ -86,7 +86,7 @@ internal sealed class MovingClients
                     Assert.That((int)(RedisValue)found, Is.EqualTo(n - 1), $"{key}, as it was acknowledged");
                     await CallAsync("SET", key, n);
                     Interlocked.Increment(ref writes);
-                    await Task.Delay(5); // others want to work, too
+                    await Task.Delay(5); // leave processor time for other tests
                 }
             }
         }));

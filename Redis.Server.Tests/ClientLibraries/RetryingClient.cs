@@ -35,7 +35,7 @@ internal sealed class RetryingClient(IConnectionMultiplexer redis)
                 || Again.Any(code => lost.Message.StartsWith(code, StringComparison.Ordinal))))
             {
                 await Task.Delay(100);
-                await redis.ConfigureAsync(); // who leads now?
+                await redis.ConfigureAsync(); // find the new leader
             }
         }
     }

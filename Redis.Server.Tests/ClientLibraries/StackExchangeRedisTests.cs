@@ -39,7 +39,7 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
     public async Task Receives_invalidation_messages()
     {
         ConfigurationOptions options = Options;
-        options.Protocol = RedisProtocol.Resp2; // two connections: one that reads, one that is told
+        options.Protocol = RedisProtocol.Resp2; // one connection reads, one gets invalidations
         await using ConnectionMultiplexer connection = await ConnectionMultiplexer.ConnectAsync(options);
         TestNode leader = await Cluster.LeaderAsync();
         System.Collections.Concurrent.ConcurrentQueue<string> stale = new();

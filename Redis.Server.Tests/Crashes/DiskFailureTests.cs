@@ -205,7 +205,7 @@ internal sealed class DiskFailureTests
     /// <summary>Writes keys one at a time, and returns the resulting number of keys.</summary>
     private static async Task<int> WriteAsync(TestNode node, int acknowledged, Func<bool> goesOn)
     {
-        const int manyRefusals = 20; // after the first ones a snapshot may make room
+        const int manyRefusals = 20; // a snapshot may free space later
         using TestClient client = await node.ConnectAsync();
         try
         {

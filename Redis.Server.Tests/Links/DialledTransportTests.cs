@@ -6,8 +6,8 @@ using Redis.Server.Frontend;
 namespace Redis.Server.Tests.Links;
 
 /// <summary>
-/// A connection under way: what was given up must not be sent once it stands, or a client is told that nothing
-/// happened, and it did.
+/// A request abandoned while its connection is being established must never be sent. Otherwise a client is told that
+/// the request had no effect although it did.
 /// </summary>
 [TestFixture]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
@@ -21,7 +21,7 @@ internal sealed class DialledTransportTests
     private long BytesSent => _wire.Reader.TryRead(out ReadResult result) ? result.Buffer.Length : 0;
 
     [Test]
-    public void WhatWasForgone_IsNotSent_WhenTheConnectionStands()
+    public void AnAbandonedRequest_IsNotSent_OnceConnected()
     {
         DialledTransport transport = new(_dial.Task);
         Task sending = transport.SendAsync(new byte[7]).AsTask();
@@ -33,7 +33,7 @@ internal sealed class DialledTransportTests
     }
 
     [Test]
-    public async Task WhatWasSent_CannotBeForgone()
+    public async Task ASentRequest_CannotBeAbandoned()
     {
         DialledTransport transport = new(_dial.Task);
         Task sending = transport.SendAsync(new byte[7]).AsTask();

@@ -4,7 +4,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Tests.Links;
 
-/// <summary>A node, number 1 of five, that hears what time it is elsewhere.</summary>
+/// <summary>Node 1 of five receives its peers' wall clock readings.</summary>
 internal sealed class PeerClocksTests
 {
     private const long Hour = 3_600_000;
@@ -25,7 +25,7 @@ internal sealed class PeerClocksTests
     }
 
     [Test]
-    public void A_few_seconds_are_nobodys_fault()
+    public void A_few_seconds_of_skew_are_tolerated()
     {
         Hear(2, 4_900);
         Hear(3, -4_900);
@@ -35,7 +35,7 @@ internal sealed class PeerClocksTests
     }
 
     [Test]
-    public void The_majority_is_right()
+    public void The_majority_decides_which_clock_is_right()
     {
         Hear(2, -Hour);
         Hear(3, -Hour + 700);
@@ -46,7 +46,7 @@ internal sealed class PeerClocksTests
     }
 
     [Test]
-    public void One_wrong_clock_elsewhere_changes_nothing_and_is_known()
+    public void One_wrong_peer_clock_is_reported_and_changes_nothing()
     {
         Hear(2, Hour);
         Hear(3, 0);
@@ -55,7 +55,7 @@ internal sealed class PeerClocksTests
     }
 
     [Test]
-    public void A_calendar_that_is_set_wrong_is_noticed_at_once_and_when_it_is_set_right()
+    public void A_wrong_wall_clock_and_its_correction_are_noticed_at_once()
     {
         for (int node = 2; node <= 5; node++)
             Hear(node, 100);
@@ -69,7 +69,7 @@ internal sealed class PeerClocksTests
     }
 
     [Test]
-    public void Nodes_of_a_version_that_does_not_say_agree()
+    public void Nodes_too_old_to_report_their_time_count_as_agreeing()
     {
         for (int node = 2; node <= 5; node++)
             _clocks.Note(node, 0, _members);

@@ -7,12 +7,12 @@ using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Links;
 
-/// <summary>The dialling side of the handshake, against a node that answers what it is told to.</summary>
+/// <summary>The dialling side of the handshake, against a peer with scripted replies.</summary>
 internal sealed class PeerHandshakeTests
 {
     [TestCase("+OK 3\r\n")]
     [TestCase("+OK")]
-    public async Task AnAnswerInPieces_IsPutTogether(string answer)
+    public async Task AFragmentedReply_IsReassembled(string answer)
     {
         ScriptedTransport transport = new(answer, answer.EndsWith('\n') ? "" : " 3\r\n");
         Assert.That(await DialAsync(transport), Is.EqualTo(3));
@@ -35,9 +35,9 @@ internal sealed class PeerHandshakeTests
         Assert.That(await FailureAsync("-ERR removed from the cluster: it goes on without node 2\r\n"),
             Is.TypeOf<NodeRemovedException>());
 
-    /// <summary>Its machine takes what is sent and acknowledges it, so only a limit of this side's ends the wait.</summary>
+    /// <summary>The peer's kernel still accepts and acknowledges data, so only a local timeout ends the wait.</summary>
     [Test]
-    public async Task AProcessThatHangs_IsGivenUp()
+    public async Task AHungPeer_TimesOut()
     {
         PipeTransport silent = new(MemoryTransport.CreatePair().Near);
         Task<int> dialling = DialAsync(silent, TimeSpan.FromMilliseconds(20));

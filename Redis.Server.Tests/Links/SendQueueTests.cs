@@ -14,7 +14,7 @@ internal sealed class SendQueueTests
     public void Connect() => _transport = new SlowTransport();
 
     [Test]
-    public async Task ALongReply_LeavesInTheBlocksItWasWrittenIn()
+    public async Task ALongReply_IsSentInTheBlocksItWasWrittenIn()
     {
         const int values = 40;
         SendQueue queue = new(_transport, _ => { });
@@ -42,7 +42,7 @@ internal sealed class SendQueueTests
 
     [Test]
     [Category("Long")]
-    public async Task WhatIsAppendedDuringASend_LeavesBehindIt_InOrder([Values(1, 5_000, 300_000)] int length)
+    public async Task DataAppendedDuringASend_IsSentAfterIt_InOrder([Values(1, 5_000, 300_000)] int length)
     {
         SendQueue queue = new(_transport, _ => { });
         List<byte> expected = [];
@@ -61,7 +61,7 @@ internal sealed class SendQueueTests
     }
 
     [Test]
-    public async Task AtRest_ItHasNoMemory_AndGoesOnWhenItIsNeeded()
+    public async Task WhenIdle_ItReleasesItsMemory_AndStaysUsable()
     {
         SendQueue queue = new(_transport, _ => { });
         queue.Append("first"u8);
@@ -79,7 +79,7 @@ internal sealed class SendQueueTests
     }
 
     [Test]
-    public void Closed_ItForgetsWhatWaits()
+    public void Closing_DiscardsQueuedData()
     {
         SendQueue queue = new(_transport, _ => { });
         queue.Append(new byte[1_000_000]);
@@ -98,7 +98,7 @@ internal sealed class SendQueueTests
         await queue.EmptiedAsync().WaitAsync(TimeSpan.FromSeconds(10));
     }
 
-    /// <summary>Every send waits until the test lets it go.</summary>
+    /// <summary>Every send blocks until the test releases it.</summary>
     private sealed class SlowTransport : ISendTarget
     {
         private readonly Lock _lock = new();

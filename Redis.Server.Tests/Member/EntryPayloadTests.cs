@@ -31,7 +31,7 @@ internal sealed class EntryPayloadTests
         }).QuickCheckThrowOnFailure();
 
     [Test]
-    public void Envelope_TellsAllThatWasPutAroundARequest_WhateverWasLeftOut(
+    public void Envelope_ReturnsEveryPrefixOfARequest_InAnyCombination(
         [Values(0, 3)] int database, [Values] bool isAsking, [Values] bool isFull,
         [Values(null, "", "rules")] string? user, [Values(null, "", "token")] string? token)
     {

@@ -8,7 +8,7 @@ internal sealed class IntakeBoundTests
     private const long Megabyte = 1L << 20;
 
     [Test]
-    public void ClientsAreHeldBack_FromTheBoundToHalfOfIt()
+    public void Backpressure_StartsAtTheLimit_AndEndsAtHalfOfIt()
     {
         IntakeBound bound = new(() => TimeSpan.FromSeconds(10), new SteppedTime());
         bound.Update(256 * Megabyte);

@@ -10,8 +10,8 @@ using Redis.Server.Tests.Simulation;
 namespace Redis.Server.Tests.Member;
 
 /// <summary>
-/// What ends a command on one node alone ends that node, wherever the command runs: nothing behind it is done with other
-/// data than on the other nodes.
+/// A command failure that occurs on only one node stops that node, wherever the command runs, so that it never
+/// continues with data that differs from the other nodes'.
 /// </summary>
 [TestFixture]
 internal sealed class NodeFaultTests
@@ -29,7 +29,7 @@ internal sealed class NodeFaultTests
     ];
 
     [Test]
-    public void What_other_nodes_do_not_share_ends_the_node(
+    public void A_node_local_failure_stops_the_node(
         [ValueSource(nameof(OfThisNode))] Exception fault,
         [Values("FAIL", "EVAL redis.call('FAIL')", "EVAL redis.pcall('FAIL')",
             "EVAL while(true)do(pcall)(redis.call,'FAIL')redis.pcall('SET','behind',1)end",
@@ -45,7 +45,7 @@ internal sealed class NodeFaultTests
         Assert.That(node.Run("EXISTS", "behind").AsString, Is.EqualTo("0"));
     }
 
-    /// <summary>The same on every node, so the cluster goes on.</summary>
+    /// <summary>A defect fails identically on every node, so the cluster continues.</summary>
     [Test]
     public void A_defect_is_an_error_of_the_script()
     {
@@ -69,7 +69,7 @@ internal sealed class NodeFaultTests
     }
 
     [Test]
-    public void A_defect_in_a_command_that_has_waited_is_an_error_of_that_command()
+    public void A_defect_in_an_unblocked_command_is_an_error_of_that_command()
     {
         CommandContext context = new() { Databases = new Databases(), Table = new CommandTable(ReplicatedCommands.Rows) };
         new CommandRunner(context)
@@ -79,9 +79,9 @@ internal sealed class NodeFaultTests
         Assert.That(context.Reply.Written.StartsWith("-ERR internal error"u8));
     }
 
-    /// <summary>The leader's answers are asked for in the middle of a script.</summary>
+    /// <summary>The script needs the leader's decisions while it runs.</summary>
     [Test]
-    public void A_failure_while_a_script_waits_for_its_leave_ends_the_node()
+    public void A_failure_while_a_script_awaits_the_leaders_decision_stops_the_node()
     {
         using LocalExecutor node = new();
         node.Scripts.Watch.Host = new FailingHost();
@@ -89,14 +89,14 @@ internal sealed class NodeFaultTests
     }
 
     [Test]
-    public void A_key_that_does_not_fit_ends_the_loading_of_a_snapshot()
+    public void A_key_that_does_not_fit_aborts_loading_a_snapshot()
     {
         using KeyLoader loader = new();
         loader.Add(null!, [], default, 0);
         Assert.Throws<NullReferenceException>(loader.Finish);
     }
 
-    /// <summary>It would run the same entry again, on what half of it has left.</summary>
+    /// <summary>It would otherwise apply the same entry again, on top of its partial effects.</summary>
     [Test]
     public void A_node_that_fails_does_nothing_more()
     {

@@ -5,7 +5,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Tests.Member;
 
-/// <summary>Work that turns out slow must not keep a node from hearing the others.</summary>
+/// <summary>Unexpectedly slow work must not keep a node from receiving its peers' messages.</summary>
 internal sealed class SlowWorkTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
@@ -23,7 +23,7 @@ internal sealed class SlowWorkTests
 
     [Test]
     [Platform("Linux")]
-    public async Task ASocketLoop_GoesOn_WhileItsThreadIsStuckInWork([Values] bool isAtEndOfTurn)
+    public async Task ASocketLoop_Continues_WhileItsThreadIsStuckInWork([Values] bool isAtEndOfTurn)
     {
         using ManualResetEventSlim release = new();
         TaskCompletionSource stuck = new(TaskCreationOptions.RunContinuationsAsynchronously);

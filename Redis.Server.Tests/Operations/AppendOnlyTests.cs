@@ -6,7 +6,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Operations;
 
-/// <summary>The data directory of a Redis with "appendonly yes" begins a cluster with all that it held.</summary>
+/// <summary>The data directory of a Redis with "appendonly yes" seeds a cluster with all its data.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class AppendOnlyTests() : FreshCluster(0)
@@ -18,7 +18,7 @@ internal sealed class AppendOnlyTests() : FreshCluster(0)
     private string Folder => Path.Combine(Directory, "appendonlydir");
 
     [Test]
-    public async Task WhichFileWasWrittenLast_IsLoaded([Values] bool isDumpNewer)
+    public async Task TheMostRecentlyWrittenFile_IsLoaded([Values] bool isDumpNewer)
     {
         WriteParts("SET key appended", "SELECT 3", "SET far 1", "SELECT 0", "MULTI", "SET a 1", "SET b 1", "EXEC", "DEL base");
         WriteDump(Path.Combine(Directory, "dump.rdb"), "key", "saved");
@@ -46,7 +46,7 @@ internal sealed class AppendOnlyTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task ATornEnd_IsLeftOut_AndAnyOtherDamageRefused()
+    public async Task ATornTail_IsDropped_AndAnyOtherDamageRefused()
     {
         WriteParts("SET key 1", "MULTI", "SET half 1");
         TestNode node = await StartAsync();
@@ -64,7 +64,7 @@ internal sealed class AppendOnlyTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task FilesWithoutTheirTimes_LeaveTheChoiceToTheOwner()
+    public async Task FilesWithoutReliableTimestamps_LeaveTheChoiceToTheOperator()
     {
         WriteParts("SET key appended");
         string dump = Path.Combine(Directory, "dump.rdb");
@@ -79,9 +79,9 @@ internal sealed class AppendOnlyTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task WhatARedisHasWritten_IsAllThere([Values("yes", "no")] string preamble)
+    public async Task EverythingThatRedisWrote_IsLoaded([Values("yes", "no")] string preamble)
     {
-        // While a sync is under way Redis puts writing off, unless it syncs always: the files would lack the latest commands.
+        // Unless it always syncs, Redis defers writes during an fsync, and the files would lack the latest commands.
         using RealRedis source = await RealRedis.StartAsync(
             "--appendonly", "yes", "--appendfsync", "always", "--aof-use-rdb-preamble", preamble);
         using (OracleConnection connection = new(source.Port, 2))

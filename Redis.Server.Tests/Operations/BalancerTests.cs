@@ -13,7 +13,7 @@ internal sealed class BalancerTests
     private const string Name = "haproxy";
 
     [Test]
-    public async Task ItsClients_StayThroughASlowCommand_AndALeadersDeath()
+    public async Task Clients_StayConnectedThroughASlowCommand_AndALeadersDeath()
     {
         if (InstalledProgram.Find(Name) is null)
             Assert.Ignore($"{Name} is not installed.");
@@ -28,7 +28,7 @@ internal sealed class BalancerTests
         using Process balancer = Process.Start(Name, ["-db", "-q", "-f", file]);
         try
         {
-            // HAProxy begins with all nodes, in turn.
+            // HAProxy initially sends connections to all nodes, round-robin.
             await Eventually.TrueAsync("all nodes to be ready", async () =>
                 await WritesAsync(port) && await WritesAsync(port) && await WritesAsync(port));
             using TestClient waiting = await TestClient.ConnectAsync(port);

@@ -4,13 +4,15 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations;
 
-/// <summary>status tells of members by nobody's word but their own; its exit code says whether one leads.</summary>
+/// <summary>
+/// status shows only what each member reports about itself. Its exit code says whether there is a leader.
+/// </summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class ClusterStatusTests() : FreshCluster(3)
 {
     [Test]
-    public async Task WhoeverElseAnswersAtAMembersAddress_IsNoMember()
+    public async Task AnotherServerAtAMembersAddress_IsNotShownAsTheMember()
     {
         TestNode leader = await Cluster.LeaderAsync(), gone = await Cluster.FollowerAsync();
         gone.Process.Kill();
@@ -45,7 +47,7 @@ internal sealed class ClusterStatusTests() : FreshCluster(3)
     }
 
     [Test]
-    public async Task WhatANodeSaid_IsShown()
+    public async Task ANodesReply_IsShown()
     {
         (TestNode asked, TestNode other) = (Cluster.Nodes[0], Cluster.Nodes[1]);
         Assert.That(await other.AskAsync("CONFIG", "SET", "requirepass", "secret"), Is.EqualTo("+OK"));

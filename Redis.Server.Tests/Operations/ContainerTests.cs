@@ -9,7 +9,7 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations;
 
-/// <summary>What goes into the image, and the files that start it, tried without a container engine.</summary>
+/// <summary>The image's contents and the files that start it, tested without a container engine.</summary>
 [TestFixture]
 [UnsupportedOSPlatform("windows")] // the files are for Linux
 [Category("Long")]
@@ -23,7 +23,7 @@ internal sealed class ContainerTests
 
     private static string Compose => File.ReadAllText(SourceTree.PathOf("docs", "deploy", "compose.yml"));
 
-    /// <summary>Of each group. The last one is the list of raft.bootstrap.</summary>
+    /// <summary>The options of each group. The last one is the raft.bootstrap list.</summary>
     private static string[][] OptionsOfCompose =>
         [.. Regex.Matches(Compose, "(?m)^  command: (.*)$").Select(
             command => JsonSerializer.Deserialize<string[]>(command.Groups[1].Value)!)];
@@ -55,7 +55,7 @@ internal sealed class ContainerTests
     [TestCase("backup node1:6379 --to /b", "", "backup node1:6379 --to /b")]
     [TestCase("redis-server --version", "", "--version")]
     [TestCase("--check-config /etc/node.conf", "", "--check-config /etc/node.conf")]
-    public async Task TheEntryPoint_AddsWhatTheOptionsMayOverride(
+    public async Task TheEntryPoint_AddsDefaultsThatOptionsMayOverride(
         string arguments, string address, string started, string port = "")
     {
         Fake("redis-raft-server", "echo \"$@\"");
@@ -64,13 +64,13 @@ internal sealed class ContainerTests
         Assert.That((code, output.Trim()), Is.EqualTo((0, started)));
     }
 
-    /// <summary>Whoever gives a container a host name with a dot has chosen it.</summary>
+    /// <summary>A container's host name contains a dot only if the user chose it.</summary>
     [TestCase("x9.redisraft.internal", "--port {0}", "x9.redisraft.internal:{0}")]
     [TestCase("x9.redisraft.internal", "--PORT {0}", "x9.redisraft.internal:{0}")]
     [TestCase("x9.redisraft.internal", "--port {0} --RAFT.ADDR other.host:{0}", "other.host:{0}")]
     [TestCase("x9.redisraft.internal", "node.conf", "from.file:{0}")]
     [TestCase("a1b2c3", "--port {0}", "")]
-    public async Task AHostNameWithADot_IsTheAddress_WhereNothingElseIsSaid(
+    public async Task AHostNameWithADot_IsTheDefaultAddress(
         string hostName, string arguments, string address)
     {
         NeedsCli();
@@ -118,14 +118,14 @@ internal sealed class ContainerTests
     }
 
     [Test]
-    public async Task TheEntryPoint_RunsAnythingElseAsItIs()
+    public async Task TheEntryPoint_RunsOtherCommandsUnchanged()
     {
         Fake("redis-raft-server", "exit 9");
         (int code, string output) = await InstalledProgram.RunAsync(Shell(EntryPoint, "echo redis-cli -h node1"));
         Assert.That((code, output.Trim()), Is.EqualTo((0, "redis-cli -h node1")));
     }
 
-    /// <summary>What an address of compose.yml leads to is the same in the containers and on the machine.</summary>
+    /// <summary>An address in compose.yml must reach the same node from the containers and from the host.</summary>
     [Test]
     public void ComposesPorts_AreThoseOfTheAddresses()
     {
@@ -139,9 +139,11 @@ internal sealed class ContainerTests
         Assert.That(published, Is.EqualTo(ports.Select(port => $"127.0.0.1:{port}:{port}")));
     }
 
-    /// <summary>Only then does an update wait for each node, and a client meet none that cannot serve it.</summary>
+    /// <summary>
+    /// This makes a rolling update wait for each node, and keeps clients away from nodes that cannot serve them.
+    /// </summary>
     [Test]
-    public async Task InKubernetes_ANodeIsReadyWhenItSaysSo_AndClientsReachNoOther()
+    public async Task InKubernetes_ReadinessComesFromTheNode_AndClientsReachOnlyReadyOnes()
     {
         string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", "kubernetes.yml"));
         Assert.That(text, Does.Match(@"readinessProbe:\n +exec: {command: \[health-check.sh, ready\]}"));
@@ -153,7 +155,7 @@ internal sealed class ContainerTests
             StringComparison.Ordinal)), Does.Contain("name: redis-raft-clients"));
     }
 
-    /// <summary>The command in the file makes another group of it, which leaves the slots to the first one.</summary>
+    /// <summary>The command in the file derives a second group, which leaves all slots to the first one.</summary>
     [Test]
     public async Task AnotherGroupInKubernetes_IsTheSameUnderAnotherName()
     {
@@ -170,8 +172,8 @@ internal sealed class ContainerTests
     }
 
     /// <summary>
-    /// What compose.yml makes of the image, with processes: host names, no INIT, the health check, SIGTERM, and a
-    /// client that cannot follow to another name.
+    /// Reproduces compose.yml with plain processes: host names, no INIT, the health check, SIGTERM, and a client that
+    /// cannot follow a redirect to another name.
     /// </summary>
     [Test]
     public async Task ThreeNodesOfTheImage_FormAClusterByTheirHostNames()
@@ -236,7 +238,7 @@ internal sealed class ContainerTests
         }
     }
 
-    /// <summary>Whoever watches a node would end it, and the connections of all its clients.</summary>
+    /// <summary>A failed liveness check would kill the node and all its clients' connections.</summary>
     [Test]
     public async Task ANodeThatServesItsClients_IsAlive()
     {
@@ -256,7 +258,7 @@ internal sealed class ContainerTests
         Assert.That(await HealthAsync("alive", node), Is.EqualTo(1));
     }
 
-    /// <summary>The next node may be stopped only when this one has its data again.</summary>
+    /// <summary>The next node may be stopped only once this one has loaded its data.</summary>
     [Test]
     public async Task ANodeThatLoads_IsAliveAndNotReady()
     {
@@ -274,7 +276,9 @@ internal sealed class ContainerTests
         await Eventually.TrueAsync("it to be ready", async () => await HealthAsync("ready", node) == 0);
     }
 
-    /// <summary>Swarm makes a task reachable after its first good check, and kills it after some bad ones.</summary>
+    /// <summary>
+    /// Swarm makes a task reachable after its first successful check, and kills it after several failed ones.
+    /// </summary>
     [Category("Long")]
     [Test]
     public async Task InSwarm_ANodeThatCatchesUpStaysHealthy_AndARemovedOneIsNot()
@@ -347,13 +351,13 @@ internal sealed class ContainerTests
     }
 
     /// <summary>
-    /// The options in the files are ones the server takes. What is YAML about them, an engine has to say.
+    /// The server accepts the options in the files. Validating the YAML itself would need a container engine.
     /// </summary>
     [TestCase("compose.yml")]
     [TestCase("stack.yml")]
     [TestCase("kubernetes.yml")]
     [TestCase("Dockerfile")]
-    public void TheirOptions_AreTheServers(string file)
+    public void TheOptionsInTheFiles_AreAcceptedByTheServer(string file)
     {
         string text = File.ReadAllText(SourceTree.PathOf("docs", "deploy", file));
         string[] named =
@@ -369,11 +373,9 @@ internal sealed class ContainerTests
         });
     }
 
-    /// <summary>
-    /// A container of 128 MB, whose limit the runtime turns into one of its heap of three quarters of that.
-    /// </summary>
+    /// <summary>In a 128 MB container, the runtime limits the heap to three quarters of that.</summary>
     [Test]
-    public async Task ANodeIn128Megabytes_RefusesWritesAtMaxmemory_AndGoesOn()
+    public async Task ANodeIn128Megabytes_RefusesWritesAtMaxmemory_AndKeepsRunning()
     {
         const long limit = 128L << 20;
         using TestNode node = new(Path.Combine(_root, "node"), "--raft.log-max-file-size", "16mb");
@@ -417,7 +419,7 @@ internal sealed class ContainerTests
         File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
     }
 
-    /// <summary>A script of the image, in whose path the test's own programs come first.</summary>
+    /// <summary>Runs one of the image's scripts, with the test's own programs first on the PATH.</summary>
     private ProcessStartInfo Shell(string script, string arguments, params (string Name, string Value)[] environment)
     {
         ProcessStartInfo start = new("/bin/sh",

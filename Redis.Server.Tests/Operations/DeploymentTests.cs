@@ -3,7 +3,7 @@ using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Operations;
 
-/// <summary>What docs/deployment.md says beside its steps, which DeploymentWalkTests goes.</summary>
+/// <summary>The statements of docs/deployment.md other than its steps, which DeploymentWalkTests covers.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class DeploymentTests() : FreshCluster(0)
@@ -21,7 +21,7 @@ internal sealed class DeploymentTests() : FreshCluster(0)
             "^-ERR failed to connect to cluster for join operation, please check logs: .*: ERR node id has already been used in this cluster\\. .*CONFIG SET raft\\.id 0 and JOIN again.*RAFT\\.NODE REMOVE the old id$"));
         Assert.That(await nodes[2].AskAsync("CONFIG", "SET", "raft.id", "0"), Is.EqualTo("+OK"));
         Assert.That(await nodes[2].AskAsync("RAFT.CLUSTER", "JOIN", nodes[0].Address), Is.EqualTo("+OK"));
-        // Refused as long as the leader has not heard from enough others.
+        // Refused until the leader has had contact with enough other members.
         await Eventually.TrueAsync("the old id to be removed", async () =>
             await (await Cluster.LeaderAsync()).AskAsync("RAFT.NODE", "REMOVE", "3") == "+OK");
         await Cluster.SettledAsync();
@@ -71,7 +71,7 @@ internal sealed class DeploymentTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task Trace_ShowsWhatItIsToldTo()
+    public async Task Trace_LogsTheSelectedCategories()
     {
         IReadOnlyList<TestNode> nodes = await Cluster.AddAsync(2, "--loglevel", "debug", "--raft.loglevel", "debug");
         Assert.That(await nodes[0].AskAsync("CONFIG", "SET", "raft.trace", "node conn raftlog"), Is.EqualTo("+OK"));

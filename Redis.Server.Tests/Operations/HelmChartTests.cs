@@ -20,7 +20,7 @@ internal sealed class HelmChartTests
         Assert.That(code, Is.Zero, output);
     }
 
-    /// <summary>With REWRITE_DOCS=1 the file is written anew, below its opening comment.</summary>
+    /// <summary>With REWRITE_DOCS=1 the file is regenerated below its opening comment.</summary>
     [Test]
     public async Task KubernetesYml_IsTheChartWithItsDefaults()
     {

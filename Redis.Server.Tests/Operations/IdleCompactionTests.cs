@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Operations;
 
-/// <summary>When an idle process compacts its heap: clock, load and heap are the test's.</summary>
+/// <summary>When an idle process compacts its heap. The clock, load and heap are simulated.</summary>
 internal sealed class IdleCompactionTests
 {
     private Heap _heap = null!;
@@ -21,14 +21,14 @@ internal sealed class IdleCompactionTests
     public void End() => _compaction.Dispose();
 
     [Test]
-    public void Nothing_is_done_where_nothing_was_allocated()
+    public void Nothing_is_compacted_if_nothing_was_allocated()
     {
         Pass(seconds: 100);
         Assert.That(_heap.Compactions, Is.Zero);
     }
 
     [Test]
-    public void What_a_load_left_is_compacted_once_it_has_been_calm_for_long_enough()
+    public void Garbage_from_a_load_is_compacted_after_enough_idle_time()
     {
         Load();
         Assert.That(_heap.Compactions, Is.Zero, "during the load");
@@ -54,7 +54,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void A_process_that_works_is_not_stopped()
+    public void A_busy_process_is_not_paused()
     {
         for (int second = 0; second < 20; second++)
             Load();
@@ -62,7 +62,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void A_busy_machine_shows_by_looks_that_come_late()
+    public void Late_timer_ticks_indicate_a_busy_machine()
     {
         Load();
         for (int second = 0; second < 20; second++)
@@ -73,7 +73,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void Nobody_waits_for_a_compaction_that_would_give_back_little()
+    public void A_compaction_that_would_free_little_is_skipped()
     {
         _heap.Live = 115_000_000; // a million strings, and the gaps that a load of them leaves
         _heap.Spare = 12_000_000;
@@ -95,7 +95,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void What_a_compaction_took_says_how_long_the_next_one_will()
+    public void The_duration_of_a_compaction_predicts_the_next_one()
     {
         _heap.Live = 100_000_000;
         _heap.Pause = TimeSpan.FromMilliseconds(260); // slower than was assumed
@@ -120,7 +120,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void A_large_heap_without_garbage_is_collected_once_a_load()
+    public void A_large_heap_without_garbage_is_collected_once_per_load()
     {
         _heap.Live = 1_200_000_000;
         for (int load = 1; load <= 3; load++)

@@ -43,7 +43,7 @@ internal sealed class LocalClusterPlanTests
     }
 
     [Test]
-    public void Groups_LieSideBySide_AndShareTheSlots()
+    public void Groups_AreLaidOutConsecutively_AndShareTheSlots()
     {
         LocalClusterPlan plan = Parse(["--groups=3", "--port=7001", "--maxmemory", "10mb"]);
         Assert.That(plan.EachGroup.Select(group => group.PortOf(1)), Is.EqualTo(new[] { 7001, 7004, 7007 }));
@@ -63,7 +63,7 @@ internal sealed class LocalClusterPlanTests
     }
 
     [Test]
-    public void WithACertificate_NodesSpeakTlsOnly_AndTheHintsSayHow()
+    public void WithACertificate_NodesUseOnlyTls_AndTheHintsShowHowToConnect()
     {
         using TestAuthority authority = new("ours");
         string[] files = authority.ServerOptions("node");
@@ -89,7 +89,7 @@ internal sealed class LocalClusterPlanTests
     [TestCase("--nodes", "Required argument missing for option: '--nodes'")]
     [TestCase("--port 65535", "the ports would end beyond 65535")]
     [TestCase("--raft.no-such-option 1", "Bad directive or wrong number of arguments")]
-    public void WhatIsWrong_IsSaid(string arguments, string reason) =>
+    public void InvalidArguments_AreReported(string arguments, string reason) =>
         Assert.That(Refusal(() => Parse(arguments.Split(' '))), Does.Contain(reason));
 
     [Test]

@@ -68,7 +68,7 @@ internal sealed partial class LocalClusterTests
     }
 
     [Test]
-    public void ASecureCluster_CanBeUsedAsItSays()
+    public void ASecureCluster_WorksWithThePrintedCommands()
     {
         if (InstalledProgram.Find("redis-cli") is null)
             Assert.Ignore("redis-cli is not installed.");
@@ -106,7 +106,7 @@ internal sealed partial class LocalClusterTests
     }
 
     [Test]
-    public void ANodeThatCannotStart_IsQuoted()
+    public void TheErrorOfANodeThatCannotStart_IsShown()
     {
         using Process process = Start(_directory, FreePorts.Next(1), "--nodes", "1", "--logfile",
             "/no/such/directory/node.log");
@@ -136,7 +136,9 @@ internal sealed partial class LocalClusterTests
             RedirectStandardInput = true,
         })!;
 
-    /// <summary>A local-cluster that got as far as its table; ended, by force if need be, when disposed.</summary>
+    /// <summary>
+    /// A local-cluster process that has printed its table. Disposing stops it, by force if necessary.
+    /// </summary>
     private sealed partial class RunningCluster : IDisposable
     {
         private readonly Process _process;
@@ -179,7 +181,7 @@ internal sealed partial class LocalClusterTests
             }
         }
 
-        /// <summary>As Ctrl-C does. Answers the exit code.</summary>
+        /// <summary>Stops it as Ctrl-C does, and returns the exit code.</summary>
         public int Stop()
         {
             Signal("-TERM");

@@ -3,7 +3,7 @@ using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Operations;
 
-/// <summary>A file of another server begins a cluster, or its owner learns what is in the way.</summary>
+/// <summary>Another server's file seeds a cluster, or the operator is told why it cannot.</summary>
 [TestFixture]
 internal sealed class MovingInTests() : FreshCluster(0)
 {
@@ -11,7 +11,7 @@ internal sealed class MovingInTests() : FreshCluster(0)
 
     [TestCase(true)]
     [TestCase(false, TestName = "Also without a checksum (rdbchecksum no)")]
-    public async Task AHealthyFile_IsNotCalledDamaged(bool hasChecksum)
+    public async Task AnIntactFile_IsNotReportedAsDamaged(bool hasChecksum)
     {
         TestNode node = await StartWithAsync(FileOf(output => AddKey(output, database: 16), hasChecksum));
         string refusal = await node.AskAsync("RAFT.CLUSTER", "INIT");
@@ -20,7 +20,7 @@ internal sealed class MovingInTests() : FreshCluster(0)
                 .And.Contain("keys in database 16, and this server has 16 databases").And.Contain("save there again"));
         Assert.That(refusal, Does.Not.Contain("damaged").And.Not.Contain("backup"));
 
-        // The next one will do.
+        // A supported file is then accepted.
         File.WriteAllBytes(Path.Combine(node.Directory, "dump.rdb"),
             FileOf(output => AddKey(output, database: 15), hasChecksum));
         Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK"));
@@ -31,7 +31,7 @@ internal sealed class MovingInTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task ADamagedFile_IsToBeCopiedAgain()
+    public async Task ForADamagedFile_TheErrorAdvisesCopyingItAgain()
     {
         byte[] file = FileOf(output => AddKey(output, database: 0), hasChecksum: true);
         file[^12] ^= 1;
@@ -41,7 +41,7 @@ internal sealed class MovingInTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task ASnapshotOfRedisRaft_BeginsACluster()
+    public async Task ASnapshotOfRedisRaft_SeedsACluster()
     {
         TestNode node = await StartWithAsync(FileOf(output =>
         {

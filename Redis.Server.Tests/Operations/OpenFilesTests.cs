@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Operations;
 internal sealed class OpenFilesTests
 {
     [Test]
-    public void AUsualShellsLimit_IsRaisedToWhatTheSystemAllows()
+    public void ATypicalSoftLimit_IsRaisedToTheHardLimit()
     {
         if (InstalledProgram.Find("prlimit") is not { } program)
         {

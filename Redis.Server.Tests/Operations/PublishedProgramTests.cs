@@ -5,8 +5,8 @@ using Redis.Server.Frontend;
 namespace Redis.Server.Tests.Operations;
 
 /// <summary>
-/// What is asked of the program as it is handed out; the target PublishCheck runs it with the published file in the
-/// place of the built one.
+/// Requirements for the distributed program. The PublishCheck target runs these with the published file instead of the
+/// built one.
 /// </summary>
 [TestFixture]
 internal sealed class PublishedProgramTests
@@ -21,7 +21,7 @@ internal sealed class PublishedProgramTests
 
     [TestCase("local-cluster")]
     [TestCase("status")]
-    public async Task EachCommandSaysHowItIsCalled(string command)
+    public async Task EachCommand_PrintsItsUsage(string command)
     {
         (int code, string output) = await InstalledProgram.RunAsync(Bare(command, "--help"));
         Assert.That(code, Is.Zero);
@@ -71,7 +71,9 @@ internal sealed class PublishedProgramTests
         }
     }
 
-    /// <summary>The native library of the script engine is found, wherever it is, by a user without a home.</summary>
+    /// <summary>
+    /// The script engine's native library is found, wherever it is, even for a user without a home directory.
+    /// </summary>
     [Test]
     [Category("Long")]
     public async Task Scripts_Run_WithoutAHomeDirectory()
@@ -95,7 +97,7 @@ internal sealed class PublishedProgramTests
         }
     }
 
-    /// <summary>With no more in its environment than a service has, when it is the published file.</summary>
+    /// <summary>Runs the program; the published file gets only the minimal environment of a service.</summary>
     private static ProcessStartInfo Bare(params string[] arguments)
     {
         ProcessStartInfo start = new(ServerProcess.Program, arguments);

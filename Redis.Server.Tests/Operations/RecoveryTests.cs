@@ -3,7 +3,7 @@ using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Operations;
 
-/// <summary>recover asks before it does anything, and never touches the survivor's files.</summary>
+/// <summary>recover asks for confirmation first, and never modifies the survivor's files.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class RecoveryTests() : FreshCluster(1)

@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Operations;
 internal sealed class RoleChangesTests
 {
     [Test]
-    public void Observe_SpeaksOnlyOfWhatChanged()
+    public void Observe_ReportsOnlyChanges()
     {
         RoleChanges changes = new([(1, 5001), (2, 5002)]);
         (int Node, RaftInfo? Info)[] looks =

@@ -8,13 +8,13 @@ using Redis.Server.Tests.Documents.Walks;
 
 namespace Redis.Server.Tests.Operations;
 
-/// <summary>The node as a systemd service: what it tells systemd, and the unit file.</summary>
+/// <summary>The node as a systemd service: its notifications to systemd, and the unit file.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class ServiceTests
 {
     [Test]
-    public async Task Systemd_IsToldWhenClientsAreServed_AndWhenTheNodeStops()
+    public async Task Systemd_IsNotifiedWhenClientsAreServed_AndWhenTheNodeStops()
     {
         string directory = Directory.CreateTempSubdirectory("notify").FullName;
         using TestCluster cluster = new();
@@ -56,7 +56,7 @@ internal sealed class ServiceTests
 
     [Test]
     [SupportedOSPlatform("linux")]
-    public async Task AServiceThatMayNotLookForItsAddress_AsksForRaftAddr_AndGoesOn()
+    public async Task AServiceThatCannotDetectItsAddress_AsksForRaftAddr_AndKeepsRunning()
     {
         using Machines machines = await Machines.StartAsync(1, i => $"10.0.0.{i}");
         await StartWithoutNetlinkAsync(machines, 1);
@@ -72,7 +72,7 @@ internal sealed class ServiceTests
 
     [Test]
     [SupportedOSPlatform("linux")]
-    public async Task AMemberThatMayNotLookForItsAddress_CanStillChangeItsPort()
+    public async Task AMemberThatCannotDetectItsAddress_CanStillChangeItsPort()
     {
         const string started = "redis-raft-server --dir /var/lib/redis-raft --protected-mode no";
         using Machines machines = await Machines.StartAsync(2, i => $"10.0.0.{i}");
@@ -95,7 +95,8 @@ internal sealed class ServiceTests
     }
 
     /// <summary>
-    /// AF_NETLINK is how Linux tells a machine's addresses; RestrictAddressFamilies= answers its use in the same way.
+    /// Linux reports a machine's addresses through AF_NETLINK. This fails its use in the same way as
+    /// RestrictAddressFamilies= does.
     /// </summary>
     [SupportedOSPlatform("linux")]
     private static async Task StartWithoutNetlinkAsync(Machines machines, int machine)
@@ -121,11 +122,11 @@ internal sealed class ServiceTests
         Eventually.TrueAsync("an answer", async () => await machines.TypeAsync(machine, "redis-cli PING") == "PONG\n");
 
     /// <summary>
-    /// A disk that is read-only or a port that is taken may be well in a minute; systemd by itself gives up after five
-    /// starts in ten seconds.
+    /// A read-only disk or a port in use may recover within a minute, but by default systemd gives up after five starts
+    /// in ten seconds.
     /// </summary>
     [Test]
-    public void WhatMayMendItself_IsTriedForAsLongAsItTakes()
+    public void TransientFailures_AreRetriedIndefinitely()
     {
         string unit = File.ReadAllText(SourceTree.PathOf("docs", "deploy", "redis-raft.service"));
         string final = $"{ExitCode.BadOptions} {ExitCode.DirectoryLocked} {ExitCode.DataDamaged}";
@@ -133,7 +134,7 @@ internal sealed class ServiceTests
         Assert.That(unit, Does.Match("(?m)^Restart=on-failure$").And.Match("(?m)^StartLimitIntervalSec=0$"));
     }
 
-    /// <summary>The document's lines, the unit and CONFIG REWRITE agree on whose the configuration is.</summary>
+    /// <summary>The manual's commands, the unit and CONFIG REWRITE agree on who owns the configuration file.</summary>
     [Test]
     public void TheConfigurationOfTheService_CanBeRewritten()
     {
@@ -155,9 +156,11 @@ internal sealed class ServiceTests
             Does.Contain($"ReadWritePaths=-{place}"));
     }
 
-    /// <summary>With the built server in the place of the installed one, which is all that verify may miss.</summary>
+    /// <summary>
+    /// Substitutes the built server for the installed one, the only file that verify would otherwise not find.
+    /// </summary>
     [Test]
-    public async Task TheUnitFile_IsWhatSystemdUnderstands()
+    public async Task TheUnitFile_IsAcceptedBySystemd()
     {
         if (InstalledProgram.Find("systemd-analyze") is not { } analyze)
         {

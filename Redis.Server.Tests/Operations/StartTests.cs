@@ -6,12 +6,12 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Operations;
 
-/// <summary>What keeps a node from starting, what does not, and what it says.</summary>
+/// <summary>What does and does not prevent a node from starting, and the messages that it prints.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class StartTests
 {
-    /// <summary>Of the range for documentation: no machine has it, and binding fails as for ::1 without IPv6.</summary>
+    /// <summary>From the documentation range, so no machine has it and binding fails as for ::1 without IPv6.</summary>
     private const string Missing = "2001:db8::5";
 
     private string _directory = "";
@@ -26,7 +26,7 @@ internal sealed class StartTests
     /// The line "bind 127.0.0.1 -::1" of stock files, and a pidfile in a directory that others write.
     /// </summary>
     [Test]
-    public async Task WhatMayBeMissing_StopsNoNode()
+    public async Task UnavailableOptionalResources_DoNotStopTheNode()
     {
         string nowhere = Path.Combine(_directory, "no", "redis.pid");
         string metrics = $"{LoopbackPorts.Next()}";
@@ -38,17 +38,17 @@ internal sealed class StartTests
         Assert.That(await node.TerminateAsync(), Is.Zero);
     }
 
-    /// <summary>Service managers take any other end for a failure.</summary>
+    /// <summary>Service managers treat any other exit as a failure.</summary>
     [Test]
     [Platform("Linux")]
-    public async Task ANodeThatIsStoppedBeforeItRuns_EndsWell()
+    public async Task ANodeStoppedDuringStartup_ExitsCleanly()
     {
         string file = Path.Combine(_directory, "redis.conf");
         using (Process pipe = Process.Start("mkfifo", [file]))
             await pipe.WaitForExitAsync();
 
         using ServerProcess node = ServerProcess.Start(file);
-        // a pipe opens once both sides want it; then the node waits for its configuration
+        // a FIFO opens once both sides open it; the node then waits for its configuration
         await using FileStream configuration = await Task.Run(
             () => new FileStream(file, FileMode.Open, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0));
         node.Terminate();
@@ -56,7 +56,7 @@ internal sealed class StartTests
     }
 
     [Test]
-    public async Task WhereNobodyCouldConnect_ANodeDoesNotStart()
+    public async Task WithoutAnyListener_ANodeDoesNotStart()
     {
         string[][] starts =
         [
@@ -87,7 +87,7 @@ internal sealed class StartTests
         }
     }
 
-    /// <summary>The same command typed twice, also where .NET is told to lock no files.</summary>
+    /// <summary>The same command run twice, also with .NET's file locking disabled.</summary>
     [Test]
     public async Task ASecondProcess_IsRefused_AndLeavesThePidfileAlone([Values("0", "1")] string locksNothing)
     {
@@ -105,9 +105,9 @@ internal sealed class StartTests
         Assert.That(File.Exists(file), Is.False);
     }
 
-    /// <summary>Scripts of all kinds begin with "redis-server --daemonize yes", and go on with redis-cli.</summary>
+    /// <summary>Many scripts run "redis-server --daemonize yes" and then use redis-cli immediately.</summary>
     [Test]
-    public async Task ADaemon_HasItsOwnProcess_AndCanBeAskedWhenTheFirstOneEnds()
+    public async Task ADaemon_HasItsOwnProcess_AndIsReadyWhenTheParentExits()
     {
         if (OperatingSystem.IsWindows())
             Assert.Ignore("Windows has services instead.");
@@ -132,7 +132,7 @@ internal sealed class StartTests
     }
 
     [Test]
-    public async Task WhatIsWrongInAFile_IsNamedByTheStart()
+    public async Task AnErrorInAFile_IsReportedAtStartup()
     {
         string file = Path.Combine(_directory, "redis.conf");
         await File.WriteAllTextAsync(file, "timeout 5\nrename-command FOO bar\n");

@@ -9,8 +9,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Tests.Oracle;
 
 /// <summary>
-/// Several clients, some of them waiting: each gets the same replies at the same step as from a real redis-server.
-/// After each step PINGs on a connection of their own tell that redis-server has written what the step causes.
+/// Several clients, some of them blocked: each gets the same replies at the same step as from a real redis-server.
+/// After each step, PINGs on a separate connection confirm that redis-server has written all resulting replies.
 /// </summary>
 [TestFixture(50)]
 [TestFixture(300, Category = "Long")]
@@ -72,7 +72,7 @@ internal sealed class BlockingDifferentialTests(int runs)
         using LateReplies late = new();
         local.Waiting.Replies = late;
         using OracleConnection control = OracleServer.Connect(2);
-        // A busy server may not have noticed yet that the script before has left, whose clients wait.
+        // A busy server may not have noticed yet that the previous script's blocked clients have disconnected.
         control.Run([new Request("CLIENT", "KILL", "TYPE", "normal"), new Request("FLUSHALL")]);
         OracleConnection[] oracle = [.. Enumerable.Range(0, Clients).Select(_ => OracleServer.Connect(2))];
         StringBuilder lines = new();
@@ -84,7 +84,7 @@ internal sealed class BlockingDifferentialTests(int runs)
             lines.AppendLine(CultureInfo.InvariantCulture, $"  client {client}: {request}");
             string[] ours = late.Run(local, client, request);
             oracle[client].Send(request);
-            // Within one turn of its loop Redis writes in any order; the second PING is answered in a later turn.
+            // Within one event-loop iteration Redis writes in any order; the second PING is answered in a later one.
             control.Run([new Request("PING")]);
             control.Run([new Request("PING")]);
             string[] theirs =
@@ -101,7 +101,8 @@ internal sealed class BlockingDifferentialTests(int runs)
     }
 
     /// <summary>
-    /// Time-outs that can pass during the test, from words too many or too few, depend on the clock: tested elsewhere.
+    /// Extra or missing arguments can produce timeouts that expire during the test. These depend on the clock and are
+    /// tested elsewhere.
     /// </summary>
     private static bool MayTimeOut(Request request) => request.Name[0] == 'b'
         && Numbers.TryParseDouble(request.Args[request.Name.EndsWith("mpop", StringComparison.Ordinal) ? 1 : ^1],
@@ -125,11 +126,11 @@ internal sealed class BlockingDifferentialTests(int runs)
 
         public bool IsWaiting(int client) => _waiting.ContainsValue(client);
 
-        /// <summary>Runs a client's request; what every client receives because of it.</summary>
+        /// <summary>Runs a client's request and returns what every client receives as a result.</summary>
         public string[] Run(LocalExecutor local, int client, Request request)
         {
             Array.Fill(_received, "");
-            // The entry's own reply is at hand only after it has served others.
+            // The entry's own reply is available only after it has served other clients.
             local.RunRaw(request);
             if (local.Waiting.IsWaiting)
                 _waiting.Add(new EntryPosition(local.LastEntry.Term, local.LastEntry.Index), client);

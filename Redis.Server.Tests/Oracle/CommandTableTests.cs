@@ -6,16 +6,14 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Oracle;
 
-/// <summary>
-/// What the rows say of themselves is what a real redis-server 7.0 says of the same commands, but for what came later.
-/// </summary>
+/// <summary>Our command metadata matches that of a real redis-server 7.0, except for later changes.</summary>
 [TestFixture]
 internal sealed class CommandTableTests
 {
     private static readonly CommandTable Table =
         new([.. ReplicatedCommands.Rows, .. CommandCommands.Rows, .. HotKeysCommands.Rows]);
 
-    /// <summary>Younger than 7.0, and rows that a Redis in cluster mode has too.</summary>
+    /// <summary>Commands newer than 7.0, and those that Redis also has in cluster mode.</summary>
     private static IEnumerable<Command> Known(OracleConnection oracle) => Table.Commands
         .Where(command => !oracle.Run([new Request("COMMAND", "INFO", command.Name)])[0].Elements[0].IsNull);
 
@@ -39,19 +37,19 @@ internal sealed class CommandTableTests
 
     [TestCase(2)]
     [TestCase(3)]
-    public void Documentation_tells_of_the_same_age_and_group(int version)
+    public void Documentation_has_the_same_since_and_group(int version)
     {
         using OracleConnection oracle = OracleServer.Connect(version);
         foreach (Command command in Known(oracle).Where(command => command.Subcommands.Count == 0))
         {
             Reply theirs = oracle.Run([new Request("COMMAND", "DOCS", command.Name)])[0];
             Reply ours = Ours(version, CommandIntrospection.Docs, "COMMAND", "DOCS", command.Name);
-            Assert.That(Lasting(ours), Is.EqualTo(Lasting(theirs)), command.Name); // the words are 7.2's and 7.4's
+            Assert.That(Lasting(ours), Is.EqualTo(Lasting(theirs)), command.Name); // the texts are those of 7.2 and 7.4
         }
     }
 
     [Test]
-    public void What_70_does_not_have_is_described_as_by_88()
+    public void Commands_missing_from_70_are_described_as_in_88()
     {
         using OracleConnection oracle = OracleServer.Connect(3, OracleRelease.Redis88);
         Assert.Multiple(() =>
@@ -117,7 +115,7 @@ internal sealed class CommandTableTests
             string[] ours =
                 [.. Ours(2, CommandIntrospection.List, ["COMMAND", "LIST", "FILTERBY", .. filter])
                     .Elements.Select(element => element.AsString)];
-            // Theirs may have commands that we do not have, ours those younger than 7.0.
+            // Redis may have commands that we lack, and we may have commands newer than 7.0.
             Assert.That(ours.Where(name => Exists(oracle, name)), Is.SubsetOf(theirs), string.Join(' ', filter));
             Assert.That(theirs.Where(name => Table.Find(Encoding.ASCII.GetBytes(name)) != null), Is.SubsetOf(ours),
                 string.Join(' ', filter));
@@ -134,7 +132,7 @@ internal sealed class CommandTableTests
     private static Reply Field(Reply docs, string name) => docs.Elements[1].Elements.Chunk(2)
         .FirstOrDefault(pair => pair[0].AsString == name)?[1] ?? docs.Elements[0];
 
-    /// <summary>The arguments without what is said of them.</summary>
+    /// <summary>The arguments without their descriptions.</summary>
     private static string Arguments(Reply docs) => docs.Kind == '%'
         ? string.Concat(docs.Elements.Chunk(2).Where(pair => pair[0].AsString != "summary")
             .Select(pair => $"{pair[0].AsString}: {Arguments(pair[1])}; "))
@@ -154,7 +152,7 @@ internal sealed class CommandTableTests
         return Reply.TryRead(reply.Written, out _)!;
     }
 
-    /// <summary>As text, with flags in a defined order, and the subcommands we have in theirs.</summary>
+    /// <summary>Formats a row as text, with sorted flags and only the subcommands that we have.</summary>
     private static string Describe(Reply reply)
     {
         if (reply.Elements.Length == 0)

@@ -18,8 +18,8 @@ internal sealed class DifferentialTests(OracleRelease release, int runs)
     private const int MaxLength = 100;
     private const int LeastCommandsPerRun = 250;
 
-    // The default run is the same every time; REDIS_ORACLE_SEED=<number> explores, and =<number>,<number> repeats a
-    // failure.
+    // The default run is deterministic. REDIS_ORACLE_SEED=<number> tries other sequences, and =<number>,<number>
+    // repeats a failure.
     private static readonly ulong[] Seed =
         [.. (Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") ?? "20260101").Split(',')
             .Select(number => ulong.Parse(number, CultureInfo.InvariantCulture))];
@@ -29,8 +29,8 @@ internal sealed class DifferentialTests(OracleRelease release, int runs)
     private static IReadOnlyList<CommandFamily> Families => AllFamilies.List;
 
     /// <summary>
-    /// How many commands were compared; when nothing was left out, as many as the documents promise (the seed is
-    /// fixed).
+    /// Reports how many commands were compared. A complete run must reach the number that the documents state (the seed
+    /// is fixed).
     /// </summary>
     [OneTimeTearDown]
     public void Count()
@@ -80,8 +80,8 @@ internal sealed class DifferentialTests(OracleRelease release, int runs)
     }
 
     /// <summary>
-    /// Leaves out large parts first, then single requests. The number of requests decides the protocol, so pairs go
-    /// first.
+    /// Shrinks by removing large parts first, then single requests. The number of requests selects the protocol, so
+    /// pairs are removed before single ones.
     /// </summary>
     private static IEnumerable<Request[]> Shrink(Request[] sequence)
     {

@@ -5,9 +5,9 @@ using Redis.Server.Tests.Oracle.Families;
 namespace Redis.Server.Tests.Oracle;
 
 /// <summary>
-/// The cases that generators seldom find, written down by command in Cases/*.txt: error texts, the order of checks,
-/// limits. Blocks of lines as redis-cli takes them, each from an empty dataset, in RESP2 and RESP3; nothing is expected
-/// but what a redis-server says. Those in Cases/Newer are about what 7.0 does not have.
+/// Cases that generators seldom find, listed by command in Cases/*.txt: error texts, the order of checks, limits. Each
+/// block of redis-cli lines runs from an empty dataset, in RESP2 and RESP3, and the expected replies come from a real
+/// redis-server. Cases/Newer covers what 7.0 lacks.
 /// </summary>
 [TestFixture]
 internal sealed class EdgeCaseTests

@@ -71,7 +71,9 @@ internal sealed class EncodingTests
         return blobs;
     }
 
-    /// <summary>The strings of a payload; of a list each stands behind a container mark, 2 for a listpack.</summary>
+    /// <summary>
+    /// The strings of a payload. In a list each follows a container marker, which is 2 for a listpack.
+    /// </summary>
     private static List<byte[]> Read(byte[] payload)
     {
         List<byte[]> blobs = [];

@@ -8,7 +8,7 @@ using Redis.Server.Tests.Oracle.Families;
 namespace Redis.Server.Tests.Oracle;
 
 /// <summary>
-/// Every command tells the same keyspace events, in the same order, and dirties the same keys as redis-server 7.0.
+/// Every command emits the same keyspace events, in the same order, and dirties the same keys as redis-server 7.0.
 /// </summary>
 [TestFixture(6)]
 [TestFixture(50, Category = "Long")]
@@ -16,13 +16,13 @@ internal sealed class EventTests(int runs)
 {
     private const int Length = 40;
 
-    /// <summary>Since 7.2 a consumer is there from its first command on; in 7.0, from its first entry on.</summary>
+    /// <summary>Since 7.2 a consumer is created by its first command; in 7.0, by its first entry.</summary>
     private static ReadOnlySpan<byte> NewConsumer => "xgroup-createconsumer"u8;
 
     private static IReadOnlyList<CommandFamily> Families => AllFamilies.List;
 
     [TestCaseSource(nameof(Families))]
-    public void A_family_tells_the_events_of_Redis(CommandFamily family)
+    public void A_family_emits_the_events_of_Redis(CommandFamily family)
     {
         using EventOracle oracle = new();
         IEnumerable<Request[]> sequences = Gen.ArrayOf(family.Requests, Length)
@@ -39,7 +39,7 @@ internal sealed class EventTests(int runs)
                 local.RunRaw(sequence[i]);
                 string[] ours = recorder.Take();
                 events += ours.Length;
-                // In what order SORT looks up the keys of its patterns is its own affair.
+                // The order in which SORT looks up the keys of its patterns is unspecified.
                 bool isOrdered = !sequence[i].Name.StartsWith("sort", StringComparison.Ordinal);
                 Assert.That(ours, isOrdered ? Is.EqualTo(theirs[i]) : Is.EquivalentTo(theirs[i]),
                     () => string.Join('\n', sequence.Take(i + 1).Select(request => request.ToString())));
@@ -50,8 +50,8 @@ internal sealed class EventTests(int runs)
     }
 
     /// <summary>
-    /// The events of our keyspace as text. Expiry is left out: Redis notices it when it looks, ours when an entry is
-    /// applied. So are the classes that Redis 7.0 lacks.
+    /// Our keyspace's events as text. Expiry is omitted, because Redis notices it on access and we do when an entry is
+    /// applied. Event classes that Redis 7.0 lacks are omitted too.
     /// </summary>
     private sealed class EventRecorder : IKeyspaceObserver
     {
@@ -83,8 +83,8 @@ internal sealed class EventTests(int runs)
     }
 
     /// <summary>
-    /// The real server's events. On a connection of their own: 7.0 would push them into the middle of a reply that is
-    /// an array.
+    /// The real server's events, read on a separate connection because 7.0 would push them into the middle of an array
+    /// reply.
     /// </summary>
     private sealed class EventOracle : IDisposable
     {
@@ -107,7 +107,7 @@ internal sealed class EventTests(int runs)
                 _events.Pushed = push => events.Add(Describe(push));
                 _commands.Run([request]);
                 _events.Run([new Request("PING")]);
-                // "nokey" is what the connection itself asks for before a SORT.
+                // "nokey" is the key of the connection's own request before a SORT.
                 all.Add([.. events.Where(one => !one.EndsWith(" keymiss nokey", StringComparison.Ordinal)
                     && one.Split(' ')[1] != "expired" && one.Split(' ')[1] != Encoding.ASCII.GetString(NewConsumer))]);
             }

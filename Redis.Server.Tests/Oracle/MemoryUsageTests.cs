@@ -4,8 +4,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Oracle;
 
 /// <summary>
-/// MEMORY USAGE counts what a key takes here, which is about what it takes in Redis, whatever the type and size. Only
-/// small sets take much less: Redis 7.0 has a table for each.
+/// MEMORY USAGE reports a key's size in this server, which is close to its size in Redis for every type and size. Only
+/// small sets are much smaller, because Redis 7.0 uses a hash table for each.
 /// </summary>
 [TestFixture]
 internal sealed class MemoryUsageTests
@@ -50,7 +50,7 @@ internal sealed class MemoryUsageTests
     }
 
     [Test]
-    public void What_goes_leaves_no_trace_in_the_account()
+    public void Deleted_data_leaves_no_accounted_memory()
     {
         using LocalExecutor local = new();
         long empty = local.Keyspace.UsedMemory;

@@ -44,7 +44,7 @@ internal sealed class RdbInteropTests
                 "word 0 ").Elements[0].AsString, Is.EqualTo("1"));
         }
 
-        // Writes go on while it is taken: some keys stand out of order, with the field that says so.
+        // Writes continue during the snapshot, so some keys are saved out of order, with the field that marks this.
         SnapshotSink sink = new(long.MaxValue);
         using SnapshotView view = SnapshotView.Begin(
             local.Databases, [new("raft-binary"u8.ToArray(), [0, 255, 13, 10])], sink, compress);
@@ -89,7 +89,7 @@ internal sealed class RdbInteropTests
             new RdbReader(file, new DataOptions()).Load(local.Databases);
         AssertSame(oracle, local);
 
-        // While the keys of the first are written, those of others change: the file goes to and fro between them.
+        // Other databases change while the first is written, so the file switches back and forth between them.
         SnapshotSink sink = new(long.MaxValue);
         using (SnapshotView view = SnapshotView.Begin(local.Databases, [], sink, compress: true))
         {
@@ -189,7 +189,9 @@ internal sealed class RdbInteropTests
             Run(oracle, "CONFIG", "GET", "dbfilename").Elements[1].AsString);
     }
 
-    /// <summary>Every type in every encoding, small and large, integers, what compresses and what does not.</summary>
+    /// <summary>
+    /// Every type in every encoding: small and large values, integers, compressible and incompressible data.
+    /// </summary>
     private static IEnumerable<Request> Dataset()
     {
         Random random = new(3);
@@ -249,7 +251,7 @@ internal sealed class RdbInteropTests
             bool isOrdered = read.Name is not ("smembers" or "hgetall");
             Assert.That(Parts(local.Run(read), group, isOrdered),
                 Is.EqualTo(Parts(oracle.Run([read])[0], group, isOrdered)), key);
-            // How a short string came about (raw after APPEND) does not outlive a file.
+            // A short string's raw encoding (after APPEND) is not preserved in a file.
             if (read.Name != "get")
             {
                 Assert.That(local.Run(new Request("OBJECT", "ENCODING", key)).AsString,

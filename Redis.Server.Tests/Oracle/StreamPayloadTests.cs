@@ -6,7 +6,7 @@ using Redis.Server.Tests.Data;
 namespace Redis.Server.Tests.Oracle;
 
 /// <summary>
-/// A stream's DUMP is redis-server's, byte for byte, whatever happened to it; and so is the way of trimming.
+/// A stream's DUMP matches redis-server's byte for byte after any history, and so does the result of trimming.
 /// </summary>
 internal sealed class StreamPayloadTests
 {
@@ -35,7 +35,7 @@ internal sealed class StreamPayloadTests
     }
 
     [Test]
-    public void Groups_and_pending_entries_go_both_ways()
+    public void Groups_and_pending_entries_are_restored_in_both_directions()
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         FillWithGroups(oracle, "groups");
@@ -58,7 +58,7 @@ internal sealed class StreamPayloadTests
     }
 
     [Test]
-    public void Entries_take_no_more_memory_than_there()
+    public void Entries_take_no_more_memory_than_in_Redis()
     {
         const int entries = 30_000;
         using OracleConnection oracle = OracleServer.Connect(2);
@@ -100,7 +100,7 @@ internal sealed class StreamPayloadTests
             Is.EqualTo((1000L, 900L)));
     }
 
-    /// <summary>A stream with a group, one consumer, and an entry that it has, in another form than today's.</summary>
+    /// <summary>A stream with a group, one consumer and one pending entry, in an older or newer format.</summary>
     private static byte[] PayloadOf(RdbType type, StreamValue source)
     {
         using RdbOutput output = new(compress: false);

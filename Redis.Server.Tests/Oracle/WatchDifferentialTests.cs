@@ -7,7 +7,7 @@ using Redis.Server.Tests.Oracle.Families;
 namespace Redis.Server.Tests.Oracle;
 
 /// <summary>
-/// What counts as a change of a watched key is what it is in Redis: each command, on a key that its arguments name.
+/// The same commands count as modifying a watched key as in Redis. Each command is tried on a key among its arguments.
 /// </summary>
 [TestFixture(5)]
 [TestFixture(40, Category = "Long")]
@@ -45,6 +45,6 @@ internal sealed class WatchDifferentialTests(int runs)
         }
     }
 
-    /// <summary>SPOP leaves other members.</summary>
+    /// <summary>SPOP leaves different members on the two servers.</summary>
     private static bool IsKnown(Request request) => request.Name == "spop";
 }

@@ -37,17 +37,17 @@ internal static class Words
         ["", " 1", "1 ", "nan", "NaN", "-nan", "abc", "1e", "1e400", "1e-400", "1,5", "1\0", ".", "e5", "0x", "1e+",
             "infinit"];
 
-    /// <summary>Eight keys, so that commands meet.</summary>
+    /// <summary>Only eight keys, so that commands interact.</summary>
     public static Gen<byte[][]> Key { get; } = OneOf(KeyNames);
 
-    /// <summary>Small and large integers, and some words that are none.</summary>
+    /// <summary>Small and large integers, and some non-integers.</summary>
     public static Gen<byte[][]> Integer { get; } = Often(
         (6, Number(-20, 20)), (2, OneOf(EdgeIntegers)), (1, OneOf(NoIntegers)));
 
     /// <summary>Integers from 0 to 20, seldom others.</summary>
     public static Gen<byte[][]> Count { get; } = Often((20, Number(0, 20)), (1, Integer));
 
-    /// <summary>Doubles, and some words that are none.</summary>
+    /// <summary>Doubles, and some non-numbers.</summary>
     public static Gen<byte[][]> Double { get; } = Often(
         (4, Number(-20, 20)), (3, Gen.Choose(-4000, 4000).Select(n => Word(Plain(n / 16.0)))), (3, OneOf(EdgeDoubles)),
         (1, OneOf(NoDoubles)));
@@ -62,7 +62,7 @@ internal static class Words
         (1, Bytes(40, 70)),
         (1, Gen.Choose(0, 3000).Select(n => new[] { Enumerable.Repeat((byte)('a' + n % 26), n).ToArray() })));
 
-    /// <summary>Names of fields, members, elements: a few that meet, some numbers, some long or binary.</summary>
+    /// <summary>Names of fields, members and elements: a few that recur, some numbers, some long or binary.</summary>
     public static Gen<byte[][]> Member { get; } = Often(
         (8, OneOf("a", "b", "c", "d", "e", "f1", "f2", "f3", "")),
         (4, Number(-5, 40)),
@@ -103,7 +103,7 @@ internal static class Words
     public static Gen<byte[][]> Some(int min, int max, params Gen<byte[][]>[] parts) =>
         Gen.Choose(min, max).SelectMany(n => All(Enumerable.Repeat(All(parts), n).ToArray()));
 
-    /// <summary>A count (right nine times out of ten) and so many repetitions: numkeys key [key …].</summary>
+    /// <summary>A count (correct nine times out of ten) and that many repetitions: numkeys key [key …].</summary>
     public static Gen<byte[][]> Counted(int min, int max, Gen<byte[][]> part) =>
         Gen.Choose(min, max).SelectMany(n => All(
             Often((12, Text(n.ToString(CultureInfo.InvariantCulture))), (1, Integer)),

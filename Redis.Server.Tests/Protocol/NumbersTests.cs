@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Protocol;
 internal sealed class NumbersTests
 {
     [FsCheck.NUnit.Property(MaxTest = 2000)]
-    public bool Only_the_canonical_form_of_an_integer_is_one(long value, byte[] noise)
+    public bool Only_the_canonical_form_parses_as_an_integer(long value, byte[] noise)
     {
         byte[] text = Encoding.ASCII.GetBytes(value.ToString(CultureInfo.InvariantCulture));
         string other = Encoding.Latin1.GetString(noise);

@@ -20,7 +20,7 @@ internal sealed class ReplyLengthTests
     [TestCase(",1.5\r\n")]
     [TestCase("=7\r\ntxt:abc\r\n")]
     [TestCase(">2\r\n+a\r\n+b\r\n")]
-    public void AValue_EndsWhereItEnds(string value)
+    public void TheEndOfAValue_IsFound(string value)
     {
         Assert.That(ReplyLength.Of(Encoding.ASCII.GetBytes(value)), Is.EqualTo(value.Length));
         Assert.That(ReplyLength.Of(Encoding.ASCII.GetBytes(value + "+more\r\n")), Is.EqualTo(value.Length));
@@ -33,12 +33,12 @@ internal sealed class ReplyLengthTests
 
     [TestCase("*2\r\n:1\r\n:2\r\n", 4, 2)]
     [TestCase("*0\r\n", 4, 0)]
-    public void AnArray_HasAHead(string reply, int line, int items) =>
+    public void AnArray_HasAHeader(string reply, int line, int items) =>
         Assert.That(ReplyLength.OfArrayHead(Encoding.ASCII.GetBytes(reply)), Is.EqualTo((line, items)));
 
     [TestCase("*-1\r\n")]
     [TestCase("_\r\n")]
     [TestCase("-EXECABORT no\r\n")]
-    public void AnythingElse_HasNone(string reply) =>
+    public void OtherTypes_HaveNoHeader(string reply) =>
         Assert.That(ReplyLength.OfArrayHead(Encoding.ASCII.GetBytes(reply)), Is.Null);
 }

@@ -38,7 +38,7 @@ internal sealed class RequestParserTests
 
     [TestCase("*3\r\n$3\r\nSET\r\n", "", 4)]
     [TestCase("*3\r\n$3\r\nSET\r\n$400\r\n", "", 402)]
-    public void Tells_how_much_is_missing(string text, string _, int missing)
+    public void Reports_how_many_bytes_are_missing(string text, string _, int missing)
     {
         RequestParser parser = new();
         byte[] input = Encoding.ASCII.GetBytes(text);
@@ -62,7 +62,7 @@ internal sealed class RequestParserTests
     public void A_length_is_a_number(string line) => Assert.That(Error($"*1\r\n{line}{new string('x', 20)}\r\n",
         isAuthenticated: true), Is.EqualTo("ERR Protocol error: invalid bulk length"));
 
-    /// <summary>What a client claims costs nothing before it comes.</summary>
+    /// <summary>A length announced by a client must not allocate memory before the data arrives.</summary>
     [Test]
     public void Announced_lengths_allocate_nothing()
     {
@@ -76,7 +76,8 @@ internal sealed class RequestParserTests
     }
 
     /// <summary>
-    /// Noise near the protocol's own letters: never an exception, never a request longer than the input.
+    /// Random input biased towards the protocol's own characters never causes an exception or a request longer than the
+    /// input.
     /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 20_000)]
     public bool Noise_is_parsed_or_refused(byte[] choices)
@@ -108,7 +109,7 @@ internal sealed class RequestParserTests
         return parser.Parse(Encoding.ASCII.GetBytes(text), out _) == ParseStatus.Error ? parser.Error : null;
     }
 
-    /// <summary>Feeds the input up to each of the ends in turn, as reads from a socket would.</summary>
+    /// <summary>Feeds the input up to each of the given offsets, as successive socket reads would.</summary>
     private static List<string> ParseAll(byte[] input, int[] ends)
     {
         RequestParser parser = new();

@@ -56,7 +56,7 @@ internal sealed class RespWriterTests
     }
 
     [FsCheck.NUnit.Property]
-    public bool A_deferred_header_stands_before_its_elements(byte count, bool isMap)
+    public bool A_deferred_header_precedes_its_elements(byte count, bool isMap)
     {
         using RespWriter deferred = new() { Version = 3 }, known = new() { Version = 3 };
         deferred.Ok();
@@ -86,7 +86,7 @@ internal sealed class RespWriterTests
         Assert.That(writer.Length, Is.Zero);
     }
 
-    /// <summary>Texts on either side of what a block holds, in arrays whose headers come last.</summary>
+    /// <summary>Strings just below and above the block size, in arrays with deferred headers.</summary>
     [FsCheck.NUnit.Property(MaxTest = 50)]
     public bool A_long_reply_in_blocks_is_the_same_as_in_one_piece(byte[] lengths, byte cut)
     {
@@ -114,7 +114,7 @@ internal sealed class RespWriterTests
     }
 
     [Test]
-    public void A_reply_that_is_put_off_is_dropped_until_it_is_made_again()
+    public void A_deferred_reply_is_dropped_until_it_is_written_again()
     {
         using RespWriter writer = new() { IsInBlocks = true, LongestNow = 1_000_000 };
         writer.BulkString(new byte[900_000]);

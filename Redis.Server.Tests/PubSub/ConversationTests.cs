@@ -213,7 +213,7 @@ internal sealed class ConversationTests : SingleNode
         b: CLIENT UNPAUSE
         a: SET x 1
         """, TestName = "What a pause of writes lets pass")]
-    public async Task AConversation_IsThatOfRedis(string script)
+    public async Task AConversation_MatchesRedis(string script)
     {
         NewerReplies.AssertAlike(await HeardFromAsync(Node.Port, script),
             await HeardFromAsync(OracleServer.Port, script));

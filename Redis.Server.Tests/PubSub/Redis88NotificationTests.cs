@@ -33,11 +33,11 @@ internal sealed class Redis88NotificationTests : SingleNode
     [TestCase("AKESTIV")]
     [TestCase("hI")]
     [TestCase("gKSTIV")]
-    public Task AboutFields(string classes) => CompareAsync(classes, Hashes);
+    public Task FieldNotifications_MatchRedis(string classes) => CompareAsync(classes, Hashes);
 
     [TestCase("AEnoc")]
     [TestCase("Kc")]
-    public Task AboutOverwrittenKeys(string classes) => CompareAsync(classes, Keys);
+    public Task OverwriteNotifications_MatchRedis(string classes) => CompareAsync(classes, Keys);
 
     [Test]
     public async Task AnExpiredField_IsNamed()

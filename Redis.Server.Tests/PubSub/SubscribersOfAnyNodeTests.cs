@@ -2,9 +2,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.PubSub;
 
-/// <summary>
-/// Any node has subscribers, whoever leads: they hear what is published in its order, all of it and once.
-/// </summary>
+/// <summary>Subscribers of any node receive every published message once and in order, whichever node leads.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-keyspace-events", "KEA")
@@ -12,7 +10,7 @@ internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-k
     private static readonly string[][] Kinds = [["SUBSCRIBE", "news"], ["PSUBSCRIBE", "n*"], ["SSUBSCRIBE", "news"]];
 
     [Test]
-    public async Task EachNode_TellsItsOwn_InTheOrderOfTheLog([Values("no", "yes")] string followerProxy)
+    public async Task EachNode_DeliversToItsSubscribers_InLogOrder([Values("no", "yes")] string followerProxy)
     {
         List<TestClient> subscribers = [];
         using TestClient publisher = await (await Cluster.LeaderAsync()).ConnectAsync();
@@ -48,7 +46,7 @@ internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-k
     }
 
     [Test]
-    public async Task EachNode_TellsWhatHappensToKeys()
+    public async Task EachNode_DeliversKeyspaceNotifications()
     {
         List<TestClient> subscribers = [];
         foreach (TestNode node in Cluster.Nodes)
@@ -110,7 +108,7 @@ internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-k
     }
 
     [Test]
-    public async Task WhoSubscribesDuringAnElection_WaitsForItsEnd_AndHearsNothingFromBefore()
+    public async Task SubscribingDuringAnElection_WaitsForItsEnd_AndGetsNoEarlierMessages()
     {
         TestNode leader = await Cluster.LeaderAsync();
         TestNode follower = await Cluster.FollowerAsync();
@@ -129,7 +127,7 @@ internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-k
     }
 
     [Test]
-    public async Task WithoutAMajority_SubscribingFailsInTheEnd()
+    public async Task WithoutAMajority_SubscribingEventuallyFails()
     {
         TestNode follower = await Cluster.FollowerAsync();
         Assert.That(await follower.AskAsync("CONFIG", "SET", "raft.proxy-response-timeout", "300"), Is.EqualTo("+OK"));
@@ -165,7 +163,7 @@ internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-k
     }
 
     [Test]
-    public async Task WhatMultiAndScriptsPublish_IsHeardOnce_AndNeverAgainAtReplay()
+    public async Task MessagesFromMultiAndScripts_AreDeliveredOnce_AndNotOnReplay()
     {
         TestNode leader = await Cluster.LeaderAsync();
         using (TestClient subscriber = await leader.ConnectAsync())

@@ -3,23 +3,23 @@ using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Releases;
 
-/// <summary>While a group has a member of release 0.1.0, an entry does on all what it does there.</summary>
+/// <summary>While a group has a member of release 0.1.0, every member applies entries as that release does.</summary>
 [TestFixture]
 internal sealed class MixedGroupTests
 {
     [TestCase(GroupVersion.Oldest, "ERR timeout is negative")]
     [TestCase(GroupVersion.Newest, "ERR timeout is out of range")]
-    public void WhoWaitsTooLong_IsRefusedInItsWords(int version, string error)
+    public void AnExcessiveTimeout_IsRefusedWithTheTextOfTheGroupVersion(int version, string error)
     {
         using LocalExecutor node = new() { Version = version };
         Assert.That(node.Run("BLPOP", "list", "inf").AsString, Is.EqualTo(error));
     }
 
-    /// <summary>Scripts can store what they are told.</summary>
+    /// <summary>Scripts can store the replies that they get, so error texts must match.</summary>
     [TestCase(GroupVersion.Oldest, "ERR The user executing the script can't run this command or subcommand")]
     [TestCase(GroupVersion.Newest,
         "ERR ACL failure in script: User guest has no permissions to run the 'lpush' command")]
-    public void AScript_IsRefusedInItsWords(int version, string error)
+    public void AScript_IsRefusedWithTheTextOfTheGroupVersion(int version, string error)
     {
         using LocalExecutor node = new() { Version = version, Caller = ("guest", "on ~a* +@all -lpush") };
         node.Run("EVAL", "redis.call('SET', 'a', redis.pcall('LPUSH', 'a', 'b').err)", "0");

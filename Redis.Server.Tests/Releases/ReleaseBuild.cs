@@ -9,10 +9,10 @@ internal static class ReleaseBuild
 {
     private static readonly TimeSpan Limit = TimeSpan.FromMinutes(5);
 
-    // Fixtures run beside each other, and two builds in one folder break each other's files.
+    // Fixtures run concurrently, and two builds in one folder corrupt each other's files.
     private static readonly ConcurrentDictionary<string, Lazy<Task<string>>> Builds = new(StringComparer.Ordinal);
 
-    /// <summary>The server's file of a commit.</summary>
+    /// <summary>The server executable built from a commit.</summary>
     public static Task<string> ServerAsync(string commit) =>
         Builds.GetOrAdd(commit, _ => new Lazy<Task<string>>(() => BuildAsync(commit))).Value;
 

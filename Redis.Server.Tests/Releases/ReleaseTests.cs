@@ -5,8 +5,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>
-/// What three nodes of a released version stored until they were killed opens whole in this one (make.sh made the
-/// archives).
+/// The data that three nodes of a release had stored when they were killed opens intact in this build. make.sh created
+/// the archives.
 /// </summary>
 [TestFixture]
 internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command", "yes")
@@ -42,7 +42,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
         ("ACL DRYRUN ann get abc", "+OK"),
     ];
 
-    /// <summary>In database 5, since there is more than one.</summary>
+    /// <summary>Stored in database 5 by the releases that have several databases.</summary>
     private static readonly (string Command, string Reply)[] LaterReads =
     [
         ("SELECT 5", "+OK"),

@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Releases;
 /// <param name="release">The commit of that release.</param>
 internal abstract class RollingUpgrade(string release)
 {
-    // An election takes a few tenths of a second; the rest is a busy machine.
+    // An election takes a few tenths of a second; the rest is a margin for a busy machine.
     private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(5);
 
     protected TestCluster Cluster { get; private set; } = null!;

@@ -3,12 +3,12 @@ using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Replication;
 
-/// <summary>What the followed Redis has accepted, no limit of this server refuses.</summary>
+/// <summary>Data that the replicated Redis has accepted is never rejected by this server's limits.</summary>
 [TestFixture]
 internal sealed class AcceptedThereTests() : FreshCluster(0)
 {
     [Test]
-    public async Task LargerData_AndWhatOnlyAMasterSays_AreFollowed()
+    public async Task OversizedData_AndMasterOnlyCommands_AreReplicated()
     {
         using PretendedMaster master = new(output =>
         {
@@ -39,7 +39,7 @@ internal sealed class AcceptedThereTests() : FreshCluster(0)
 
         Assert.That(await client.AskAsync("SELECT", "20"), Is.EqualTo("-ERR DB index is out of range"));
 
-        // Clients of this cluster meet its limits.
+        // The limits still apply to this cluster's own clients.
         await client.AskAsync("REPLICAOF", "NO", "ONE");
         await client.AskAsync("SELECT", "0");
         Assert.That(await client.AskAsync("XTRIM", "s", "MAXLEN", "=", "1", "LIMIT", "50"), Does.StartWith("-ERR"));
@@ -49,7 +49,7 @@ internal sealed class AcceptedThereTests() : FreshCluster(0)
 
     [Test]
     [Category("Long")]
-    public async Task WhatThisServerDoesNotHave_IsNamed_BeforeAnythingHasChanged()
+    public async Task UnsupportedData_IsReported_BeforeAnythingHasChanged()
     {
         using PretendedMaster old = new(output =>
         {
@@ -61,7 +61,7 @@ internal sealed class AcceptedThereTests() : FreshCluster(0)
         Assert.That(await RefusalAsync(node), Does.Contain("module 'ReJSON-RL'"));
         Assert.That(await node.AskAsync("GET", "own"), Is.EqualTo("$1"));
 
-        // The same where it turns up later.
+        // The same when it appears later in the stream.
         using PretendedMaster master = new(_ => { });
         await node.AskAsync("REPLICAOF", "NO", "ONE");
         await node.AskAsync("REPLICAOF", "127.0.0.1", $"{master.Port}");

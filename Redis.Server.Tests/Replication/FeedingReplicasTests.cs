@@ -13,7 +13,7 @@ namespace Redis.Server.Tests.Replication;
 internal sealed class FeedingReplicasTests()
     : FreshCluster(3, "--enable-debug-command", "yes", "--repl-backlog-size", "64mb")
 {
-    // Between batches of a long run, which is not to be all that its machine does.
+    // A pause between batches, so that a long run does not monopolize the machine.
     private static readonly TimeSpan SlowPace = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan Round = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan Length = TimeSpan.FromMinutes(
@@ -21,7 +21,7 @@ internal sealed class FeedingReplicasTests()
 
     private static bool IsLong => Length > default(TimeSpan);
 
-    /// <summary>The target KillLoop of build.cake does this for as long as one likes.</summary>
+    /// <summary>The KillLoop target of build.cake runs this for any length of time.</summary>
     [TestCase(RealRedis.RedisServer)]
     [TestCase(RealRedis.Valkey)]
     public async Task AReplica_GoesOnWhereItWas_AfterTheLeadersDeathAndAtAnotherNode(string program)
@@ -55,7 +55,7 @@ internal sealed class FeedingReplicasTests()
     }
 
     [Test]
-    public async Task AFileForACopy_ComesFromAnyNode()
+    public async Task AnRdbFile_CanBeFetchedFromAnyNode()
     {
         string? program = InstalledProgram.Find("redis-cli");
         if (program is null)
@@ -93,9 +93,11 @@ internal sealed class FeedingReplicasTests()
         Assert.That(await client.AskAsync("WAIT", "3", "10"), Is.EqualTo(":2"));
     }
 
-    /// <summary>Every command whose outcome depends on more than data and arguments, and every way to wait.</summary>
+    /// <summary>
+    /// Covers every command whose result depends on more than data and arguments, and every blocking command.
+    /// </summary>
     [Test]
-    public async Task WhatChanceClocksAndWaitingDecide_IsTheSameAtReplicas()
+    public async Task RandomTimedAndBlockingCommands_HaveTheSameEffectAtReplicas()
     {
         TestNode leader = await Cluster.LeaderAsync();
         using RealRedis replica = await RealRedis.StartAsync();
@@ -124,7 +126,7 @@ internal sealed class FeedingReplicasTests()
 
     [TestCase(RealRedis.RedisServer)]
     [TestCase(RealRedis.Redis8)]
-    public async Task GeneratedCommands_DoTheSameAtReplicas(string program)
+    public async Task GeneratedCommands_HaveTheSameEffectAtReplicas(string program)
     {
         TestNode leader = await Cluster.LeaderAsync();
         using RealRedis replica = await RealRedis.StartAsync(program, TestDoor.Plain);
@@ -139,7 +141,7 @@ internal sealed class FeedingReplicasTests()
     }
 
     [Test]
-    public void WhatRedis70DoesNotHave_IsToldInOtherWords()
+    public void CommandsUnknownToRedis70_AreRewritten()
     {
         using Stream stream = typeof(CommandDocs).Assembly.GetManifestResourceStream("command-docs.json")!;
         using JsonDocument document = JsonDocument.Parse(stream);
@@ -155,7 +157,10 @@ internal sealed class FeedingReplicasTests()
             "Redis.Server/Engine/Effects/EffectForms.cs has to say how replicas hear of them");
     }
 
-    /// <summary>Its node's neighbour dies as the leader; the replica goes to the third node, then to the first.</summary>
+    /// <summary>
+    /// Kills the leader, which is not the replica's node. The replica then moves to the third node, and then to the
+    /// first.
+    /// </summary>
     private async Task MoveAroundAsync(RealRedis replica, MixedLoad load)
     {
         TestNode leader = await Cluster.LeaderAsync();
@@ -172,7 +177,7 @@ internal sealed class FeedingReplicasTests()
         leader.Start();
         await leader.ReadyAsync();
         await Cluster.SettledAsync();
-        // It has made the same stream from its log.
+        // That node has produced the same replication stream from its log.
         await replica.AskAsync("REPLICAOF", "127.0.0.1", $"{leader.Port}");
         await UpAsync(replica);
         await load.ProgressAsync(500);

@@ -4,7 +4,7 @@ using Redis.Server.Modules.RedisReplication;
 
 namespace Redis.Server.Tests.Replication;
 
-/// <summary>When fields of hashes expire, replicas and copies know, too, as far as their Redis has that.</summary>
+/// <summary>Hash field expiry times reach replicas and RDB copies, if their Redis version supports them.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class FieldTimesOfReplicasTests() : FreshCluster(0)
@@ -32,7 +32,7 @@ internal sealed class FieldTimesOfReplicasTests() : FreshCluster(0)
     [TestCase(RealRedis.RedisServer, false)]
     [TestCase(RealRedis.Valkey, true)]
     [TestCase(RealRedis.Redis8, true)]
-    public async Task AReplica_HearsThemBehindItsCopyAndLater(string program, bool hasFieldTimes)
+    public async Task AReplica_GetsFieldExpiriesAfterItsFullSyncAndLater(string program, bool hasFieldTimes)
     {
         using RealRedis replica = await RealRedis.StartAsync(program, TestDoor.Plain);
         TestNode node = await StartAsync();
@@ -44,7 +44,7 @@ internal sealed class FieldTimesOfReplicasTests() : FreshCluster(0)
             async () => await node.AskAsync("HEXISTS", "brief", "f") == ":0");
         await AssertAlikeAsync(node, replica, hasFieldTimes);
 
-        // It goes on where it was, also under the replication id that its copy had.
+        // The replica resumes at its offset, also under the replication id of its full sync.
         await node.AskAsync("CLIENT", "KILL", "TYPE", "replica");
         await node.AskAsync("SET", "after", "1");
         await AssertAlikeAsync(node, replica, hasFieldTimes);
@@ -53,7 +53,7 @@ internal sealed class FieldTimesOfReplicasTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task AFile_SaysThem_UnlessItIsForAnOlderRedis()
+    public async Task AnRdbFile_HasFieldExpiries_UnlessItIsForAnOlderRedis()
     {
         string? program = InstalledProgram.Find("redis-cli");
         if (program is null)
@@ -78,7 +78,7 @@ internal sealed class FieldTimesOfReplicasTests() : FreshCluster(0)
     }
 
     [Test]
-    public void WhatIsToldBehindACopy_HasToBeHeardToTheEnd()
+    public void TheCommandsAfterAFullSync_MustBeReceivedCompletely()
     {
         string history = new('a', 40);
         string known = DerivedReplicationId.Of(history, 1000);
@@ -91,7 +91,7 @@ internal sealed class FieldTimesOfReplicasTests() : FreshCluster(0)
     }
 
     [Test]
-    public void ReplicasThatWereNotTold_CopyAgain_OnceAllNodesAreUpgraded()
+    public void ReplicasWithoutFieldExpiries_Resync_OnceAllNodesAreUpgraded()
     {
         CommandContext context = new()
         {

@@ -11,7 +11,7 @@ internal sealed class MixedLoad : IAsyncDisposable
 {
     private const int Keys = 50;
 
-    // Of the keys that go by themselves: none is on the point of it when the load has ended.
+    // For keys with a time to live: chosen so that none is about to expire when the load has ended.
     private const int LongestLife = 60;
 
     private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(1);
@@ -26,8 +26,8 @@ internal sealed class MixedLoad : IAsyncDisposable
     private readonly Task _running;
     private long _written;
 
-    /// <param name="connect">Opens a connection to who takes writes; asked again when one ends.</param>
-    /// <param name="pause">Between batches of 20.</param>
+    /// <param name="connect">Connects to the server that accepts writes; called again when a connection closes.</param>
+    /// <param name="pause">The pause between batches of 20.</param>
     public MixedLoad(Func<Task<TestClient>> connect, TimeSpan pause = default)
     {
         _connect = connect;
@@ -38,7 +38,7 @@ internal sealed class MixedLoad : IAsyncDisposable
     /// <summary>Writes answered so far.</summary>
     public long Written => Volatile.Read(ref _written);
 
-    /// <summary>Waits until so many more writes are answered.</summary>
+    /// <summary>Waits until the given number of further writes is answered.</summary>
     public Task ProgressAsync(int writes)
     {
         long goal = Written + writes;
@@ -71,7 +71,7 @@ internal sealed class MixedLoad : IAsyncDisposable
             catch (Exception exception) when (exception is IOException or SocketException or TimeoutException
                 or OperationCanceledException)
             {
-                // Who took writes is gone: the next connection finds another.
+                // The server that accepted writes is gone; the next connection finds another.
             }
         }
     }

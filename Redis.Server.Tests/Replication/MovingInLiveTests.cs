@@ -9,7 +9,7 @@ internal sealed class MovingInLiveTests() : FreshCluster(0, "--enable-debug-comm
 {
     [TestCase(RealRedis.RedisServer)]
     [TestCase(RealRedis.Valkey)]
-    public async Task AllThatTheSourceWrites_IsHereOnce_AfterBrokenConnectionsAndTheLeadersDeath(string program)
+    public async Task EveryWriteOfTheSource_IsAppliedOnce_AfterBrokenConnectionsAndTheLeadersDeath(string program)
     {
         using RealRedis source =
             await RealRedis.StartAsync(program, TestDoor.Plain, "--enable-debug-command", "yes");
@@ -58,7 +58,7 @@ internal sealed class MovingInLiveTests() : FreshCluster(0, "--enable-debug-comm
 
     [TestCase(RealRedis.RedisServer)]
     [TestCase(RealRedis.Redis8)]
-    public async Task GeneratedCommands_OfTheSource_DoTheSameHere(string program)
+    public async Task GeneratedCommands_OfTheSource_HaveTheSameEffectHere(string program)
     {
         using RealRedis source = await RealRedis.StartAsync(program, TestDoor.Plain);
         TestNode node = await StartAloneAsync();

@@ -7,7 +7,7 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Tests.Replication;
 
 /// <summary>
-/// Speaks as a Redis to its replica, and so says what no installed program would: newer commands, or forms that only a
+/// A fake Redis master that sends its replica what no installed server would: newer commands, or forms that only a
 /// master may use.
 /// </summary>
 internal sealed class PretendedMaster : IDisposable
@@ -19,7 +19,7 @@ internal sealed class PretendedMaster : IDisposable
     private readonly TaskCompletionSource<NetworkStream> _replica =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <param name="write">What its copy of the data has.</param>
+    /// <param name="write">Writes the contents of the full sync.</param>
     public PretendedMaster(Action<RdbOutput> write)
     {
         using RdbOutput output = new(compress: false);
@@ -34,7 +34,7 @@ internal sealed class PretendedMaster : IDisposable
 
     public int Port => ((IPEndPoint)_listener.LocalEndpoint).Port;
 
-    /// <summary>Says a command in the replication stream.</summary>
+    /// <summary>Sends a command in the replication stream.</summary>
     public async Task SayAsync(string line) =>
         await (await _replica.Task).WriteAsync(RespClient.Request(line.Split(' ')));
 

@@ -29,7 +29,7 @@ internal sealed class Redis8Tests() : FreshCluster(0, "--enable-debug-command", 
     ];
 
     [Test]
-    public async Task WhatIsNewThere_IsFollowed()
+    public async Task NewerCommands_AreReplicated()
     {
         using RealRedis source = await RealRedis.StartAsync(
             RealRedis.Redis8, TestDoor.Plain, "--enable-debug-command", "yes");

@@ -30,13 +30,13 @@ internal sealed class SourceOrdersTests() : SharedCluster(3)
         await Eventually.TrueAsync("it to lead", async () =>
         {
             using TestClient sentinel = await SentinelAsync(chosen);
-            await sentinel.AskAsync("SLAVEOF", "NO", "ONE"); // which may come to nothing on a busy machine
+            await sentinel.AskAsync("SLAVEOF", "NO", "ONE"); // may fail on a busy machine
             return await Cluster.LeaderAsync() == chosen;
         });
     }
 
     [Test]
-    public async Task AMember_IsNotFollowed_WhateverItsName()
+    public async Task AMember_CannotBeTheSource_UnderAnyName()
     {
         TestNode leader = await Cluster.LeaderAsync();
         await leader.AskAsync("SET", "ours", "1");
@@ -54,7 +54,7 @@ internal sealed class SourceOrdersTests() : SharedCluster(3)
     }
 
     [Test]
-    public async Task AReplicaOfThisCluster_IsNotFollowed()
+    public async Task AReplicaOfThisCluster_CannotBeTheSource()
     {
         TestNode leader = await Cluster.LeaderAsync();
         await leader.AskAsync("SET", "ours", "1");

@@ -6,7 +6,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Replication;
 
 /// <summary>
-/// A client that writes one key after the other, each once, to whoever answers at its address, and knows what was
+/// A client that writes keys one at a time, each once, to whichever server is at its address, and records what was
 /// acknowledged.
 /// </summary>
 internal sealed class SteadyWriter : IAsyncDisposable
@@ -36,7 +36,8 @@ internal sealed class SteadyWriter : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until so many more writes are acknowledged. The longest time since the last call in which none was.
+    /// Waits until the given number of further writes is acknowledged. Returns the longest stall since the previous
+    /// call.
     /// </summary>
     public async Task<TimeSpan> ProgressAsync(int writes)
     {
@@ -50,7 +51,7 @@ internal sealed class SteadyWriter : IAsyncDisposable
         }
     }
 
-    /// <summary>Writes no more, and asserts that a server has every write that was acknowledged.</summary>
+    /// <summary>Stops writing, and asserts that a server has every acknowledged write.</summary>
     public async Task AssertHeldByAsync(int port)
     {
         await DisposeAsync();
@@ -84,7 +85,7 @@ internal sealed class SteadyWriter : IAsyncDisposable
             }
             catch (Exception exception) when (exception is IOException or SocketException)
             {
-                // The address leads elsewhere: the next connection goes there.
+                // The address now leads to another server, which the next connection reaches.
             }
         }
     }

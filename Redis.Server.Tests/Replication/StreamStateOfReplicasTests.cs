@@ -14,7 +14,7 @@ internal sealed class StreamStateOfReplicasTests() : FreshCluster(1)
     [TestCase(RealRedis.Redis8)]
     [TestCase(RealRedis.Valkey)]
     [TestCase(RealRedis.RedisServer)]
-    public async Task AReplica_GetsThemWithItsCopyAndLater(string program)
+    public async Task AReplica_GetsStreamStateWithItsFullSyncAndLater(string program)
     {
         using RealRedis replica = await RealRedis.StartAsync(program, TestDoor.Plain);
         TestNode node = Cluster.Nodes[0];
@@ -47,7 +47,7 @@ internal sealed class StreamStateOfReplicasTests() : FreshCluster(1)
     }
 
     [Test]
-    public async Task AnAutomaticIdOfRedis_IsRecognizedAfterMovingIn()
+    public async Task AnAutomaticIdOfRedis_IsRecognizedAfterMigration()
     {
         using RealRedis source = await RealRedis.StartAsync(RealRedis.Redis8, TestDoor.Plain);
         string[] add = ["XADD", "s", "IDMPAUTO", "till", "*", "a", "1", "long", new string('x', 300), "c", ""];

@@ -5,18 +5,18 @@ using Redis.Server.Tests.Applications;
 namespace Redis.Server.Tests.Replication;
 
 /// <summary>
-/// A Redis in use becomes a cluster, and the cluster a Redis again, by the steps of docs/migration.md. Programs know one
-/// address, which leads to another server from then on.
+/// Migrates a live Redis to a cluster and back, following docs/migration.md. Applications use one address, which is
+/// switched to the other server.
 /// </summary>
 [Category("Long")]
 [TestFixture]
 internal sealed class SwitchingOverTests() : FreshCluster(3)
 {
-    // A few tenths of a second; the rest is a busy machine.
+    // A switchover takes a few tenths of a second; the rest is a margin for a busy machine.
     private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(5);
 
     [Test]
-    public async Task ProgramsAreMovedInAndOut_AndLoseNothing()
+    public async Task ApplicationsAreMigratedInAndOut_AndLoseNothing()
     {
         using RealRedis old = await RealRedis.StartAsync(), next = await RealRedis.StartAsync();
         using Relay address = new(long.MaxValue) { Target = old.Port };
@@ -88,7 +88,9 @@ internal sealed class SwitchingOverTests() : FreshCluster(3)
         return new Ending(process);
     }
 
-    /// <summary>Both write. The longest time since the last call in which one of them was not answered.</summary>
+    /// <summary>
+    /// Waits until both applications write. Returns the longest stall of either since the previous call.
+    /// </summary>
     private static async Task<(TimeSpan Writer, TimeSpan Queue)> GoOnAsync(SteadyWriter writer, Applications.Application? queue) =>
         (await writer.ProgressAsync(50), queue is null ? default : await queue.GoesOnAsync());
 

@@ -26,7 +26,7 @@ internal sealed class ValkeyTests() : FreshCluster(0, "--enable-debug-command", 
     ];
 
     [Test]
-    public async Task WhatIsNewThere_IsFollowed()
+    public async Task NewerCommands_AreReplicated()
     {
         using RealRedis source = await RealRedis.StartAsync(RealRedis.Valkey, TestDoor.Plain);
         await source.RunAsync(Before);
@@ -43,7 +43,7 @@ internal sealed class ValkeyTests() : FreshCluster(0, "--enable-debug-command", 
     }
 
     [Test]
-    public async Task FilesAndPayloads_GoBothWays()
+    public async Task FilesAndPayloads_LoadInBothDirections()
     {
         using RealRedis valkey = await RealRedis.StartAsync(RealRedis.Valkey, TestDoor.Plain);
         await valkey.RunAsync(Before);

@@ -2,7 +2,9 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Scripting;
 
-/// <summary>Scripts that run long on three nodes: others are told BUSY, a kill ends them on all nodes alike.</summary>
+/// <summary>
+/// Long-running scripts on three nodes: other clients get BUSY, and a kill stops the script identically on all nodes.
+/// </summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class BusyScriptTests
@@ -41,7 +43,7 @@ internal sealed class BusyScriptTests
         await cluster.AssertAlikeAsync();
     }
 
-    /// <summary>What is said while a script runs, in this order, on one connection.</summary>
+    /// <summary>The requests sent while a script runs, in this order, on one connection.</summary>
     private static readonly string[] Conversation =
     [
         "PING", "GET k", "SET k v", "WATCH k", "MULTI", "GET k", "EXEC", "MULTI", "DISCARD", "WATCH k", "UNWATCH",
@@ -68,7 +70,8 @@ internal sealed class BusyScriptTests
             await other.AskAsync("FLUSHALL");
             await other.AskAsync("FUNCTION", "LOAD", "REPLACE", library);
             await other.AskAsync("CONFIG", "SET", "busy-reply-threshold", "20");
-            // Or a fast machine reaches the limit before the conversation ends. Redis has none and says so.
+            // Otherwise a fast machine reaches the limit before the conversation ends. Redis has no such limit and
+            // returns an error.
             await other.AskAsync("CONFIG", "SET", "script-max-instructions", "1000000000000");
             List<string> transcript = [];
             Task<string> waiting = waits.AskAsync("BLPOP", "list", "0");
@@ -111,7 +114,7 @@ internal sealed class BusyScriptTests
     }
 
     [Test]
-    public async Task What_was_answered_before_a_script_that_runs_long_does_not_wait_for_its_end()
+    public async Task Replies_before_a_long_script_do_not_wait_for_its_end()
     {
         using TestCluster cluster = await TestCluster.FormAsync(1);
         using TestClient runs = await cluster.Nodes[0].ConnectAsync(), other = await cluster.Nodes[0].ConnectAsync();

@@ -4,7 +4,10 @@ using Redis.Server.Engine.Scripting.Language;
 
 namespace Redis.Server.Tests.Scripting;
 
-/// <summary>A call of a function runs what it needs of its library, and finds what it would find behind all of it.</summary>
+/// <summary>
+/// A function call runs only the parts of its library that it needs, and sees the same state as if the whole library
+/// had run.
+/// </summary>
 [TestFixture]
 internal sealed class LibraryPartTests
 {
@@ -41,7 +44,7 @@ internal sealed class LibraryPartTests
         ["made1", "made2", "four", "module", "later", "limits", "text", "count", "fails", "writes"];
 
     [Test]
-    public void Functions_find_the_same_as_behind_the_whole_library()
+    public void Functions_see_the_same_state_as_with_the_whole_library()
     {
         Assert.That(Answers(GroupVersion.LibraryParts), Is.EqualTo(Answers(GroupVersion.LibraryParts - 1)));
     }

@@ -31,10 +31,10 @@ internal sealed class PortableScriptTests
 
     /// <summary>The same cached script runs on both sides of the upgrade.</summary>
     [TestCaseSource(nameof(Expressions))]
-    public void The_group_version_decides_who_computes(string expression, Func<double, double> portable,
+    public void The_group_version_selects_the_implementation(string expression, Func<double, double> portable,
         Func<double, double> platform)
     {
-        // Above all the arguments for which the two differ.
+        // Mainly arguments for which the two implementations differ.
         double[] arguments = [0.5, .. Enumerable.Range(1, 99_999).Select(i => i / 100_000.0)
             .Where(x => portable(x) != platform(x)).Take(3)];
         using LocalExecutor node = new();
@@ -103,7 +103,9 @@ internal sealed class PortableScriptTests
             Is.EqualTo(theirs.Select(text => text.AsString)));
     }
 
-    /// <summary>Limits and pauses go by instructions, so members of both releases have to count the same.</summary>
+    /// <summary>
+    /// Limits and pauses are counted in instructions, so members of both releases must count the same.
+    /// </summary>
     [Test]
     [Platform("Linux")]
     public void Before_the_upgrade_a_script_takes_the_steps_of_release_0_2_0()

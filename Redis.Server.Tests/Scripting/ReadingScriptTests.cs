@@ -20,7 +20,7 @@ internal sealed class ReadingScriptTests : SingleNode
     [TestCase("return redis['call']('SET', 'k', 1)", null)]
     [TestCase("return _G['red' .. 'is'].call('SET', 'k', 1)", null)]
     [TestCase("return loadstring('return redis.call(...)')('SET', 'k', 1)", null)]
-    public void A_text_tells_what_it_calls_or_that_it_may_call_anything(string script, string? commands) =>
+    public void Static_analysis_finds_the_called_commands_or_gives_up(string script, string? commands) =>
         Assert.That(CalledCommands.In(script) is { } called ? string.Join(' ', called) : null, Is.EqualTo(commands));
 
     [TestCase("GET", true)]
@@ -62,9 +62,9 @@ internal sealed class ReadingScriptTests : SingleNode
         Assert.That(replies.Where((_, i) => i is 1 or 3 or 4).Select(ReplyText.Of), Has.All.StartsWith("[$2, "));
     }
 
-    /// <summary>As in Redis, a script that declares nothing of itself but its language may need memory.</summary>
+    /// <summary>As in Redis, a script whose shebang declares no flags is assumed to need memory.</summary>
     [Test]
-    public async Task At_maxmemory_it_makes_no_difference_how_it_runs()
+    public async Task At_maxmemory_a_script_behaves_the_same_as_a_read_or_an_entry()
     {
         const string Script = "#!lua\nreturn redis.call('GET', KEYS[1])";
         using TestClient client = await ConnectAsync();

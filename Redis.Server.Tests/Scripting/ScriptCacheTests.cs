@@ -6,7 +6,7 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Tests.Scripting;
 
 /// <summary>
-/// Which scripts EVALSHA finds: all that SCRIPT LOAD has brought, and of EVAL's the last ones, the same on every node.
+/// Which scripts EVALSHA finds: all from SCRIPT LOAD and the most recently used from EVAL, identically on every node.
 /// </summary>
 [TestFixture]
 internal sealed class ScriptCacheTests
@@ -22,11 +22,11 @@ internal sealed class ScriptCacheTests
     public void TearDown() => _node.Dispose();
 
     [Test]
-    public void Of_scripts_that_EVAL_brings_the_last_ones_used_stay()
+    public void The_most_recently_used_EVAL_scripts_stay_cached()
     {
         _node.Run("SCRIPT", "LOAD", "return 'loaded'");
         Eval(0, ScriptCache.MostRecent);
-        _node.Run("SCRIPT", "LOAD", "return 0"); // it stays from here on
+        _node.Run("SCRIPT", "LOAD", "return 0"); // now permanently cached
         _node.Run("EVALSHA", NameOf("return 1"), "0");
         long bytes = _node.Scripts.Bytes;
         Eval(1000, 3);
@@ -38,7 +38,7 @@ internal sealed class ScriptCacheTests
     }
 
     [Test]
-    public void A_node_that_begins_with_a_snapshot_keeps_the_same_ones()
+    public void A_node_started_from_a_snapshot_keeps_the_same_scripts()
     {
         _node.Run("SCRIPT", "LOAD", "return 'loaded'");
         Eval(0, ScriptCache.MostRecent);
@@ -54,7 +54,9 @@ internal sealed class ScriptCacheTests
         }
     }
 
-    /// <summary>Reads run on one node alone, so now and then one has to tell the others.</summary>
+    /// <summary>
+    /// Reads run on one node only, so a use must occasionally go through the log to reach the others.
+    /// </summary>
     [Test]
     public void A_script_that_only_reads_stays_while_it_is_used()
     {
@@ -66,9 +68,9 @@ internal sealed class ScriptCacheTests
         }
     }
 
-    /// <summary>Members of earlier releases keep all, and nobody knows later which of them were loaded.</summary>
+    /// <summary>Members of earlier releases keep all scripts, and do not record which came from SCRIPT LOAD.</summary>
     [Test]
-    public void What_was_there_before_all_members_know_the_rule_stays()
+    public void Scripts_cached_before_the_upgrade_are_never_evicted()
     {
         _node.Version = GroupVersion.RecentScripts - 1;
         Eval(0, ScriptCache.MostRecent + 10);

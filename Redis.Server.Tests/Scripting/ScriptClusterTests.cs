@@ -11,10 +11,10 @@ namespace Redis.Server.Tests.Scripting;
 [TestFixture]
 internal sealed class ScriptClusterTests
 {
-    // A busy machine must not lose a leader to it.
+    // Long enough that load on the machine does not cause an election.
     private static readonly string[] Steady = ["--raft.election-timeout", "5000", "--raft.request-timeout", "200"];
 
-    // REDIS_ORACLE_SEED=<number> explores.
+    // Set REDIS_ORACLE_SEED=<number> to try other sequences.
     private static readonly ulong Seed = ulong.Parse(
         Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") ?? "20260103", CultureInfo.InvariantCulture);
 
@@ -71,7 +71,7 @@ internal sealed class ScriptClusterTests
 
             victim.Process.Kill();
             await GeneratedAsync(leader, 1);
-            victim.Start(); // what it lacks it replays while more comes
+            victim.Start(); // it catches up while writes continue
             await GeneratedAsync(leader, 2);
             await cluster.AssertAlikeAsync();
 
@@ -97,9 +97,7 @@ internal sealed class ScriptClusterTests
         }
     }
 
-    /// <summary>
-    /// The leader has run more than the others (reads), so it holds another amount when the limit is near.
-    /// </summary>
+    /// <summary>The leader has also run reads, so its memory use differs from the followers' near the limit.</summary>
     [Test]
     public async Task Scripts_that_run_out_of_memory_end_alike()
     {
@@ -127,7 +125,7 @@ internal sealed class ScriptClusterTests
     private static async Task GeneratedAsync(TestNode leader, ulong round)
     {
         using TestClient client = await leader.ConnectAsync();
-        // What has a time to live is kept in the end, so that digests of different moments can be compared.
+        // Times to live are removed at the end, so that digests taken at different moments can be compared.
         Request keep = new("EVAL", "for _, k in ipairs(redis.call('keys', '*')) do redis.call('persist', k) end", "0");
         Reply[] replies = await client.PipelineAsync([.. ScriptWorkload.Sample(120, Seed + round), keep]);
         Assert.That(replies.Select(reply => reply.AsString),
@@ -143,7 +141,7 @@ internal sealed class ScriptClusterTests
             Assert.That(await client.AskAsync("FCALL", "count", "1", "n"), Does.StartWith(":"));
         }
 
-        // each node would say something else of itself
+        // the reply would differ from node to node
         Assert.That(await client.AskAsync("EVAL", "redis.call('append', KEYS[1], redis.call('info')) return redis.call('info', 'server')", "1", "node"),
             Does.Contain("redis_version:"));
         long index = (await node.InfoAsync()).Number("raft_current_index");

@@ -5,8 +5,8 @@ using Digest = Redis.Server.Engine.Digest;
 namespace Redis.Server.Tests.Scripting;
 
 /// <summary>
-/// What a script does depends on its entry and the data alone, not on what ran on the node before: a node that has just
-/// begun, and one that has run and read much, are left alike.
+/// A script's effect depends only on its entry and the data, not on what ran on the node before: a new node and one
+/// that has run many scripts and reads end in the same state.
 /// </summary>
 [TestFixture]
 internal sealed class ScriptDeterminismTests
@@ -72,7 +72,7 @@ internal sealed class ScriptDeterminismTests
         Assert.That(Digest.Of(worn.Keyspace), Is.EqualTo(Digest.Of(fresh.Keyspace)));
     }
 
-    /// <summary>The leader's word decides; a follower asks at the same places and ends where the leader did.</summary>
+    /// <summary>The leader decides. A follower checks at the same points and stops where the leader did.</summary>
     [Category("Long")]
     [TestCaseSource(nameof(Greedy))]
     public void A_script_runs_out_of_memory_at_the_same_place(string script)
@@ -103,8 +103,8 @@ internal sealed class ScriptDeterminismTests
     }
 
     /// <summary>
-    /// Scripts and reads that leave garbage, compiled scripts and grown stacks, and, in the end, no data. What comes
-    /// behind them has the same seeds as without them.
+    /// Runs scripts and reads that leave garbage, compiled scripts and grown stacks, but no data. Later entries get the
+    /// same seeds as without them.
     /// </summary>
     private static void Wear(LocalExecutor executor, int scripts)
     {

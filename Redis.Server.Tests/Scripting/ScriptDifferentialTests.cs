@@ -11,9 +11,9 @@ using Digest = Redis.Server.Engine.Digest;
 namespace Redis.Server.Tests.Scripting;
 
 /// <summary>
-/// Generated scripts answer as on a real redis-server 7.0 and leave the same dataset, and leave a second copy, as a
-/// follower has it, like the first. The default run is the same every time; REDIS_ORACLE_SEED=&lt;number&gt; explores,
-/// REDIS_ORACLE_SCRIPTS=&lt;number&gt; makes it longer or shorter.
+/// Generated scripts give the same replies and dataset as on a real redis-server 7.0, and the same dataset on a
+/// simulated follower. The default run is deterministic. REDIS_ORACLE_SEED=&lt;number&gt; tries other scripts, and
+/// REDIS_ORACLE_SCRIPTS=&lt;number&gt; sets their number.
 /// </summary>
 [Category("Long")]
 [TestFixture]
@@ -45,11 +45,11 @@ internal sealed partial class ScriptDifferentialTests
         Assert.That(found, Is.Zero, () => $"REDIS_ORACLE_SEED={Seed}\n{differences}");
     }
 
-    /// <summary>Answers how many scripts, or sets of data, differ.</summary>
+    /// <summary>Returns how many scripts or datasets differ.</summary>
     private static int Compare(string[] scripts, int version, StringBuilder differences)
     {
         using OracleConnection oracle = OracleServer.Connect(version);
-        const int Group = GroupVersion.ScriptNumbers - 1; // later ones write numbers as later Redis does
+        const int Group = GroupVersion.ScriptNumbers - 1; // later versions format numbers as later Redis does
         using LocalExecutor local = new() { Version = Group }, follower = new() { Version = Group };
         local.Writer.Version = version;
         follower.Writer.IsMuted = true;
@@ -95,9 +95,9 @@ internal sealed partial class ScriptDifferentialTests
         Text(ours).Equals(Text(theirs), StringComparison.Ordinal) || NewerReplies.Explain(request, ours, theirs);
 
     /// <summary>
-    /// Addresses are each server's own. C compilers choose which of several wrong arguments is named, arithmetic with a
-    /// text does not name the variable that is wrong, and what is not a number has no sign (docs/commands.md). So the
-    /// lengths of texts do not count either: the texts do.
+    /// Removes known differences: addresses, which of several bad arguments is named (up to the C compiler), the
+    /// variable name in errors of arithmetic on strings, and the sign of NaN (docs/commands.md). String lengths are
+    /// therefore ignored too, and only the contents are compared.
     /// </summary>
     private static string Text(Reply reply)
     {

@@ -4,11 +4,11 @@ using FsCheck.Fluent;
 namespace Redis.Server.Tests.Scripting;
 
 /// <summary>
-/// Generates scripts: expressions over numbers, texts and tables, control flow, commands. Most are of the kind that is
-/// expected where they stand; now and then one is not, so that every function is also misused. Left out is what differs
-/// by nature: the order of a set, of a hash with long values and of a map in RESP3, addresses, the sign of what is not
-/// a number (of a logarithm it is another in redis-server), the length of a list with holes, and a 0 among constants
-/// (also one that the compiler computes), which Lua 5.1 makes -0 when there is a -0 as well.
+/// Generates scripts: expressions over numbers, strings and tables, control flow, and commands. Most expressions have
+/// the expected type, but some do not, so that every function is also misused. It avoids what inherently differs: the
+/// order of a set, of a hash with long values and of a RESP3 map; addresses; the sign of NaN (redis-server's differs
+/// for a logarithm); the length of a list with holes; and the constant 0 (even a folded one), which Lua 5.1 turns into
+/// -0 if there is also a -0.
 /// </summary>
 internal static class ScriptGenerator
 {
@@ -16,9 +16,10 @@ internal static class ScriptGenerator
         "local tostring = function(v) return type(v) == 'table' and 'a table' or type(v) == 'function' and 'a function' or tostring(v) end ";
 
     /// <summary>
-    /// What a script stores passes through keep. A text that a loop joins to itself, and a table that holds itself
-    /// twice, double with each step: after some forty steps redis-server builds them for ever. So what is stored has at
-    /// most 60 characters and tables (short enough for a listpack, too, whose order is defined), and never holds t.
+    /// Everything that a script stores passes through keep. A string that a loop appends to itself, or a table that
+    /// contains itself twice, doubles with each step, and after some forty steps redis-server never finishes. Stored
+    /// values are therefore limited to 60 characters and tables (which also fits a listpack, whose order is defined),
+    /// and never contain t.
     /// </summary>
     private const string Kept = """
         local t, room = {1, 2, x = 'y', k = {}}
@@ -73,7 +74,7 @@ internal static class ScriptGenerator
         : Gen.Frequency((4, Number(depth)), (5, Text(depth)), (3, Table(depth)), (2, Bool(depth)), (3, Command),
             (1, Codec(depth)), (1, Any(0)));
 
-    /// <summary>Now and then something else.</summary>
+    /// <summary>Occasionally generates another type than the expected one.</summary>
     private static Gen<string> Mostly(Gen<string> expected) => Gen.Frequency((24, expected), (1, Any(0)));
 
     private static Gen<string> Number(int depth)
@@ -198,7 +199,7 @@ internal static class ScriptGenerator
             from one in any select $"not {one}");
     }
 
-    /// <summary>There, and there and back.</summary>
+    /// <summary>Encodes a value, or encodes and decodes it.</summary>
     private static Gen<string> Codec(int depth)
     {
         Gen<string> any = Any(depth - 1);

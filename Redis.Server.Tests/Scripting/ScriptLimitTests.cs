@@ -2,9 +2,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Scripting;
 
-/// <summary>
-/// What has no end is ended, whatever the script does against it, and the next script runs as if nothing had been.
-/// </summary>
+/// <summary>An endless script is stopped whatever it does to prevent that, and the next script is unaffected.</summary>
 [TestFixture]
 internal sealed class ScriptLimitTests
 {
@@ -18,7 +16,7 @@ internal sealed class ScriptLimitTests
     [TestCase("table.sort({1, 2, 3}, function() while true do end end)")]
     [TestCase("string.gsub('abc', '.', function() while true do end end)")]
     [TestCase("setmetatable({}, {__index = function() while true do end end}).x = nil return setmetatable({}, {__index = function() while true do end end}).y")]
-    public void A_script_without_end_is_stopped(string script)
+    public void An_endless_script_is_stopped(string script)
     {
         using LocalExecutor local = new() { ScriptInstructions = 3_000_000 };
         Assert.That(local.Run("EVAL", script, "0").AsString,
@@ -30,7 +28,7 @@ internal sealed class ScriptLimitTests
         "ERR the reply of the script contains itself or is too large")]
     [TestCase("local t = {} for i = 1, 5 do t[i] = t end return cmsgpack.pack(t)", "the result is too large")]
     [TestCase("local t = {1} for i = 1, 60 do t = {t, t} end return cjson.encode(t)", "the result is too large")]
-    public void What_contains_itself_again_and_again_has_an_end(string script, string error)
+    public void Self_referencing_values_terminate(string script, string error)
     {
         using LocalExecutor local = new() { ScriptInstructions = 3_000_000 };
         Assert.That(local.Run("EVAL", script, "0").AsString,
@@ -52,7 +50,7 @@ internal sealed class ScriptLimitTests
     }
 
     /// <summary>
-    /// What goes in and out of a script is gathered in memory that is not Lua's: it is limited like Lua's.
+    /// A script's input and output are buffered outside Lua's heap, and have the same limit as that heap.
     /// </summary>
     [TestCase("return #redis.call('lrange', 'long', 0, -1)",
         "the reply to 'lrange' is longer than the 1048576 bytes that the script may hold")]
@@ -67,7 +65,7 @@ internal sealed class ScriptLimitTests
     [TestCase("local s = string.rep('x', 400000) return struct.pack('sss', s, s, s)", "the result is too large")]
     [TestCase("return string.gsub(string.rep('x', 2000), 'x', string.rep('y', 2000))", "the result is too large")]
     [TestCase("return string.rep('x', 2000000)", "the result is too large")]
-    public void What_goes_in_or_out_at_once_is_limited(string script, string error)
+    public void Buffered_input_and_output_are_limited(string script, string error)
     {
         using LocalExecutor local = new() { ScriptMemory = 1 << 20 };
         local.Run("SET", "large", new string('x', 100_000));
@@ -78,7 +76,7 @@ internal sealed class ScriptLimitTests
     }
 
     [Test]
-    public void Out_of_memory_is_the_leaders_word()
+    public void The_leader_decides_when_a_script_is_out_of_memory()
     {
         using LocalExecutor local = new() { IsOutOfMemory = true };
         Assert.That(local.Run("EVAL", "return redis.call('set', 'k', 'v')", "0").AsString,

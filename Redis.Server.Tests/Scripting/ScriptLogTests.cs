@@ -16,7 +16,7 @@ internal sealed partial class ScriptLogTests : SingleNode
     private static readonly string[] Levels = ["debug", "verbose", "notice", "warning"];
 
     [Test]
-    public async Task RedisLog_WritesWhatLoglevelLets()
+    public async Task RedisLog_RespectsLoglevel()
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await TestClient.ConnectAsync(Node.Port);
@@ -38,7 +38,7 @@ internal sealed partial class ScriptLogTests : SingleNode
         Assert.That(LinesOf(Node.Output), Is.EqualTo(theirs));
     }
 
-    /// <summary>Without process and time.</summary>
+    /// <summary>The log lines without process id and timestamp.</summary>
     private static string[] LinesOf(string log) => [.. Line().Matches(log).Select(match => match.Groups[1].Value)];
 
     [GeneratedRegex(@"\d\d\.\d{3} (. log-levels [^\n]*)")]

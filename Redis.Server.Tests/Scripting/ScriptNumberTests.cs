@@ -19,7 +19,7 @@ internal sealed class ScriptNumberTests
     [TestCase("1e-7", "1e-7", "9.9999999999999995e-08")]
     [TestCase("-1/0", "-inf", "-inf")]
     [TestCase("0/0", "-nan", "-nan")]
-    public void A_number_has_the_fewest_digits_once_all_members_write_it_so(string number, string text, string before)
+    public void A_number_has_its_shortest_form_once_all_members_support_it(string number, string text, string before)
     {
         using LocalExecutor node = new();
         string[] call = ["EVAL", $"redis.call('SET', 'k', {number}) return redis.call('GET', 'k')", "0"];

@@ -4,15 +4,15 @@ using FsCheck.Fluent;
 namespace Redis.Server.Tests.Scripting;
 
 /// <summary>
-/// What clients that live on scripts send: scripts pure and impure, known and new, libraries, transactions, and plain
-/// writes between them.
+/// The requests of script-heavy clients: pure and impure scripts, cached and new ones, libraries, transactions, and
+/// plain writes in between.
 /// </summary>
 internal static class ScriptWorkload
 {
-    /// <summary>Enough for all of these; those that would not end do so soon.</summary>
+    /// <summary>Enough for every terminating script here, and low enough to stop the endless ones quickly.</summary>
     public const long Instructions = 2_000_000;
 
-    /// <summary>Whatever a script can get hold of that a replica might see differently.</summary>
+    /// <summary>Everything accessible to a script that might differ on a replica.</summary>
     private static readonly Gen<string> Impure = Gen.Elements(
         "local t = redis.call('time') return redis.call('rpush', 'times', t[1], t[2])",
         "return redis.call('zadd', 'rnd', math.random(), math.random(1000))",

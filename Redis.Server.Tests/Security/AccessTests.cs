@@ -5,8 +5,8 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Security;
 
 /// <summary>
-/// What is asked of clients on one node and not on the others: whoever comes through those is asked all the same, and
-/// operators hear of it.
+/// Access rules that are configured on only one node also apply to clients that are proxied by other nodes, and the
+/// difference is reported to operators.
 /// </summary>
 [Category("Long")]
 internal sealed class AccessTests
@@ -25,7 +25,7 @@ internal sealed class AccessTests
     }
 
     [Test]
-    public async Task APasswordOnTheLeaderAlone_IsAskedOfFollowersClients_AndTheDifferenceIsSaid()
+    public async Task APasswordOnTheLeaderAlone_IsRequiredOfFollowersClients_AndIsReported()
     {
         TestNode leader = await _cluster.LeaderAsync();
         TestNode follower = await _cluster.FollowerAsync();
@@ -64,7 +64,7 @@ internal sealed class AccessTests
     }
 
     [Test]
-    public async Task AUserWithOtherRightsOnTheLeader_HasThose_AndTheClustersUsersAreTheSameEverywhere()
+    public async Task AUsersRightsOnTheLeader_Apply_AndClusterUsersAreTheSameEverywhere()
     {
         TestNode leader = await _cluster.LeaderAsync();
         TestNode follower = await _cluster.FollowerAsync();
@@ -76,7 +76,7 @@ internal sealed class AccessTests
         Assert.That(await client.AskAsync("SET", "app:1", "1"), Is.EqualTo("+OK"));
         Assert.That(await client.AskAsync("SET", "b", "1"), Does.StartWith("-NOPERM"));
 
-        // The password changes; who has the old one is in, also at the next leader.
+        // A client that authenticated with the old password stays authenticated, also under the next leader.
         Assert.That(await leader.AskAsync("ACL", "SETUSER", "app", "resetpass", ">two"), Is.EqualTo("+OK"));
         await _cluster.SettledAsync();
         Assert.That(await client.AskAsync("GET", "app:1"), Is.EqualTo("$1"));

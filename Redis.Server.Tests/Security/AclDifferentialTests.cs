@@ -23,7 +23,7 @@ internal sealed class AclDifferentialTests : SingleNode
 
     [Test]
     [Category("Long")]
-    public async Task GeneratedRules_GiveTheSame([Values(2, 3)] int version)
+    public async Task GeneratedRules_BehaveAsInRedis([Values(2, 3)] int version)
     {
         using OracleConnection oracle = OracleServer.Connect(version);
         using TestClient ours = await ConnectAsync();
@@ -110,7 +110,7 @@ internal sealed class AclDifferentialTests : SingleNode
         }
     }
 
-    /// <summary>SETUSERs, each followed by everything there is to see of it.</summary>
+    /// <summary>Runs ACL SETUSER commands, and inspects all visible effects after each.</summary>
     private static List<Request> Sequence(AclRuleWords words, string[] common, HashSet<string> unknown)
     {
         List<Request> requests = [new Request(["ACL", "DELUSER", .. Users])];
@@ -135,7 +135,7 @@ internal sealed class AclDifferentialTests : SingleNode
         [.. (await client.CallAsync("COMMAND", "LIST")).Elements.Select(name => name.AsString)];
 
     /// <summary>
-    /// Calls of the commands that both servers know, with arguments that are none of their keys' business.
+    /// Calls of the commands that both servers know, with arguments that do not affect which keys they use.
     /// </summary>
     private static string[] PlainCalls(IEnumerable<string> known, OracleConnection oracle)
     {
@@ -143,12 +143,12 @@ internal sealed class AclDifferentialTests : SingleNode
         foreach (string name in known.Order(StringComparer.Ordinal))
         {
             Reply info = oracle.Run([new Request("COMMAND", "INFO", name)])[0].Elements[0];
-            // PFMERGE with one key: Redis 7.0 finds no sources, gives up on the destination with them, and lets it pass
-            // unchecked.
+            // PFMERGE with one key: Redis 7.0 finds no source keys, then drops the destination too and does not check
+            // it.
             if (name == "pfmerge")
                 continue;
 
-            // Numbers of keys among the arguments would decide what is compared; subcommands are in the fixed list.
+            // A numkeys argument would change what is compared. Subcommands are covered by the fixed list.
             bool isPlain = info.Elements[2].Elements.All(flag => flag.AsString is not ("movablekeys" or "pubsub"))
                 && info.Elements[9].Elements.Length == 0;
             if (isPlain)

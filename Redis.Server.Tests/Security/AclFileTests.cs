@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Security;
 
-/// <summary>A node whose users live in a file: they are its own, as in Redis.</summary>
+/// <summary>A node whose users are in an ACL file. They are local to the node, as in Redis.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class AclFileTests
@@ -51,7 +51,7 @@ internal sealed class AclFileTests
     }
 
     [Test]
-    public async Task Load_EndsOnlyTheConnections_OfWhomItTakesTheUserOrTheChannels()
+    public async Task Load_DisconnectsOnlyClientsThatLoseTheirUserOrChannels()
     {
         using TestClient admin = await _cluster.Nodes[0].ConnectAsync();
         Task<TestClient> EnterAsync(string name) =>

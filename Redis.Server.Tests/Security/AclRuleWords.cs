@@ -1,8 +1,8 @@
 namespace Redis.Server.Tests.Security;
 
-/// <summary>Makes up ACL rules, right ones and wrong ones, from a seed.</summary>
+/// <summary>Generates valid and invalid ACL rules from a seed.</summary>
 /// <param name="seed">The same rules for the same seed.</param>
-/// <param name="unknown">Commands that only one of the servers knows: left out.</param>
+/// <param name="unknown">Commands to omit because only one of the servers knows them.</param>
 internal sealed class AclRuleWords(int seed, IReadOnlySet<string> unknown)
 {
     private static readonly string[] Flags =

@@ -2,7 +2,9 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Security;
 
-/// <summary>Users on the wire: what they may do, what they are told, and what becomes of their connections.</summary>
+/// <summary>
+/// ACL users over real connections: their permissions, their errors, and what happens to their connections.
+/// </summary>
 [TestFixture]
 internal sealed class AclTests : SingleNode
 {
@@ -35,7 +37,7 @@ internal sealed class AclTests : SingleNode
     }
 
     [Test]
-    public async Task ChangedRules_CountFromTheNextCommandOn()
+    public async Task ChangedRules_ApplyFromTheNextCommand()
     {
         using TestClient user = await LoginAsync("changing", "~*", "+@all");
         Assert.That(await user.AskAsync("SET", "a", "1"), Is.EqualTo("+OK"));
@@ -60,7 +62,7 @@ internal sealed class AclTests : SingleNode
     }
 
     [Test]
-    public async Task WhoDeletesItself_HearsOfItAndIsOut()
+    public async Task AUserThatDeletesItself_GetsTheReplyAndIsDisconnected()
     {
         using TestClient user = await LoginAsync("quitting", "+@all");
         Assert.That(await user.AskAsync("ACL", "DELUSER", "quitting"), Is.EqualTo(":1"));
@@ -68,7 +70,7 @@ internal sealed class AclTests : SingleNode
     }
 
     [Test]
-    public async Task ADisabledUser_CannotComeInAnyMore()
+    public async Task ADisabledUser_CannotAuthenticate()
     {
         using TestClient user = await LoginAsync("disabled", "+ping");
         await _admin.AskAsync("ACL", "SETUSER", "disabled", "off");
@@ -79,7 +81,7 @@ internal sealed class AclTests : SingleNode
     }
 
     [Test]
-    public async Task ARefusalInMulti_BreaksTheTransaction()
+    public async Task ARefusalInMulti_AbortsTheTransaction()
     {
         using TestClient user = await LoginAsync("multi", "~*", "+@all", "-del");
         Reply[] replies = await user.PipelineAsync([new("MULTI"), new("SET", "m", "1"), new("DEL", "m"), new("EXEC")]);
@@ -91,7 +93,7 @@ internal sealed class AclTests : SingleNode
     }
 
     [Test]
-    public async Task RulesThatChangeBeforeExec_AreJudgedAgain()
+    public async Task RulesThatChangeBeforeExec_AreCheckedAgain()
     {
         using TestClient user = await LoginAsync("exec", "~*", "+@all");
         await user.PipelineAsync([new("MULTI"), new("SET", "e", "1"), new("DEL", "e"), new("GET", "e")]);
@@ -103,7 +105,7 @@ internal sealed class AclTests : SingleNode
     }
 
     [Test]
-    public async Task TheLog_TellsWhatWasRefusedAndCountsWhatIsAlike()
+    public async Task TheAclLog_RecordsDenialsAndGroupsSimilarOnes()
     {
         using TestClient user = await LoginAsync("logged", "~a", "+get");
         await user.AskAsync("SET", "a", "1");
@@ -170,7 +172,7 @@ internal sealed class AclTests : SingleNode
     }
 
     [Test]
-    public async Task ASubscriber_WhoseChannelWasTakenAway_IsOut()
+    public async Task ASubscriber_WhoseChannelIsRevoked_IsDisconnected()
     {
         using TestClient user = await LoginAsync("listener", "&news:*", "+subscribe", "+psubscribe");
         Assert.That(await user.AskAsync("SUBSCRIBE", "other"),

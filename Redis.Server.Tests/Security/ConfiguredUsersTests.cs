@@ -5,7 +5,7 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Security;
 
-/// <summary>Where a node's users come from, and what the cluster's do to them.</summary>
+/// <summary>Where a node's users come from, and how the cluster's replicated users override them.</summary>
 [TestFixture]
 internal sealed class ConfiguredUsersTests
 {
@@ -37,7 +37,7 @@ internal sealed class ConfiguredUsersTests
     [TestCase("define either an ACL file or declare users directly", "--user", "a", "on", "--aclfile", "users.acl")]
     [TestCase("Aborting Redis startup because of ACL errors: Error loading ACLs, opening file", "--aclfile",
         "/nowhere/at.all")]
-    public void WrongOnes_AreToldAtTheStart(string reason, params string[] arguments) =>
+    public void InvalidUsers_AreReportedAtStartup(string reason, params string[] arguments) =>
         Assert.That(() => Load(arguments), Throws.InstanceOf<ConfigurationException>().With.Message.Contains(reason));
 
     [Test]
@@ -96,7 +96,7 @@ internal sealed class ConfiguredUsersTests
     }
 
     [Test]
-    public void Rewrite_TakesWhatTheClusterMadeOfThem()
+    public void Rewrite_IncludesTheClustersChangesToUsers()
     {
         ServerOptions options = CommandLine.Parse(ModuleList.All,
             ["--requirepass", "old", "--user", "alice", "on", ">a", "--user", "bob", "on", ">b"], TextReader.Null);
@@ -135,7 +135,7 @@ internal sealed class ConfiguredUsersTests
     [TestCase("%R~it's", "(\"~c)\" %W~d)", "(+get ~e*)", "&f'")]
     [TestCase("+set|a b", "+set|c\nd", "+get|(e", "+get|f)")]
     [TestCase("(\"+set|a b) c\" ~\u00FC)", "~\u00FC\u00A0\u0085*")]
-    public void Rules_ComeBackFromTheirText(params string[] rules)
+    public void Rules_RoundTripThroughText(params string[] rules)
     {
         UserDirectory users = Load();
         Assert.That(users.Rules.Apply(users.Rules.NewUser(), ["on", .. rules], out AclRights rights), Is.Null);

@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Security;
 internal sealed class LaterPasswordTests
 {
     [Test]
-    public async Task NodesThatStartAgain_FindTheOthers()
+    public async Task RestartedNodes_ReconnectToTheOthers()
     {
         using TestCluster cluster = await TestCluster.FormAsync(2);
         try
@@ -36,7 +36,7 @@ internal sealed class LaterPasswordTests
     }
 
     [Test]
-    public async Task ANodeThatHasAPasswordAlone_IsToldWhatTheOthersLack()
+    public async Task AJoiningNodeWithAPassword_IsToldToSetTheClusterPassword()
     {
         using TestCluster cluster = await TestCluster.FormAsync(1);
         TestNode other = (await cluster.AddAsync(1, new TestDoor(null, null, "secret"), "--requirepass", "secret"))[0];

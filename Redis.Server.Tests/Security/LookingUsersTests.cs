@@ -3,7 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Security;
 
-/// <summary>Who may only look reads no password, whatever it looks at.</summary>
+/// <summary>A read-only user cannot see a password through any command.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed partial class LookingUsersTests
@@ -11,7 +11,7 @@ internal sealed partial class LookingUsersTests
     private const string Secret = "hush-hush";
     private const string Login = "of-the-one-who-looks";
 
-    /// <summary>Everything that answers what others set or typed.</summary>
+    /// <summary>All commands that reveal what other clients have set or sent.</summary>
     private static readonly string[] Looks =
     [
         "CONFIG GET *", "CONFIG GET requirepass", "CONFIG GET REQUIREPASS", "CONFIG GET require?ass masterauth",
@@ -26,7 +26,7 @@ internal sealed partial class LookingUsersTests
 
     private static TestDoor Admin => TestDoor.Plain with { Login = [$"{Secret}-0"] };
 
-    /// <summary>The users of docs/security.md, and one who may look at everything there is.</summary>
+    /// <summary>The users of docs/security.md, and one that may inspect everything.</summary>
     [Test]
     public async Task NoPassword_IsShown()
     {

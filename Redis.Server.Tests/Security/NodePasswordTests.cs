@@ -3,8 +3,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Security;
 
 /// <summary>
-/// The password that nodes log in to each other with gets a successor, as docs/security.md has it; the user's line in
-/// the files still has the old one. Whatever is started, restored or joined afterwards finds the others.
+/// The password that nodes use to authenticate to each other is rotated as in docs/security.md, while the user line in
+/// the files keeps the old one. Nodes that are started, restored or joined afterwards must still connect.
 /// </summary>
 [Category("Long")]
 internal sealed class NodePasswordTests
@@ -78,7 +78,7 @@ internal sealed class NodePasswordTests
     }
 
     [Test]
-    public async Task ANodeWithAnOldFile_IsToldSo_AndComesInWithTheNewPassword()
+    public async Task ANodeWithAnOldFile_ReportsIt_AndConnectsWithTheNewPassword()
     {
         await RotateAsync(withSnapshot: false);
         TestNode fourth = await _cluster.AddAsync();
@@ -90,7 +90,7 @@ internal sealed class NodePasswordTests
     }
 
     [Test]
-    public async Task WhoKnowsTheNodesPassword_IsANodeAndNothingElse()
+    public async Task TheNodesPassword_GrantsOnlyPeerAccess()
     {
         await RotateAsync(withSnapshot: false);
         await Task.WhenAll(_cluster.Nodes.Select(node => node.TerminateAsync()));
@@ -106,7 +106,7 @@ internal sealed class NodePasswordTests
         Assert.That(await client.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("-NOPERM"));
     }
 
-    /// <summary>The new password beside the old one, the new one on every node, the old one away.</summary>
+    /// <summary>Adds the new password, switches every node to it, then removes the old one.</summary>
     private async Task RotateAsync(bool withSnapshot)
     {
         TestNode leader = await _cluster.LeaderAsync();

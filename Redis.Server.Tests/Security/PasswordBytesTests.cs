@@ -5,7 +5,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Security;
 
 /// <summary>
-/// A password is bytes, and the same ones on every way in and out. Words of a request are bytes here, a char each.
+/// A password is a byte string that every input and output path preserves. In these tests each char of a request stands
+/// for one byte.
 /// </summary>
 [TestFixture]
 [Category("Long")]
@@ -32,7 +33,7 @@ internal sealed class PasswordBytesTests
     public void Delete() => Directory.Delete(_directory, recursive: true);
 
     [Test]
-    public async Task WhatWasSet_IsWhatLetsIn_AndWhatTheFileGivesBack()
+    public async Task APassword_AuthenticatesAsSet_AndRoundTripsThroughTheFile()
     {
         using (ServerProcess server = Start())
         {
@@ -58,7 +59,7 @@ internal sealed class PasswordBytesTests
         }
     }
 
-    /// <summary>As a shell hands on what $'p\xe4ss' means.</summary>
+    /// <summary>As a shell passes $'p\xe4ss'.</summary>
     [Test]
     [Platform("Linux")]
     public async Task TheCommandLine_TakesBytes()

@@ -6,8 +6,8 @@ using System.Security.Authentication;
 namespace Redis.Server.Tests.Security;
 
 /// <summary>
-/// Clients that write all the time, each number until some node has taken it, and come in as the nodes' doors are at
-/// the moment.
+/// Clients that write continuously, retry each number until a node accepts it, and always connect with the nodes'
+/// current TLS settings and credentials.
 /// </summary>
 internal sealed class PatientClients : IAsyncDisposable
 {
@@ -46,7 +46,7 @@ internal sealed class PatientClients : IAsyncDisposable
             () => Task.FromResult(_written.Zip(before).All(pair => pair.First > pair.Second + 2)));
     }
 
-    /// <summary>The write that is under way is still acknowledged.</summary>
+    /// <summary>The write in flight is still acknowledged.</summary>
     public async Task StopAsync()
     {
         await _stop.CancelAsync();
@@ -79,7 +79,7 @@ internal sealed class PatientClients : IAsyncDisposable
                 catch (Exception exception) when (exception is SocketException or IOException
                     or AuthenticationException)
                 {
-                    // Another node, then.
+                    // Try another node.
                 }
 
                 connection?.Dispose();

@@ -14,7 +14,7 @@ internal sealed class ProtectedModeTests
     private const string Figures = $"(exec 3<>/dev/tcp/10.0.0.1/9121 && {Request} >&3 && head -1 <&3)";
 
     [Test]
-    public async Task WithoutAPassword_AnotherMachineGetsNeitherDataNorFigures()
+    public async Task WithoutAPassword_AnotherMachineGetsNeitherDataNorMetrics()
     {
         if (OperatingSystem.IsWindows())
             Assert.Ignore("Machines are made of Linux's namespaces.");

@@ -3,7 +3,7 @@ using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Security;
 
-/// <summary>Rules and ACL files of Redis 8.8 and Valkey 9 are taken, and mean the same.</summary>
+/// <summary>Rules and ACL files of Redis 8.8 and Valkey 9 are accepted with the same meaning.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class RealServersAclTests() : SingleNode("--aclfile", AclPath)
@@ -19,7 +19,7 @@ internal sealed class RealServersAclTests() : SingleNode("--aclfile", AclPath)
 
     [TestCase(RealRedis.Redis8)]
     [TestCase(RealRedis.Valkey)]
-    public async Task EveryCommandAndCategory_MayStandInARule(string program)
+    public async Task EveryCommandAndCategory_IsAllowedInARule(string program)
     {
         using RealRedis real = await RealRedis.StartAsync(program, TestDoor.Plain);
         using TestClient theirs = await real.ConnectAsync(), ours = await ConnectAsync();
@@ -59,7 +59,7 @@ internal sealed class RealServersAclTests() : SingleNode("--aclfile", AclPath)
     [TestCase("resetdbs", "single databases are not supported")]
     [TestCase("-cluster|nothing", "Unknown command")]
     [TestCase("-@array|x", "Unknown command")]
-    public async Task ARuleThatCannotBeKept_IsRefused(string rule, string reason) =>
+    public async Task ARuleThatCannotBeEnforced_IsRefused(string rule, string reason) =>
         Assert.That(await Node.AskAsync("ACL", "SETUSER", "u", rule), Does.Contain(reason));
 
     [TestCase("-arset")]

@@ -9,7 +9,7 @@ using Redis.Server.Frontend;
 namespace Redis.Server.Tests.Security;
 
 /// <summary>
-/// Whoever is refused leaves a line in the log that says who and why, and costs nobody else anything.
+/// Every rejected connection is logged with its peer and the reason, and does not affect other clients.
 /// </summary>
 [Category("Long")]
 internal sealed class RefusalTests
@@ -62,7 +62,7 @@ internal sealed class RefusalTests
     }
 
     [Test]
-    public async Task NoCertificate_IsSaid()
+    public async Task AMissingCertificate_IsLogged()
     {
         await RefusedAsync(null);
         await SaidAsync("Refused a TLS connection from 127.0.0.1:",
@@ -96,7 +96,7 @@ internal sealed class RefusalTests
     }
 
     [Test]
-    public void APeer_HasOneLineAMinute_AndManyPeersCostLittle()
+    public void Rejections_AreLoggedOncePerMinutePerPeer_AndManyPeersCostLittle()
     {
         List<string> lines = [];
         long now = 0;
@@ -125,7 +125,7 @@ internal sealed class RefusalTests
         }
         catch (Exception exception) when (exception is IOException or AuthenticationException or SocketException)
         {
-            // As it should be.
+            // The rejection is expected.
         }
     }
 

@@ -2,14 +2,14 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Security;
 
-/// <summary>rename-command: clients know other names, the log and the ACL the commands' own.</summary>
+/// <summary>rename-command: clients use the new names, while the log and the ACL use the original ones.</summary>
 [TestFixture]
 internal sealed class RenamedCommandTests()
     : SingleNode("--rename-command", "FLUSHALL", "", "--rename-command", "SET", "put", "--rename-command", "CONFIG",
         "b840fc02")
 {
     [Test]
-    public async Task ANewName_CallsTheCommand_TheOldOneNothing()
+    public async Task TheNewName_CallsTheCommand_AndTheOldOneIsUnknown()
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync("PUT", "a", "1"), Is.EqualTo("+OK"));

@@ -3,8 +3,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Security;
 
 /// <summary>
-/// docs/security.md, "Renewing": all passwords, certificates and the authority get successors while clients write. Then
-/// the nodes start again one after the other, one joins, and a backup is restored, all with the new options.
+/// docs/security.md, "Renewing": all passwords, certificates and the authority are rotated while clients write. Then
+/// the nodes restart one at a time, one joins, and a backup is restored, all with the new options.
 /// </summary>
 [Category("Long")]
 internal sealed class RotationTests
@@ -22,7 +22,7 @@ internal sealed class RotationTests
     }
 
     [Test]
-    public async Task Everything_IsRenewedUnderWrites_AndNoClientThatTriesAgainFails()
+    public async Task Everything_IsRotatedUnderWrites_AndNoRetryingClientFails()
     {
         TestDoor door = new(_old, _old.Issue("client"), "first");
         using TestCluster cluster = new([
@@ -71,7 +71,7 @@ internal sealed class RotationTests
         }
     }
 
-    /// <summary>Each new one beside the old one, then in use, then alone.</summary>
+    /// <summary>Each new password is added, then put in use, and then the old one is removed.</summary>
     private static async Task<TestDoor> RenewPasswordsAsync(TestCluster cluster, TestDoor door)
     {
         await OkAsync(await cluster.LeaderAsync(), "ACL", "SETUSER", "default", ">second");
@@ -85,7 +85,7 @@ internal sealed class RotationTests
         return renewed;
     }
 
-    /// <summary>Both are trusted, then all show certificates of the new one, then it alone is trusted.</summary>
+    /// <summary>Trust both authorities, switch all certificates to the new one, then trust only the new one.</summary>
     private async Task<TestDoor> RenewAuthorityAsync(TestCluster cluster, TestDoor door)
     {
         string both = Path.Combine(cluster.Nodes[0].Directory, "both.crt");

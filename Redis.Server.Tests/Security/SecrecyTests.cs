@@ -4,9 +4,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Security;
 
-/// <summary>
-/// Passwords, typed in every way there is, stand in the file that holds the configuration and nowhere else.
-/// </summary>
+/// <summary>However a password is entered, it appears only in the configuration file.</summary>
 [TestFixture]
 internal sealed class SecrecyTests
 {
@@ -29,8 +27,8 @@ internal sealed class SecrecyTests
         """;
 
     /// <summary>
-    /// What is typed; several lines joined by | are one pipeline. The default user's password is the one behind
-    /// requirepass, in the end as in the file.
+    /// The input lines; commands joined by | are one pipeline. The default user's password ends up as that of
+    /// requirepass, as in the file.
     /// </summary>
     private static readonly string[] Lines =
     [
@@ -46,7 +44,7 @@ internal sealed class SecrecyTests
     ];
 
     /// <summary>
-    /// A password behind something mistyped. Who typed it reads of it in the error, as in Redis, and nobody else.
+    /// A password after a mistyped word. As in Redis, it appears in the error sent to that client, but nowhere else.
     /// </summary>
     private static readonly string[] MistypedLines =
     [
@@ -61,7 +59,7 @@ internal sealed class SecrecyTests
 
     [Category("Long")]
     [Test]
-    public async Task A_password_stands_where_the_configuration_is_and_nowhere_else()
+    public async Task A_password_appears_only_in_the_configuration()
     {
         string directory = Directory.CreateTempSubdirectory("secrecy").FullName;
         try
@@ -96,7 +94,7 @@ internal sealed class SecrecyTests
         }
     }
 
-    /// <summary>Types all lines and collects what others can see of them.</summary>
+    /// <summary>Sends all lines and collects what other clients can see of them.</summary>
     private static async Task TypeAsync(int port, StringBuilder seen)
     {
         TestClient types = await Eventually.GetAsync("the server", async () =>
@@ -148,7 +146,7 @@ internal sealed class SecrecyTests
         types.Dispose();
     }
 
-    /// <summary>The lines with a password, or the neighbourhood of one.</summary>
+    /// <summary>The lines that contain a password, or the text around one.</summary>
     private static List<string> Mentions(string text)
     {
         List<string> found = [];

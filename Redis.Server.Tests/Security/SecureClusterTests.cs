@@ -5,8 +5,8 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Security;
 
 /// <summary>
-/// Three nodes without a plain port: TLS with certificates both ways between them and for clients, a password for
-/// everybody, a user of their own for the nodes.
+/// Three nodes without a plain-text port: mutual TLS for peers and clients, a password for every user, and a dedicated
+/// user for the nodes.
 /// </summary>
 [Category("Long")]
 internal sealed class SecureClusterTests
@@ -89,7 +89,7 @@ internal sealed class SecureClusterTests
     }
 
     [Test]
-    public async Task APeer_HasToProveItself()
+    public async Task APeer_MustAuthenticate()
     {
         TestNode node = await _cluster.LeaderAsync();
         RaftInfo info = await node.InfoAsync();
@@ -161,7 +161,7 @@ internal sealed class SecureClusterTests
     }
 
     [Test]
-    public async Task ADeletedUser_IsGoneInTheMiddleOfItsConversation_OnEveryNode()
+    public async Task ADeletedUser_IsDisconnected_OnEveryNode()
     {
         TestNode leader = await _cluster.LeaderAsync();
         TestNode follower = await _cluster.FollowerAsync();

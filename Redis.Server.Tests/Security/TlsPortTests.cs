@@ -3,13 +3,14 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Security;
 
 /// <summary>
-/// Nodes with a port for TLS and one without: a client is sent to ports of its own kind, and a cluster can change over.
+/// Nodes with both a TLS and a plain-text port: a client is redirected to the kind of port that it uses, and a running
+/// cluster can switch to TLS.
 /// </summary>
 [Category("Long")]
 internal sealed class TlsPortTests
 {
     [Test]
-    public async Task Clients_AreSentToPortsThatTheySpeakTo()
+    public async Task Clients_AreRedirectedToTheKindOfPortThatTheyUse()
     {
         using TestAuthority authority = new("ours");
         using TestCluster cluster = await TestCluster.FormAsync(

@@ -6,7 +6,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Security;
 
 /// <summary>
-/// One node with a TLS port beside its plain one: who comes in, with what, and what happens when certificates change.
+/// One node with a TLS port beside its plain-text one: which clients may connect, and what happens when certificates
+/// change.
 /// </summary>
 [TestFixture]
 internal sealed class TlsTests
@@ -58,7 +59,7 @@ internal sealed class TlsTests
         RefusedAsync(new TestDoor(_authority, _foreign.Issue("stranger")));
 
     [Test]
-    public async Task InTheClear_NothingIsAnswered()
+    public async Task PlainTextOnTheTlsPort_GetsNoReply()
     {
         using TestClient client = await TestClient.ConnectAsync(_tlsPort);
         await client.SendAsync("PING\r\n");
@@ -86,7 +87,7 @@ internal sealed class TlsTests
     }
 
     [Test]
-    public async Task NewCertificates_CountFromTheNextHandshakeOn()
+    public async Task NewCertificates_ApplyFromTheNextHandshake()
     {
         using TestClient admin = await _cluster.Nodes[0].ConnectAsync();
         (string cert, string key) = _authority.IssueFiles("second", "passphrase");
@@ -189,7 +190,7 @@ internal sealed class TlsTests
     }
 
     [Test]
-    public async Task RedisCli_ComesInToo()
+    public async Task RedisCli_CanConnect()
     {
         if (InstalledProgram.Find("redis-cli") is not { } cli)
         {
@@ -213,7 +214,9 @@ internal sealed class TlsTests
         Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
     }
 
-    /// <summary>By the handshake, or, in TLS 1.3, right after what the client takes for its end.</summary>
+    /// <summary>
+    /// The rejection comes during the handshake or, in TLS 1.3, just after the client considers it complete.
+    /// </summary>
     private async Task RefusedAsync(TestDoor door)
     {
         Exception? refusal = null;

@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Server;
 
-/// <summary>DEBUG's harmless part beside redis-server's, and the commands that are refused.</summary>
+/// <summary>The harmless DEBUG subcommands, compared with redis-server's, and those that are refused.</summary>
 [TestFixture]
 internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local")
 {
@@ -94,7 +94,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     }
 
     [Test]
-    public async Task Stringmatch_test_survives_what_it_tries()
+    public async Task Stringmatch_fuzz_test_completes()
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync("DEBUG", "STRINGMATCH-TEST"),
@@ -102,7 +102,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     }
 
     [Test]
-    public async Task Reload_brings_everything_back()
+    public async Task Reload_preserves_all_data()
     {
         using TestClient client = await ConnectAsync();
         await client.PipelineAsync(
@@ -141,7 +141,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     [TestCase("DEBUG CLUSTERLINK KILL all x")]
     [TestCase("DEBUG AOF-FLUSH-SLEEP 1")]
     [TestCase("DEBUG CLIENT-EVICTION")]
-    public async Task What_makes_no_sense_is_refused_with_a_reason(string line)
+    public async Task Inapplicable_subcommands_are_refused_with_a_reason(string line)
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync(line.Split(' ')),
@@ -172,7 +172,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     [TestCase("CONFIG GET maxmemory")]
     [TestCase("CONFIG GET nonsense")]
     [TestCase("CONFIG REWRITE")]
-    public async Task Words_are_redis_own(string line)
+    public async Task Texts_match_Redis(string line)
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();
@@ -181,10 +181,10 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     }
 
     /// <summary>
-    /// Of those that this node answers itself; a name that redis-server has and we do not is nobody's row.
+    /// Covers the commands that this node answers locally. Names that only redis-server has are skipped.
     /// </summary>
     [Test]
-    public async Task Rows_are_redis_own()
+    public async Task Command_metadata_matches_Redis()
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();
@@ -232,7 +232,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
         Enumerable.Range(0, map.Elements.Length / 2)
             .ToDictionary(i => map.Elements[2 * i].AsString, i => map.Elements[2 * i + 1].AsString);
 
-    /// <summary>In RESP3 a push and an attribute come before the reply itself: the next PONG ends them.</summary>
+    /// <summary>In RESP3 a push and an attribute precede the reply, so read until the next PONG.</summary>
     private static async Task<string> AnswersAsync(TestClient client, Request request, int version)
     {
         await client.SendAsync(TestClient.Encode(request, new Request("PING")));

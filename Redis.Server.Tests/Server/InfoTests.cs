@@ -5,7 +5,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Server;
 
-/// <summary>INFO has redis-server 7.0's sections and fields, and its numbers are true.</summary>
+/// <summary>INFO has redis-server 7.0's sections and fields, and its numbers are correct.</summary>
 [TestFixture]
 internal sealed class InfoTests : SingleNode
 {
@@ -141,7 +141,7 @@ internal sealed class InfoTests : SingleNode
 
     [Test]
     [Platform("Linux")]
-    public async Task Turns_of_the_socket_thread_are_counted()
+    public async Task Event_loop_iterations_are_counted()
     {
         using TestClient client = await ConnectAsync();
         string before = (await client.CallAsync("INFO", "stats")).AsString;
@@ -277,7 +277,7 @@ internal sealed class InfoTests : SingleNode
         info.Split("\r\n")
             .FirstOrDefault(line => line.StartsWith(name + ":", StringComparison.Ordinal))?[(name.Length + 1)..] ?? "";
 
-    /// <summary>Names of fields by section; RedisRaft's sections, raft_version and so on, are one here.</summary>
+    /// <summary>Field names by section. RedisRaft's sections (raft_version and so on) are merged into one.</summary>
     private static Dictionary<string, List<string>> Sections(string info)
     {
         Dictionary<string, List<string>> sections = [];

@@ -4,9 +4,9 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Server;
 
 /// <summary>
-/// What people type to look into a server and to set it up, and into data whose options change meanwhile:
-/// Conversations/*.txt, blocks of lines with the clients that say them. Nothing is expected but what redis-server 7.0
-/// answers; a block leaves the options as it found them.
+/// Introspection and configuration commands, and data whose options change meanwhile. Conversations/*.txt holds blocks
+/// of lines with the clients that send them. The expected replies come from redis-server 7.0, and each block restores
+/// the options that it changes.
 /// </summary>
 [TestFixture]
 [Category("Long")]
@@ -43,8 +43,8 @@ internal sealed partial class IntrospectionConversationTests() : SingleNode("--e
     }
 
     /// <summary>
-    /// Without what differs between any two servers: numbers of clients, ports, times, sizes of buffers. Ours adds
-    /// 7.2's lib-name and lib-ver.
+    /// Removes what differs between any two servers: client ids, ports, times and buffer sizes. Ours also has 7.2's
+    /// lib-name and lib-ver.
     /// </summary>
     private static string Comparable(string line) =>
         Sizes().Replace(

@@ -15,7 +15,7 @@ internal sealed class LatencyHistogramTests
     [TestCase(0, ExpectedResult = 1)]
     [TestCase(99, ExpectedResult = 99)]
     [TestCase(5_000_000_000, ExpectedResult = 1_002_438_655)]
-    public long A_duration_is_shown_as_the_end_of_its_bucket(long nanoseconds)
+    public long A_duration_is_shown_as_its_buckets_upper_bound(long nanoseconds)
     {
         LatencyHistogram histogram = new();
         histogram.Record(nanoseconds);
@@ -34,7 +34,7 @@ internal sealed class LatencyHistogramTests
     }
 
     [Test]
-    public void The_least_percentile_is_the_beginning_of_its_bucket()
+    public void The_lowest_percentile_is_its_buckets_lower_bound()
     {
         LatencyHistogram histogram = new();
         histogram.Record(16_010);

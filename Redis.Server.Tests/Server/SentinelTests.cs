@@ -11,7 +11,7 @@ internal sealed class SentinelTests() : SharedCluster(
     private const string NoSuchMaster = "-ERR No such master with that name";
 
     [Test]
-    public async Task EveryNode_KnowsWhoLeads_WhateverTheClusterIsCalled([Values] bool onSentinelPort)
+    public async Task EveryNode_ReportsTheLeader_ForAnyMasterName([Values] bool onSentinelPort)
     {
         TestNode leader = await Cluster.LeaderAsync();
         HashSet<string> ids = [];
@@ -50,7 +50,7 @@ internal sealed class SentinelTests() : SharedCluster(
     }
 
     [Test]
-    public async Task SentinelPort_IsThatOfASentinel_AndOfNothingElse()
+    public async Task SentinelPort_AcceptsOnlySentinelCommands()
     {
         TestNode node = await Cluster.FollowerAsync();
         using TestClient client = await ConnectAsync(node, onSentinelPort: true);
@@ -70,7 +70,7 @@ internal sealed class SentinelTests() : SharedCluster(
     }
 
     [Test]
-    public async Task ANewLeader_IsToldToSubscribers_InSentinelsWords()
+    public async Task ANewLeader_IsAnnouncedToSubscribers_InSentinelsFormat()
     {
         TestNode before = await Cluster.LeaderAsync();
         List<TestClient> subscribers = [];
@@ -121,7 +121,7 @@ internal sealed class SentinelTests() : SharedCluster(
     }
 
     [Test]
-    public async Task WhoLeadsNoMore_SendsClientsAway_ButNotSubscribers()
+    public async Task ADeposedLeader_DisconnectsClients_ButNotSubscribers()
     {
         TestNode leader = await Cluster.LeaderAsync();
         using TestClient client = await leader.ConnectAsync();
@@ -134,9 +134,9 @@ internal sealed class SentinelTests() : SharedCluster(
         Assert.That(ReplyText.Of(await subscriber.ReadAsync()), Is.EqualTo("[$message, $news, $m]"));
     }
 
-    /// <summary>A client may act on the answer of a Sentinel when that is out of date.</summary>
+    /// <summary>A client may act on an outdated reply from a Sentinel.</summary>
     [Test]
-    public async Task WhoTakesAFollowerForTheLeader_IsSentAway()
+    public async Task AClientThatMistakesAFollowerForTheLeader_IsDisconnected()
     {
         using TestClient client = await (await Cluster.FollowerAsync()).ConnectAsync();
         Assert.That(await client.AskAsync("SET", "a", "1"), Does.StartWith("-MOVED "));
@@ -144,7 +144,7 @@ internal sealed class SentinelTests() : SharedCluster(
     }
 
     [Test]
-    public async Task ANameOfItsOwn_IsTheOnlyOne()
+    public async Task AConfiguredMasterName_IsTheOnlyOneKnown()
     {
         using TestCluster cluster = new("--sentinel-name", "ours");
         TestNode node = await cluster.AddAsync();

@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Server;
 
-/// <summary>SLOWLOG, LATENCY and MEMORY on a live node, and every HELP beside redis-server's.</summary>
+/// <summary>SLOWLOG, LATENCY and MEMORY on a live node, and every HELP text compared with redis-server's.</summary>
 [TestFixture]
 internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes")
 {
@@ -97,7 +97,7 @@ internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes
     }
 
     [Test]
-    public async Task Memory_says_what_keys_take()
+    public async Task Memory_reports_the_size_of_keys()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("SET", "big", new string('x', 10_000));
@@ -120,7 +120,7 @@ internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes
     [TestCase("MEMORY")]
     [TestCase("OBJECT")]
     [TestCase("COMMAND")]
-    public async Task Help_is_redis_own(string container)
+    public async Task Help_matches_Redis(string container)
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();

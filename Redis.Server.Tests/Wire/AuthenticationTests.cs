@@ -2,7 +2,9 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Wire;
 
-/// <summary>A node with a password: nothing without it, everything behind it, in pipelines too.</summary>
+/// <summary>
+/// A node with a password allows nothing before authentication and everything after it, also within a pipeline.
+/// </summary>
 [TestFixture]
 internal sealed class AuthenticationTests() : SingleNode("--requirepass", Password)
 {
@@ -38,14 +40,14 @@ internal sealed class AuthenticationTests() : SingleNode("--requirepass", Passwo
     [TestCase("NONSENSE", "-ERR unknown command 'NONSENSE', with args beginning with: ")]
     [TestCase("GET", "-ERR wrong number of arguments for 'get' command")]
     [TestCase("EXEC", "-EXECABORT Transaction discarded because of: NOAUTH Authentication required.")]
-    public async Task StrangersAreToldOtherwise_AsInRedis(string line, string error)
+    public async Task UnauthenticatedClients_GetTheSameErrorsAsInRedis(string line, string error)
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync(line.Split(' ')), Is.EqualTo(error));
     }
 
     [Test]
-    public async Task APipeline_IsJudgedRequestByRequest()
+    public async Task APipeline_IsCheckedRequestByRequest()
     {
         using TestClient client = await ConnectAsync();
         Reply[] replies = await client.PipelineAsync(
@@ -56,7 +58,7 @@ internal sealed class AuthenticationTests() : SingleNode("--requirepass", Passwo
     }
 
     [Test]
-    public async Task AWrongPassword_AfterTheRightOne_TakesNothingAway()
+    public async Task AWrongPassword_AfterTheRightOne_KeepsTheClientAuthenticated()
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync("AUTH", Password), Is.EqualTo("+OK"));
@@ -93,7 +95,7 @@ internal sealed class AuthenticationTests() : SingleNode("--requirepass", Passwo
 
     [TestCase("*11\r\n$4\r\nPING\r\n", "-ERR Protocol error: unauthenticated multibulk length")]
     [TestCase("*2\r\n$4\r\nAUTH\r\n$16385\r\n", "-ERR Protocol error: unauthenticated bulk length")]
-    public async Task StrangersMaySendLittle(string input, string error)
+    public async Task UnauthenticatedClients_HaveSmallRequestLimits(string input, string error)
     {
         using TestClient client = await ConnectAsync();
         await client.SendAsync(input);
@@ -102,7 +104,7 @@ internal sealed class AuthenticationTests() : SingleNode("--requirepass", Passwo
     }
 
     [Test]
-    public async Task APasswordSetLater_BindsNewConnections()
+    public async Task APasswordSetLater_AppliesToNewConnections()
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync("AUTH", Password), Is.EqualTo("+OK"));

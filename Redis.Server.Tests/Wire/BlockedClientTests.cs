@@ -2,12 +2,14 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Wire;
 
-/// <summary>Clients whose command waits: others go on, and what they wait for is not lost when they leave.</summary>
+/// <summary>
+/// Blocked clients: other clients keep running, and no element is lost when a blocked client disconnects.
+/// </summary>
 [TestFixture]
 internal sealed class BlockedClientTests : SingleNode
 {
     [Test]
-    public async Task AWaitingClient_GetsWhatComes_AndItsPipelineGoesOnInOrder()
+    public async Task ABlockedClient_IsServed_AndItsPipelineContinuesInOrder()
     {
         using TestClient waiting = await ConnectAsync();
         await waiting.SendAsync(
@@ -23,7 +25,7 @@ internal sealed class BlockedClientTests : SingleNode
 
     [TestCase(false, TestName = "Who asks first is served first")]
     [TestCase(true, TestName = "Who asks first is served first, on connections that have just been made")]
-    public async Task WhoAsksFirst_IsServedFirst(bool connectsAnew)
+    public async Task BlockedClients_AreServedInArrivalOrder(bool connectsAnew)
     {
         using TestClient pusher = await ConnectAsync();
         TestClient[] waiting = [await ConnectAsync(), await ConnectAsync()];
@@ -50,7 +52,7 @@ internal sealed class BlockedClientTests : SingleNode
     }
 
     [Test]
-    public async Task WhoCachesWhatItsWaitingCommandChanges_HearsOfThatBehindTheReply()
+    public async Task AnInvalidationCausedByABlockedCommand_FollowsItsReply()
     {
         using TestClient moving = await ConnectAsync();
         await moving.PipelineAsync([new("HELLO", "3"), new("CLIENT", "TRACKING", "ON"), new("LRANGE", "to", "0", "-1")]);
@@ -75,12 +77,12 @@ internal sealed class BlockedClientTests : SingleNode
     }
 
     /// <summary>
-    /// To Redis, which has run the command by then, the client waits; here it is on its way through the log.
+    /// In Redis the command has run by then and the client is blocked; here the command is still being committed.
     /// </summary>
     [TestCase("BRPOP nothing 0", "(nil)")]
     [TestCase("BLMOVE nothing else LEFT LEFT 0", "(nil)")]
     [TestCase("WAIT 1 0", ":0")]
-    public async Task CLIENT_UNBLOCK_RightBehindTheCommand_EndsIt(string line, string reply)
+    public async Task CLIENT_UNBLOCK_RightAfterTheCommand_EndsIt(string line, string reply)
     {
         using TestClient waiting = await ConnectAsync(), other = await ConnectAsync();
         string id = (await waiting.CallAsync("CLIENT", "ID")).AsString;
@@ -97,7 +99,7 @@ internal sealed class BlockedClientTests : SingleNode
 
     [TestCase(true, TestName = "A client that leaves while it waits takes nothing along")]
     [TestCase(false, TestName = "A client that leaves before its command is applied takes nothing along")]
-    public async Task AClientThatLeaves_TakesNothingAlong(bool waits)
+    public async Task ADisconnectedClient_ConsumesNoElement(bool waits)
     {
         TestClient leaving = await ConnectAsync();
         string address = leaving.Address;
@@ -117,15 +119,17 @@ internal sealed class BlockedClientTests : SingleNode
     }
 
     [Test]
-    public async Task TheTimeOut_IsKept_WithoutTraffic()
+    public async Task TheTimeout_Fires_WithoutTraffic()
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync("BLPOP", "nothing", "0.1"), Is.EqualTo("(nil)"));
     }
 
-    /// <summary>As since Redis 7.2: it keeps its place, and what comes goes to the next.</summary>
+    /// <summary>
+    /// As since Redis 7.2: the client keeps its place in the queue, and the element goes to the next one.
+    /// </summary>
     [Test]
-    public async Task WhoLosesTheRightWhileItWaits_IsRefusedWhenItsTurnComes()
+    public async Task AClientThatLosesPermissionWhileBlocked_IsRefusedWhenItWouldBeServed()
     {
         await Node.AskAsync("CONFIG", "RESETSTAT");
         await Node.AskAsync("ACL", "LOG", "RESET");

@@ -14,7 +14,7 @@ internal sealed class ClientLimitTests : SingleNode
     private const int Megabyte = 1024 * 1024;
 
     [Test]
-    public async Task OneClientTooMany_IsToldAndClosed()
+    public async Task OneClientTooMany_GetsAnErrorAndIsClosed()
     {
         using TestClient first = await ConnectAsync();
         Assert.That(await first.AskAsync("CONFIG", "SET", "maxclients", "3"), Is.EqualTo("+OK"));
@@ -85,7 +85,7 @@ internal sealed class ClientLimitTests : SingleNode
             using TestClient slow = await TestClient.ConnectAsync(Node.Port, receiveBuffer: 4096);
             Assert.That(await reader.AskAsync("SUBSCRIBE", "news"), Is.EqualTo("[$subscribe, $news, :1]"));
             Assert.That(await slow.AskAsync("SUBSCRIBE", "news"), Is.EqualTo("[$subscribe, $news, :1]"));
-            const int Messages = 24; // more than the system keeps on their way
+            const int Messages = 24; // more than the socket buffers hold
             for (int i = 0; i < Messages; i++)
             {
                 await client.CallAsync("PUBLISH", "news", new string('x', Megabyte));
@@ -119,7 +119,7 @@ internal sealed class ClientLimitTests : SingleNode
         using TestClient slow = await TestClient.ConnectAsync(Node.Port, receiveBuffer: 4096);
         await slow.AskAsync("PING"); // CLIENT LIST has it from here on
         if (asked.Length == 1)
-        // it is known for requests of little work
+        // the node now expects this client's requests to be cheap
         {
             await slow.PipelineAsync([.. Enumerable.Repeat(new Request("PING"), 30_000)]);
         }
@@ -150,7 +150,7 @@ internal sealed class ClientLimitTests : SingleNode
     [TestCase("SRANDMEMBER", TestName = "One reply beyond the limit ends its client: SRANDMEMBER")]
     [TestCase("HRANDFIELD", TestName = "One reply beyond the limit ends its client: HRANDFIELD")]
     [TestCase("ZRANDMEMBER", TestName = "One reply beyond the limit ends its client: ZRANDMEMBER")]
-    public async Task OneReplyBeyondTheLimit_EndsItsClient_WhileItIsMade(string command)
+    public async Task OneReplyBeyondTheLimit_DisconnectsItsClient_WhileItIsBuilt(string command)
     {
         const int Times = 3000;
         const string Endless = "-4000000000000000000";
@@ -187,7 +187,7 @@ internal sealed class ClientLimitTests : SingleNode
     }
 
     [Test]
-    public async Task WhatIsQueuedBehindMulti_CountsTowardsMaxMemory_AndGoesWithItsClient()
+    public async Task CommandsQueuedInMulti_CountTowardsMaxMemory_AndAreFreedWithTheClient()
     {
         const string OutOfMemory = "-OOM command not allowed when used memory > 'maxmemory'.";
         Request queued = new("SET", "queued", new string('x', Megabyte));
@@ -251,7 +251,7 @@ internal sealed class ClientLimitTests : SingleNode
     }
 
     [Test]
-    public async Task WhatIsQueuedBehindMulti_IsPartOfTheQueryBuffer()
+    public async Task CommandsQueuedInMulti_CountTowardsTheQueryBuffer()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("CONFIG", "RESETSTAT");
@@ -344,7 +344,7 @@ internal sealed class ClientLimitTests : SingleNode
     }
 
     [Test]
-    public async Task AClientThatLeaves_DoesNotTakeItsWritesAlong()
+    public async Task WritesOfAClientThatDisconnects_StillTakeEffect()
     {
         TestClient client = await ConnectAsync();
         await client.SendAsync(TestClient.Encode(Enumerable.Repeat(new Request("INCR", "left"), 500)));
@@ -356,7 +356,7 @@ internal sealed class ClientLimitTests : SingleNode
         Assert.That(await Node.AskAsync("INCR", "left"), Does.Match("^:\\d+$"));
     }
 
-    /// <summary>A figure of CLIENT LIST.</summary>
+    /// <summary>Reads a numeric field of CLIENT LIST.</summary>
     private static async Task<long> FieldAsync(TestClient client, TestClient whose, string name)
     {
         string line = (await ListAsync(client)).Split('\n')

@@ -2,7 +2,9 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Wire;
 
-/// <summary>timeout and client-query-buffer-limit: who asks nothing, or too much at once, is disconnected.</summary>
+/// <summary>
+/// timeout and client-query-buffer-limit: a client that is idle, or sends too much at once, is disconnected.
+/// </summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class ClientTimeoutTests : SingleNode

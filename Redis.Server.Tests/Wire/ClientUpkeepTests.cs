@@ -4,7 +4,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Wire;
 
-/// <summary>What the node does to clients by itself, and how a connection ends that it ends.</summary>
+/// <summary>The node's own management of clients, and how it closes their connections.</summary>
 [TestFixture]
 internal sealed class ClientUpkeepTests : SingleNode
 {
@@ -12,7 +12,7 @@ internal sealed class ClientUpkeepTests : SingleNode
 
     [TestCase("CLIENT", "KILL", "ID", "{id}")]
     [TestCase("CLIENT", "KILL", "TYPE", "pubsub")]
-    public async Task AKilledClient_ReadsAnOrderlyEnd(params string[] words)
+    public async Task AKilledClient_SeesAGracefulClose(params string[] words)
     {
         using TestClient admin = await ConnectAsync();
         using Socket victim = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
@@ -30,7 +30,7 @@ internal sealed class ClientUpkeepTests : SingleNode
     }
 
     [Test]
-    public async Task MaxMemoryClients_DisconnectsTheLargest_ButNotWhoIsExempt()
+    public async Task MaxMemoryClients_DisconnectsTheLargest_UnlessExempt()
     {
         using TestClient admin = await ConnectAsync();
         using TestClient exempt = await ConnectAsync();
@@ -55,7 +55,7 @@ internal sealed class ClientUpkeepTests : SingleNode
     }
 
     [Test]
-    public async Task NoTouch_HidesUsesOfKeys_ButForTouch()
+    public async Task NoTouch_HidesKeyAccesses_ExceptByTouch()
     {
         using TestClient client = await ConnectAsync();
         await client.AskAsync("SET", "source", "v");
@@ -81,7 +81,7 @@ internal sealed class ClientUpkeepTests : SingleNode
     }
 
     [Test]
-    public async Task TheListShowsWhatAClientTakes()
+    public async Task ClientList_ShowsAClientsMemory()
     {
         using TestClient client = await ConnectAsync();
         string own = (await client.CallAsync("CLIENT", "LIST")).AsString.Split('\n')
@@ -92,10 +92,10 @@ internal sealed class ClientUpkeepTests : SingleNode
         Assert.That(own, Does.Match(" fd=[0-9]+ ").And.Match(" tot-mem=[1-9][0-9]+ "));
     }
 
-    /// <summary>Begins a request of so many megabytes that never ends.</summary>
+    /// <summary>Starts a request of the given number of megabytes and never completes it.</summary>
     private static async Task GrowAsync(TestClient client, TestClient admin, int megabytes)
     {
-        // Room is made for what was announced, in powers of two: 8 MB for 6, 4 MB for 3.
+        // The buffer grows towards the announced size in powers of two: 8 MB for 6, 4 MB for 3.
         await client.SendAsync($"*2\r\n$4\r\nECHO\r\n${(megabytes * Megabyte) + 1}\r\n");
         await client.SendAsync(new byte[megabytes * Megabyte]);
         await Eventually.TrueAsync("the request to have arrived", async () =>

@@ -3,9 +3,9 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Wire;
 
 /// <summary>
-/// What a redis-server between 7.4 and 8.0 answers, which no redis-server at hand can be asked for:
-/// Conversations/**/*.txt. In files whose names end in resp3 all clients speak RESP3. "# Redis: " precedes what is
-/// answered otherwise on purpose (docs/commands.md).
+/// Recorded replies of redis-server 7.4 to 8.0, which is not available for live comparison: Conversations/**/*.txt. In
+/// files whose names end in resp3 all clients use RESP3. "# Redis: " marks a reply that differs on purpose
+/// (docs/commands.md).
 /// </summary>
 [TestFixture]
 internal sealed class ConversationTests : SingleNode

@@ -4,8 +4,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Wire;
 
 /// <summary>
-/// A key that is due by the wall clock is gone for the next read on the leader, although only entries move cluster
-/// time.
+/// A key that has expired by the wall clock is gone for the next read on the leader, although only log entries advance
+/// cluster time.
 /// </summary>
 [TestFixture]
 internal sealed class ExpiryTests : SingleNode
@@ -19,7 +19,7 @@ internal sealed class ExpiryTests : SingleNode
     [TestCase("SET k new NX", "+OK")]
     [TestCase("PERSIST k", ":0")]
     [TestCase("APPEND k x", ":1")]
-    public async Task ADueKey_IsGoneAtOnce(string line, string reply)
+    public async Task AnExpiredKey_IsGoneAtOnce(string line, string reply)
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("SET", "stays", "yes");
@@ -51,7 +51,7 @@ internal sealed class ExpiryTests : SingleNode
     }
 
     [Test]
-    public async Task InATransaction_AndInAPipeline_Too()
+    public async Task AnExpiredKey_IsAlsoGoneInATransactionAndInAPipeline()
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync("SET", "k", "v", "PX", "20"), Is.EqualTo("+OK"));
@@ -63,7 +63,7 @@ internal sealed class ExpiryTests : SingleNode
     }
 
     [Test]
-    public async Task ManyReadersOfDueKeys_AreAllAnswered()
+    public async Task ManyReadersOfExpiredKeys_AreAllAnswered()
     {
         using TestClient writer = await ConnectAsync();
         for (int i = 0; i < 50; i++)

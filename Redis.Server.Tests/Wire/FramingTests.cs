@@ -3,7 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Wire;
 
-/// <summary>Requests in pieces, requests in masses, and requests of great size: all answered, in order.</summary>
+/// <summary>Fragmented, numerous and very large requests are all answered, in order.</summary>
 [TestFixture]
 internal sealed class FramingTests : SingleNode
 {
@@ -144,7 +144,7 @@ internal sealed class FramingTests : SingleNode
     }
 
     [Test]
-    public async Task RequestsBeforeTheEndOfSending_AreStillAnswered()
+    public async Task RequestsBeforeAHalfClose_AreStillAnswered()
     {
         using TestClient client = await ConnectAsync();
         await client.SendAsync(TestClient.Encode(new Request("SET", "half", "closed"), new Request("GET", "half")));

@@ -3,9 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Wire;
 
-/// <summary>
-/// Whatever bytes arrive, the node neither ends nor hangs, and takes no more memory than it was sent.
-/// </summary>
+/// <summary>No input makes the node crash, hang, or use more memory than it was sent.</summary>
 [TestFixture]
 internal sealed class FuzzTests : SingleNode
 {
@@ -20,7 +18,7 @@ internal sealed class FuzzTests : SingleNode
     ];
 
     [Test]
-    public async Task AnyBytes()
+    public async Task ArbitraryBytes_DoNotHarmTheNode()
     {
         using TestClient other = await ConnectAsync();
         await other.CallAsync("PING");
@@ -36,21 +34,21 @@ internal sealed class FuzzTests : SingleNode
             }
             catch (System.Net.Sockets.SocketException)
             {
-                // It has closed the connection: that is its right.
+                // The server may close the connection.
             }
 
             if (round % 20 == 0)
                 Assert.That(await other.AskAsync("PING"), Is.EqualTo("+PONG"));
         }
 
-        // What a length announces is not reserved before it arrives.
+        // Memory for an announced length is not reserved before the data arrives.
         Assert.That(await MemoryAsync(other) - before, Is.LessThan(64L << 20));
         Assert.That(await other.AskAsync("SET", "still", "here"), Is.EqualTo("+OK"));
     }
 
     /// <summary>Clients that announce half a gigabyte each, and send nothing of it.</summary>
     [Test]
-    public async Task Announcements_CostNothing()
+    public async Task AnnouncedLengths_AllocateNothing()
     {
         using TestClient other = await ConnectAsync();
         long before = await MemoryAsync(other);

@@ -15,7 +15,7 @@ internal sealed class PauseAndMonitorTests : SingleNode
     [TestCase("WRITE", "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0",
         TestName = "A pause of writes holds back a script by its name")]
     [TestCase("WRITE", "FCALL nosuch 0", TestName = "A pause of writes holds back a function")]
-    public async Task APause_HoldsBack_UntilItsEnd(string kind, string command)
+    public async Task APause_DelaysCommands_UntilItEnds(string kind, string command)
     {
         using TestClient admin = await ConnectAsync();
         using TestClient client = await ConnectAsync();
@@ -30,7 +30,7 @@ internal sealed class PauseAndMonitorTests : SingleNode
     }
 
     [Test]
-    public async Task APauseOfWrites_HoldsBackExecWithOne_AndLetsPassWhatWritesNothing()
+    public async Task AWritePause_DelaysExecWithAWrite_ButNotReads()
     {
         using TestClient admin = await ConnectAsync();
         using TestClient client = await ConnectAsync();
@@ -110,7 +110,7 @@ internal sealed class PauseAndMonitorTests : SingleNode
     }
 
     [Test]
-    public async Task Monitor_ShowsWhatOthersAsk_ButNoSecrets()
+    public async Task Monitor_ShowsOtherClientsCommands_ButNoSecrets()
     {
         using TestClient monitor = await ConnectAsync();
         using TestClient client = await ConnectAsync();

@@ -5,7 +5,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Wire;
 
 /// <summary>
-/// Odd and broken requests: byte for byte the answer of a real redis-server, and the same end of the connection.
+/// Unusual and malformed requests get the same bytes as from a real redis-server, and the connection is closed in the
+/// same cases.
 /// </summary>
 [TestFixture]
 internal sealed class ProtocolErrorTests : SingleNode
@@ -82,7 +83,7 @@ internal sealed class ProtocolErrorTests : SingleNode
     }
 
     /// <summary>
-    /// All that comes back, until the last request is answered or the connection is closed, which is told too.
+    /// Returns all output until the last request is answered or the connection closes, and whether it closed.
     /// </summary>
     private static async Task<string> ExchangeAsync(int port, string request)
     {

@@ -3,7 +3,7 @@ using Redis.Server.Tests.Oracle;
 
 namespace Redis.Server.Tests.Wire;
 
-/// <summary>RESP2, RESP3, and the way between them.</summary>
+/// <summary>RESP2, RESP3, and switching between them.</summary>
 [TestFixture]
 internal sealed class ProtocolVersionTests : SingleNode
 {
@@ -74,7 +74,7 @@ internal sealed class ProtocolVersionTests : SingleNode
     }
 
     [Test]
-    public async Task InAPipeline_TheProtocolChangesWhereHelloStands()
+    public async Task InAPipeline_TheProtocolChangesAtHello()
     {
         using TestClient client = await ConnectAsync();
         Reply[] replies = await client.PipelineAsync(

@@ -4,20 +4,20 @@ using System.Text.RegularExpressions;
 namespace Redis.Server.Tests.Wire;
 
 /// <summary>
-/// Holds a conversation again that was written down: "&gt; " and a request as redis-cli takes it, or "1&gt; " for
-/// client 1; on the next line its reply (<see cref="ReplyText"/>), "(any)", or "(blocked)" when none comes yet; then
-/// "1&lt; " and what client 1 got because of the request. ":~" stands for any number, {1} for the id of client 1.
+/// Replays a recorded conversation. A request line is "&gt; " and a redis-cli command, or "1&gt; " for client 1. The
+/// next line is its reply (<see cref="ReplyText"/>), "(any)", or "(blocked)" if there is none yet. A following "1&lt; "
+/// line is what client 1 received as a result. ":~" stands for any number, and {1} for the id of client 1.
 /// </summary>
 internal sealed partial class RecordedConversation(int port, int version) : IDisposable
 {
     private readonly Dictionary<string, TestClient> _clients = [];
     private readonly Dictionary<string, string> _ids = [];
 
-    // Those to whom more is to come, with what comes next.
+    // The clients that expect more messages, each with its pending read.
     private readonly SortedDictionary<string, Task<string>> _listening = new(StringComparer.Ordinal);
     private readonly HashSet<string> _subscribers = [];
 
-    /// <summary>Makes the requests that were written down; answers all that was said this time.</summary>
+    /// <summary>Sends the recorded requests and returns the transcript of this run.</summary>
     public async Task<IReadOnlyList<string>> HoldAsync(IReadOnlyList<string> written)
     {
         List<string> said = [];
@@ -47,7 +47,7 @@ internal sealed partial class RecordedConversation(int port, int version) : IDis
         Request request = Request.Parse(ClientId().Replace(line, match => _ids[match.Groups[1].Value]));
         if (expected[0] == "(blocked)")
         {
-            // A client that was closed waits a little longer in the replicated state, and is not the one meant here.
+            // A closed client stays blocked in the replicated state a little longer, and is not the one meant here.
             await Eventually.TrueAsync("those who left to wait no longer", AreAllWaitingAsync);
         }
 
@@ -87,7 +87,7 @@ internal sealed partial class RecordedConversation(int port, int version) : IDis
             said.Add($"{listener}< {Take(listener)}");
     }
 
-    /// <summary>What came. A subscriber goes on listening.</summary>
+    /// <summary>Returns the received message. A subscriber keeps listening.</summary>
     private string Take(string name)
     {
         string heard = _listening[name].Result;
@@ -139,7 +139,7 @@ internal sealed partial class RecordedConversation(int port, int version) : IDis
         return client;
     }
 
-    /// <summary>What was said, in the expected words if these leave it open.</summary>
+    /// <summary>The actual reply, or the expected text if its wildcards match.</summary>
     private static string AsExpected(string expected, string said)
     {
         string pattern = Regex.Escape(expected).Replace(":~", ":-?[0-9]+", StringComparison.Ordinal);

@@ -3,16 +3,16 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Wire;
 
-/// <summary>What a request costs a node all in all, from the socket to the socket.</summary>
+/// <summary>The total cost of a request to a node, from socket to socket.</summary>
 [NonParallelizable]
 [Category("Long")]
 internal sealed class SteadyPathTests() : FreshCluster(0)
 {
     [Test]
-    public async Task ARequestThatComesAlone_IsNoObject()
+    public async Task AnUnpipelinedRequest_AllocatesNothing()
     {
         const int requests = 5_000;
-        // bytes a request for all else that a node does meanwhile; an async method that waits is an object of 140
+        // bytes per request allowed for the node's background work; an async method that suspends allocates 140
         const int others = 64;
         int port = LoopbackPorts.Next();
         TestNode node = (await Cluster.AddAsync(1, "--metrics-port", $"{port}"))[0];
@@ -27,7 +27,7 @@ internal sealed class SteadyPathTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task ALongReply_TakesItsLengthOfMemoryOnce()
+    public async Task ALongReply_IsBufferedOnlyOnce()
     {
         const int megabyte = 1024 * 1024;
         const int times = 64;

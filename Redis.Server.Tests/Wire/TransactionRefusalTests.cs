@@ -3,7 +3,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Wire;
 
 /// <summary>
-/// What is refused between MULTI and EXEC ends the transaction; what fails only when it runs does not.
+/// A command rejected between MULTI and EXEC aborts the transaction; one that fails only at run time does not.
 /// </summary>
 [TestFixture]
 internal sealed class TransactionRefusalTests : SingleNode
@@ -15,7 +15,7 @@ internal sealed class TransactionRefusalTests : SingleNode
     [TestCase("MIGRATE 127.0.0.1 1 k 0 1")]
     [TestCase("RAFT.NODE REMOVE 1")]
     [TestCase("SUBSCRIBE channel")]
-    public async Task WhatThisServerDoesNotRun_EndsTheTransaction(string line)
+    public async Task AnUnsupportedCommand_AbortsTheTransaction(string line)
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await TransactionAsync(client, line),

@@ -2,14 +2,14 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Wire;
 
-/// <summary>However much one client asks for in one go, the others are answered in between.</summary>
+/// <summary>However much one client pipelines, other clients are served in between.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class TurnTests : SingleNode
 {
     [TestCase("WATCH", 40_000)]
     [TestCase("SUBSCRIBE", 40_000)]
-    public async Task ALongPipeline_LetsOthersInBetween(string command, int count)
+    public async Task ALongPipeline_DoesNotStarveOtherClients(string command, int count)
     {
         const int FewTimes = 5;
         using TestClient busy = await ConnectAsync(), other = await ConnectAsync();
@@ -22,7 +22,9 @@ internal sealed class TurnTests : SingleNode
         Assert.That(answered, Is.GreaterThan(FewTimes));
     }
 
-    /// <summary>If each key were compared with all before it the reply would come too late for this client.</summary>
+    /// <summary>
+    /// If each key were compared with all earlier ones, the reply would exceed this client's timeout.
+    /// </summary>
     [Test]
     public async Task ManyKeysAreWatched_InOneGo()
     {

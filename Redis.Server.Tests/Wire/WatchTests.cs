@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Wire;
 
-/// <summary>WATCH over the wire: what makes EXEC give up, what does not, and what ends a watch.</summary>
+/// <summary>WATCH over real connections: what aborts EXEC, what does not, and what ends a watch.</summary>
 [TestFixture]
 internal sealed class WatchTests : SingleNode
 {
@@ -25,7 +25,7 @@ internal sealed class WatchTests : SingleNode
     [TestCase("SORT list STORE w", true)]
     [TestCase("COPY v absent", true)]
     [TestCase("BITOP NOT w v", true)]
-    public async Task AChangeByAnother_DecidesExec(string line, bool aborts)
+    public async Task AChangeByAnotherClient_DecidesWhetherExecAborts(string line, bool aborts)
     {
         using TestClient mine = await ConnectAsync(), other = await ConnectAsync();
         foreach (string setup in new[] { "DEL absent list", "SET w 1", "SET v 2", "RPUSH list 3 1 2" })
@@ -37,7 +37,7 @@ internal sealed class WatchTests : SingleNode
     }
 
     [Test]
-    public async Task ReadsAloneAndNothing_AreDecidedToo()
+    public async Task ReadOnlyAndEmptyTransactions_AlsoAbort()
     {
         using TestClient mine = await ConnectAsync(), other = await ConnectAsync();
         foreach (string queued in new[] { "GET w", "PING", "" })
@@ -105,7 +105,8 @@ internal sealed class WatchTests : SingleNode
     }
 
     /// <summary>
-    /// Optimistic increments, each in one batch that another client's may cross anywhere: none is lost.
+    /// Optimistic increments, each sent as one pipeline that may interleave with another client's at any point. None is
+    /// lost.
     /// </summary>
     [Test]
     public async Task Increments_AreNotLost()
@@ -134,7 +135,7 @@ internal sealed class WatchTests : SingleNode
     }
 
     [Test]
-    public async Task OneBatch_WithItsOwnWriteBehindTheWatch_GivesUp()
+    public async Task APipelineThatWritesItsOwnWatchedKey_Aborts()
     {
         using TestClient client = await ConnectAsync();
         Reply[] replies = await client.PipelineAsync(
@@ -147,9 +148,9 @@ internal sealed class WatchTests : SingleNode
         Assert.That(replies.Select(ReplyText.Of), Is.EqualTo(new[] { "+OK", "+OK", "+OK", "+QUEUED", Aborted, "$7" }));
     }
 
-    /// <summary>A waiting BLMOVE that somebody's push lets through changes a key that the push does not name.</summary>
+    /// <summary>A blocked BLMOVE that is woken by a push changes a key that the push does not name.</summary>
     [Test]
-    public async Task AMoveThatWaited_IsAChangeOfItsDestination()
+    public async Task AnUnblockedMove_CountsAsAChangeOfItsDestination()
     {
         using TestClient mine = await ConnectAsync(), other = await ConnectAsync(), mover = await ConnectAsync();
         await mine.CallAsync("DEL", "from", "to");

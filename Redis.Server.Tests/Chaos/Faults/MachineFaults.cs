@@ -40,7 +40,7 @@ internal static class MachineFaults
         Fill(ballast);
         await site.LastAsync();
         File.Delete(ballast);
-        await Task.Delay(200); // it may be on its way down, and still answer
+        await Task.Delay(200); // it may be stopping and still reply
         if (node.Server.IsRunning)
         {
             node.MayBeDown = await node.TryInfoAsync() is null;

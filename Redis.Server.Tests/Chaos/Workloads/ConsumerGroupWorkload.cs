@@ -15,11 +15,11 @@ internal sealed class ConsumerGroupWorkload(string prefix, Journal journal, Tall
     private readonly Lock _lock = new();
     private readonly string _stream = $"{prefix}jobs";
     private readonly Dictionary<int, string> _added = [];
-    private readonly Dictionary<string, string> _deliveredTo = []; // who got an entry as a new one
+    private readonly Dictionary<string, string> _deliveredTo = []; // the first consumer of each entry
     private readonly HashSet<string> _claimed = [];
     private readonly HashSet<string> _done = [];
     private readonly HashSet<string> _maybeDone = [];
-    private string[]? _pending; // null: nobody could look
+    private string[]? _pending; // null: it could not be read
     private int _lastJob;
     private string _latestId = "0-0";
     private volatile bool _hasGroup;

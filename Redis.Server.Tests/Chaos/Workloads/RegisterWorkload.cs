@@ -81,7 +81,7 @@ internal sealed class RegisterWorkload(string prefix, Journal journal, Tally tal
         Answer watched = await AskAsync(client, false, new Request("WATCH", key), new Request("GET", key));
         if (watched.Fate != Fate.Done || watched.Replies[0].Kind == '-')
         {
-            client.Leave(); // it may watch, and the next transaction of this connection is not to depend on it
+            client.Leave(); // a leftover WATCH must not affect the next transaction
             return;
         }
 

@@ -45,7 +45,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
         {
             TestNode leader = await Cluster.LeaderAsync();
             if (leader != next)
-                await leader.AskAsync("RAFT.TRANSFER_LEADER", id); // which may come to nothing on a busy machine
+                await leader.AskAsync("RAFT.TRANSFER_LEADER", id); // may fail on a busy machine
             return leader == next;
         });
         Assert.That(await knowing.IsClosedAsync());

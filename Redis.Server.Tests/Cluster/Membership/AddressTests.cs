@@ -112,7 +112,7 @@ internal sealed class AddressTests
         node.Start("--raft.addr", node.Address, "--raft.bootstrap", leader.Address);
         await Eventually.TrueAsync("the node to vote",
             async () => await node.TryInfoAsync() is { } info && info.Field("raft_is_voting") == "yes");
-        await node.PrintedAsync("RAFT.NODE MOVE 2 "); // what to do without such a list
+        await node.PrintedAsync("RAFT.NODE MOVE 2 "); // the advice for a node without a list
     }
 
     [Test]

@@ -14,7 +14,7 @@ internal sealed class DeadMemberTests
         TestNode dead = await cluster.FollowerAsync();
         long id = (await dead.InfoAsync()).NodeId;
         dead.Process.Kill();
-        await Task.Delay(TimeSpan.FromSeconds(2)); // nothing happens, however long one waits
+        await Task.Delay(TimeSpan.FromSeconds(2)); // must not change, however long the wait
         TestNode leader = await cluster.LeaderAsync();
         Assert.That((await leader.InfoAsync()).Number("raft_num_nodes"), Is.EqualTo(3), "nobody has replaced it");
 

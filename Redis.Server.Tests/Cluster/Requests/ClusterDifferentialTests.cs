@@ -75,7 +75,7 @@ internal sealed class ClusterDifferentialTests
             victim.Process.Kill();
             Compare(leader, 13);
             Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
-            victim.Start(); // what it lacks is in the leader's snapshot only
+            victim.Start(); // it can catch up only from the leader's snapshot
             Compare(leader, 14);
             await cluster.AssertAlikeAsync();
 

@@ -215,7 +215,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
         {
             await Eventually.TrueAsync("another leader", async () =>
             {
-                await other.AskAsync("RAFT.TRANSFER_LEADER"); // which may come to nothing on a busy machine
+                await other.AskAsync("RAFT.TRANSFER_LEADER"); // may fail on a busy machine
                 await Cluster.SettledAsync();
                 return await Cluster.LeaderAsync() != leader;
             });

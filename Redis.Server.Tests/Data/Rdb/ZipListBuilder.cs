@@ -51,7 +51,7 @@ internal static class ZipListBuilder
             byte[] bytes = Encoding.Latin1.GetBytes(pairs[i]);
             WriteLengthOf(map, bytes.Length);
             if (i % 2 == 1)
-                map.WriteByte(2); // unused bytes behind the value
+                map.WriteByte(2); // unused bytes after the value
             map.Write(bytes);
             if (i % 2 == 1)
                 map.Write([0, 0]);

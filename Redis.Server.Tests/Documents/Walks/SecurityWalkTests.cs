@@ -104,7 +104,7 @@ internal sealed class SecurityWalkTests
     }
 
     /// <summary>
-    /// Create the certificates on the first machine, as the document does, then give each machine its own.
+    /// Creates the certificates on the first machine, as the document does, then gives each machine its own.
     /// </summary>
     private async Task MakeCertificatesAsync()
     {

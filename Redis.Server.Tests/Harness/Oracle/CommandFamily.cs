@@ -12,7 +12,7 @@ internal sealed record CommandFamily(string Name, Gen<Request> Requests, IReadOn
     /// <summary>Commands and options that <see cref="OracleRelease.Redis70"/> does not have.</summary>
     public Gen<Request>? Newer { get; init; }
 
-    /// <summary>The part of the family that can be compared with this server.</summary>
+    /// <summary>Generates the requests that can be compared with this server.</summary>
     public Gen<Request> RequestsFor(OracleRelease release) => release == OracleRelease.Redis88 && Newer is { } newer
         ? Gen.Frequency((3, Requests), (1, newer)) : Requests;
 

@@ -38,7 +38,7 @@ internal static class Datasets
         return known is [var name, var value, _, _, .. var rest and [_, "0", ..]] ? [name, value, .. rest] : known;
     }
 
-    /// <summary>Reads a value in a form that is independent of its history.</summary>
+    /// <summary>Rewrites a read so that its reply does not depend on the value's history.</summary>
     private static IEnumerable<Request> Readable(Request request) => request.Name switch
     {
         "object" => [],

@@ -138,7 +138,7 @@ internal sealed class LocalExecutor : IDisposable
         }
         else if (!_runner.Read(LastEntry.Position, Now, Now, isByClusterTime: false, client: null))
         {
-            Apply(); // what the read found, it keeps
+            Apply(); // keeps what the read found
             Writer.Clear();
             _runner.Read(LastEntry.Position, Now, Now, isByClusterTime: true, client: null);
         }

@@ -181,7 +181,7 @@ internal sealed class ServerProcess : IDisposable
         }
         catch (IOException)
         {
-            return false; // it ended just now; the next look does not find it
+            return false; // it has just exited; the next poll skips it
         }
     }
 

@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Oracle.Families;
 /// <summary>Strings as bits and as integers of any width.</summary>
 internal static class BitmapFamily
 {
-    // No word that would be a bit in the hundreds of megabytes.
+    // Excludes words that, as a bit offset, would allocate hundreds of megabytes.
     private static readonly Gen<byte[][]> Bit = Words.Often(
         (12, Words.Number(0, 200)),
         (3, Words.Number(0, 20000)),

@@ -9,8 +9,8 @@ namespace Redis.Server.Tests.Oracle.Families;
 internal static class Bulk
 {
     /// <summary>
-    /// Between <paramref name="min"/> and <paramref name="max"/> times one argument, or several, made from a running
-    /// number.
+    /// Between <paramref name="min"/> and <paramref name="max"/> repetitions of one or more arguments, generated from a
+    /// counter.
     /// </summary>
     public static Gen<byte[][]> Of(int min, int max, params Func<int, string>[] make) =>
         from count in Gen.Choose(min, max)

@@ -13,7 +13,7 @@ internal static class DatabaseFamily
         return reply
         """;
 
-    /// <summary>One of <see cref="Dataset.Databases"/>, seldom what is none.</summary>
+    /// <summary>One of <see cref="Dataset.Databases"/>, or occasionally an invalid index.</summary>
     private static readonly Gen<byte[][]> Database = Words.Often(
         (20, Words.Number(0, Dataset.Databases - 1)),
         (1, Words.OneOf("16", "-1", "2147483647", "2147483648", "-2147483649", "9223372036854775808", "x", "")));

@@ -47,7 +47,7 @@ internal static class DumpFamily
         },
     };
 
-    /// <summary>The types whose bytes depend on a hash: there only the length can be compared.</summary>
+    /// <summary>Types whose bytes depend on hash order, so that only the length can be compared.</summary>
     private static bool AreAlike(Reply ours, Reply theirs)
         => ours.Text.Length == theirs.Text.Length && ours.Text.Length > 0 && ours.Text[0] == theirs.Text[0]
             && ours.Text[0] is 2 or 4;

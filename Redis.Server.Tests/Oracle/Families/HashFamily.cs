@@ -8,7 +8,7 @@ internal static class HashFamily
 {
     private const string TableOrder = "the order of a large hash is that of a hash table";
 
-    /// <summary>Never very negative: Redis would repeat fields so often.</summary>
+    /// <summary>No large negative counts, for which Redis would return that many repeated fields.</summary>
     private static readonly Gen<byte[][]> PickCount = Words.Often((6, Words.Number(-20, 20)),
         (1, Words.OneOf("", "x", "1.5", "700", "9223372036854775807", "-9223372036854775808")));
 

@@ -4,7 +4,7 @@ using FsCheck.Fluent;
 
 namespace Redis.Server.Tests.Oracle.Families;
 
-/// <summary>PFADD and kin, on keys of their own.</summary>
+/// <summary>The HyperLogLog commands, on their own keys.</summary>
 internal static class HyperLogLogFamily
 {
     private const int CacheStart = 8;
@@ -17,7 +17,7 @@ internal static class HyperLogLogFamily
         (count, first) => Enumerable.Range(first, count).Select(i => Encoding.ASCII.GetBytes($"element:{i}"))
             .ToArray());
 
-    // Long enough to be no embstr, which Redis's PFCOUNT would turn into raw.
+    // Too long for embstr, which Redis's PFCOUNT would convert to raw.
     private static readonly string Header = "HYLL\u0001\0\0\0\0\0\0\0\0\0\0";
     private static readonly string Ones = string.Concat(Enumerable.Repeat("\u0080", 64));
 
@@ -39,11 +39,11 @@ internal static class HyperLogLogFamily
         (1, Words.Command("DEL", Key)),
         (1, Words.Command("STRLEN", Key)),
         (2, Words.Command("GET", Key)),
-        // Its right form keeps redis-server busy for a second.
+        // Its valid form keeps redis-server busy for a second.
         (1, Words.Command("PFSELFTEST", Words.Text("x")))),
         new Dictionary<string, ReplyRule>());
 
-    /// <summary>GET, where requests are sent without waiting for replies.</summary>
+    /// <summary>The rule for GET when requests are pipelined.</summary>
     public static ReplyRule GetInAPipeline { get; } =
         ReplyRule.When("writes behind a PFCOUNT may come before the entry that stores its estimate",
             AreAlikeButForTheCache);

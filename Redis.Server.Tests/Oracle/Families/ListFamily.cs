@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Oracle.Families;
 /// <summary>Lists, from one element to many nodes.</summary>
 internal static class ListFamily
 {
-    // A newer Redis refuses the least number, and removes nothing then.
+    // A newer Redis rejects the minimum integer and removes nothing.
     private static readonly Gen<byte[][]> Times =
         Words.Integer.Where(words => !words[0].AsSpan().SequenceEqual("-9223372036854775808"u8));
 

@@ -8,11 +8,13 @@ internal static class SetFamily
 {
     private const string TableOrder = "the order of a set that is not of integers is that of a hash table";
 
-    /// <summary>Never very negative: Redis would repeat members so often.</summary>
+    /// <summary>No large negative counts, for which Redis would return that many repeated members.</summary>
     private static readonly Gen<byte[][]> PickCount = Words.Often((6, Words.Number(-20, 20)),
         (1, Words.OneOf("", "x", "1.5", "700", "9223372036854775807", "-9223372036854775808")));
 
-    /// <summary>None or all, as which ones a random pop leaves would differ; random pops have their own test.</summary>
+    /// <summary>
+    /// Pop none or all, because a partial random pop would leave different members. Random pops have their own test.
+    /// </summary>
     private static readonly Gen<byte[][]> PopCount = Words.OneOf("0", "100000", "-1", "x", "", "9223372036854775807",
         "9223372036854775808");
 

@@ -28,7 +28,7 @@ internal static class SortFamily
 
     private static readonly Gen<byte[][]> Store = Words.Maybe(Words.Text("STORE"), Words.OneOf("list2", "b"));
 
-    // What is equal to BY as text comes in the order of a hash table, unless it is a list.
+    // Except for lists, elements with equal BY strings are returned in hash table order.
     private static readonly Gen<byte[][]> ByText = Words.All(Words.Text("BY"), By, Limit, Get, Direction, Alpha);
 
     private static readonly Gen<byte[][]> ByNumber = Words.All(Words.OneOf("BY", "by"), Words.OneOf("w_*", "h_*->f"),
@@ -54,7 +54,7 @@ internal static class SortFamily
         (4, Words.Command("SORT", Source, ByElement, Store)),
         (4, Words.Command("SORT", Words.OneOf("list", "zset"), ByNothing, Store)),
         (3, Words.Command("SORT", Words.OneOf("list", "zset", "set"), Words.Maybe(Words.Text("DESC")))),
-        // Of a sorted set Redis's SORT_RO makes a skiplist; ours is a read and changes nothing.
+        // Redis's SORT_RO converts a sorted set to a skiplist; ours is a read and changes nothing.
         (2, Words.Command("SORT_RO", Words.OneOf("list", "list2", "set", "none"), Words.Text("BY"), By, Get, Direction,
             Alpha,
             Words.Maybe(Words.Text("STORE"), Words.Text("b")))),

@@ -8,7 +8,7 @@ internal static class SortedSetFamily
 {
     private const string TableOrder = "the order of a large sorted set's table is that of a hash table";
 
-    /// <summary>Never very negative: Redis would repeat members so often.</summary>
+    /// <summary>No large negative counts, for which Redis would return that many repeated members.</summary>
     private static readonly Gen<byte[][]> PickCount = Words.Often((6, Words.Number(-20, 20)),
         (1, Words.OneOf("", "x", "1.5", "700", "9223372036854775807", "-9223372036854775808")));
 
@@ -56,7 +56,7 @@ internal static class SortedSetFamily
         Words.Text("AGGREGATE"), Words.OneOf("COUNT", "count"),
         Words.Maybe(Words.Text("WEIGHTS"), Words.Some(1, 3, Score)));
 
-    /// <summary>All scores alike, as the commands by member want them, in keys of their own.</summary>
+    /// <summary>Separate keys in which all scores are equal, as the lexicographical commands require.</summary>
     private static readonly Gen<byte[][]> LexKey = Words.OneOf("lex1", "lex2");
 
     private static readonly Gen<Request> ByMember = Gen.OneOf(

@@ -4,12 +4,12 @@ using FsCheck.Fluent;
 namespace Redis.Server.Tests.Oracle.Families;
 
 /// <summary>
-/// Streams and their groups, but for ids from the clock. What versions after 7.0 do otherwise, as we do, is left out
-/// here and written down in StreamReplyTests.
+/// Streams and consumer groups, except for clock-generated ids. Behaviour in which we follow versions after 7.0 is
+/// omitted here and covered by StreamReplyTests.
 /// </summary>
 internal static class StreamFamily
 {
-    /// <summary>Ids that entries may have, and now and then none.</summary>
+    /// <summary>Valid entry ids, and occasionally an invalid one.</summary>
     private static readonly Gen<byte[][]> Id = Words.Often(
         (6, Gen.Choose(0, 30).SelectMany(ms => Gen.Choose(0, 3), (ms, sequence) => Part($"{ms}-{sequence}"))),
         (2, Words.Number(0, 30)),
@@ -29,7 +29,7 @@ internal static class StreamFamily
 
     private static readonly Gen<byte[][]> Consumer = Words.OneOf("ann", "bob", "5");
 
-    /// <summary>No idle time is near those that are asked for, so that the clocks do not matter.</summary>
+    /// <summary>The requested idle times are far from any actual one, so that the clocks do not matter.</summary>
     private static readonly Gen<byte[][]> Idle = Words.Often((6, Words.OneOf("0", "0", "-1", "100000000")),
         (1, Words.OneOf("x", "", "1.5")));
 
@@ -82,7 +82,7 @@ internal static class StreamFamily
         (2, Words.Command("XREVRANGE", Words.Key, Edge, Edge, Count)),
         (2, Words.Command("XDEL", Words.Key, Words.Some(1, 3, Id))),
         (1, Words.Command("XTRIM", Words.Key, Trim)),
-        // An id above all that may be deleted: 7.0 goes below them, and later versions refuse that.
+        // An id above any that may be deleted: 7.0 accepts a lower one, but later versions reject it.
         (1, Words.Command("XSETID", Words.Key, Words.OneOf("40-0", "41", "x", "+"),
             Words.Maybe(Words.Text("ENTRIESADDED"), Words.Integer))),
         // + is an id since 7.4
@@ -140,14 +140,14 @@ internal static class StreamFamily
         ours.AsString.StartsWith("ERR Unbalanced", StringComparison.Ordinal)
             && theirs.AsString.StartsWith("ERR Unbalanced", StringComparison.Ordinal);
 
-    /// <summary>The reply without the third of four things, which is how long an entry has been pending.</summary>
+    /// <summary>The reply without the third of each entry's four fields, its idle time.</summary>
     private static string Timeless(Reply reply) => string.Concat(reply.Elements.Select(entry =>
         entry.Elements.Length == 4 && entry.Elements[2].Kind == ':'
             ? string.Join(' ', entry.Elements[0], entry.Elements[1], entry.Elements[3]) : entry.ToString()));
 
     /// <summary>
-    /// What 7.0 says and means as we do: of consumers those with pending entries, as it does not make one that gets
-    /// nothing.
+    /// The fields that mean the same in 7.0. Only consumers with pending entries are included, because 7.0 does not
+    /// create a consumer that receives nothing.
     /// </summary>
     private static string Comparable(Reply reply)
     {
@@ -169,8 +169,7 @@ internal static class StreamFamily
     }
 
     /// <summary>
-    /// The reply without the third of four things, which is how long an entry has been pending, and such entries in the
-    /// order of their ids.
+    /// The reply without the third of each entry's four fields, its idle time, and with the entries sorted by id.
     /// </summary>
     private static string Claimed(Reply reply)
     {

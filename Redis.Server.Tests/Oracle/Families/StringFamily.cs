@@ -26,7 +26,7 @@ internal static class StringFamily
     private static readonly Gen<byte[][]> Options = Words.Some(0, 2, Words.AnyOf(
         Expiry, Words.OneOf("NX", "XX", "GET", "KEEPTTL", "nx", "PERSIST", "EX", "junk")));
 
-    /// <summary>Of some values that keys often have, and of none.</summary>
+    /// <summary>Digests of some common values, and one that matches no value.</summary>
     private static readonly Gen<byte[][]> Digests = Words.OneOf([.. new[] { "x", "foo", "10", "", "1" }
         .Select(value => XxHash3.HashToUInt64(System.Text.Encoding.ASCII.GetBytes(value)).ToString("x16",
             CultureInfo.InvariantCulture)),

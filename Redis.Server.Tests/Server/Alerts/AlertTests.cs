@@ -8,9 +8,9 @@ using Redis.Server.Tests.Documents.Walks;
 namespace Redis.Server.Tests.Server.Alerts;
 
 /// <summary>
-/// docs/deploy/redis-raft.rules.yml with the figures of real nodes in the states that it is to tell of. There is no
-/// Prometheus here: <see cref="Expression"/> evaluates what the file uses of its language, at one moment and without
-/// "for".
+/// Evaluates docs/deploy/redis-raft.rules.yml on the metrics of real nodes in the states that it should report. Instead
+/// of Prometheus, <see cref="Expression"/> evaluates the subset of PromQL that the file uses, at one instant and
+/// without "for".
 /// </summary>
 [Category("Long")]
 [TestFixture]
@@ -65,7 +65,7 @@ internal sealed partial class AlertTests
     }
 
     [Test]
-    public async Task ACertificateThatEndsSoon_Fires_AndIsSaid()
+    public async Task ACertificateThatExpiresSoon_Fires_AndIsReported()
     {
         using TestAuthority authority = new("ours"); // for two days
         int port = LoopbackPorts.Next();
@@ -124,7 +124,7 @@ internal sealed partial class AlertTests
     }
 
     [Test]
-    public async Task TheDashboard_AsksForFiguresThatThereAre()
+    public async Task TheDashboard_QueriesOnlyExistingMetrics()
     {
         using TestAuthority authority = new("ours");
         int port = LoopbackPorts.Next();

@@ -4,9 +4,9 @@ using System.Text.RegularExpressions;
 namespace Redis.Server.Tests.Server.Alerts;
 
 /// <summary>
-/// As much of Prometheus's language as the alerts of this project are written in, at one moment: metrics by name,
-/// numbers, abs, timestamp, max and count by labels, the last value over a time, arithmetic, comparisons, "or" and
-/// "and on". Anything else is refused.
+/// Evaluates, at one instant, the subset of PromQL that this project's alerts use: metrics by name, numbers, abs,
+/// timestamp, max and count by labels, the last value over a time, arithmetic, comparisons, "or" and "and on". Anything
+/// else is rejected.
 /// </summary>
 internal sealed partial class Expression
 {
@@ -24,7 +24,7 @@ internal sealed partial class Expression
 
     private string Next => _next < _words.Length ? _words[_next] : "";
 
-    /// <summary>What the expression finds: an alert fires for each.</summary>
+    /// <summary>The resulting samples; an alert fires for each.</summary>
     public static IReadOnlyList<Sample> Evaluate(string text, Scrape scrape)
     {
         Expression expression = new(text, scrape);
@@ -80,7 +80,7 @@ internal sealed partial class Expression
         };
     }
 
-    /// <summary>Of each instance: also of one that does not answer any more.</summary>
+    /// <summary>The last value of each instance, including one that no longer responds.</summary>
     private Sample[] Latest()
     {
         Expect("(");
@@ -158,7 +158,7 @@ internal sealed partial class Expression
         })]);
     }
 
-    /// <summary>A comparison that does not hold leaves nothing, and one that does the left side.</summary>
+    /// <summary>A false comparison yields no sample, and a true one yields its left side.</summary>
     private static double? Apply(double a, string sign, double b) => sign switch
     {
         "<" => a < b ? a : null,

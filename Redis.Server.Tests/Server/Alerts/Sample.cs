@@ -3,7 +3,7 @@ namespace Redis.Server.Tests.Server.Alerts;
 /// <summary>One value with its labels, as an expression sees it.</summary>
 internal sealed record Sample(IReadOnlyDictionary<string, string> Labels, double Value)
 {
-    /// <summary>The labels without the metric's name: what two sides of an operator are matched by.</summary>
+    /// <summary>The labels without the metric's name, by which an operator matches its two sides.</summary>
     public string Key => KeyBy(Labels.Keys.Where(label => label != "__name__"));
 
     public string KeyBy(IEnumerable<string> labels) =>

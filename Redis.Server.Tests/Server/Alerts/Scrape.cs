@@ -3,7 +3,7 @@ using System.Text.RegularExpressions;
 
 namespace Redis.Server.Tests.Server.Alerts;
 
-/// <summary>What a Prometheus would have after asking nodes once, by a clock that is right.</summary>
+/// <summary>The samples that Prometheus would have after scraping the nodes once, with a correct clock.</summary>
 internal sealed partial class Scrape
 {
     private static readonly HttpClient Client = new() { Timeout = TimeSpan.FromSeconds(5) };
@@ -14,7 +14,7 @@ internal sealed partial class Scrape
 
     public IReadOnlyList<Sample> Samples => _samples;
 
-    /// <summary>What it had from the time before.</summary>
+    /// <summary>The samples of the previous scrape.</summary>
     public IReadOnlyList<Sample> Earlier { get; init; } = [];
 
     public static Task<Scrape> OfAsync(params IEnumerable<int> ports) => OfAsync(ports, []);
@@ -31,7 +31,7 @@ internal sealed partial class Scrape
             }
             catch (HttpRequestException)
             {
-                // Prometheus notes that in "up".
+                // Prometheus records the failure in "up".
             }
 
             scrape.Take($"127.0.0.1:{port}", text);
@@ -40,7 +40,7 @@ internal sealed partial class Scrape
         return scrape;
     }
 
-    /// <summary>The answer of one node; empty: there was none.</summary>
+    /// <summary>Adds one node's response, which is empty if the scrape failed.</summary>
     public void Take(string instance, string text)
     {
         Add("up", "", instance, text.Length > 0 ? 1 : 0);
@@ -52,7 +52,7 @@ internal sealed partial class Scrape
         }
     }
 
-    /// <summary>Another program that the same Prometheus watches, and that is down.</summary>
+    /// <summary>An unrelated target of the same Prometheus that is down.</summary>
     public void TakeStranger() => Add("up", "", "web1:80", 0, "website");
 
     private void Add(string name, string labels, string instance, double value, string job = "redis-on-raft")

@@ -4,14 +4,14 @@ using Redis.Server.Modules.Monitoring;
 
 namespace Redis.Server.Tests.Server.Page;
 
-/// <summary>The hour that each node remembers.</summary>
+/// <summary>The one-hour activity history that each node keeps.</summary>
 [TestFixture]
 internal sealed class ActivityHistoryTests
 {
     private const long Step = ActivityHistory.StepLength;
 
     [Test]
-    public void EachStep_HasItsRequestsAndWaitingTimes()
+    public void EachInterval_HasItsRequestsAndLatencies()
     {
         ReplyTimes times = new();
         ActivityHistory history = new(times);
@@ -28,7 +28,7 @@ internal sealed class ActivityHistoryTests
     }
 
     [Test]
-    public void AnHourIsKept_AlsoOfAProcessThatStoodStill()
+    public void AnHourIsKept_EvenIfTheProcessWasPaused()
     {
         ActivityHistory history = new(new ReplyTimes());
         for (int i = 0; i <= 300; i++)

@@ -17,7 +17,7 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
     private static readonly HttpClient Http = new() { Timeout = TimeSpan.FromSeconds(10) };
 
     [Test]
-    public async Task EveryNode_TellsOfAll_AlsoOfOneThatHasDied()
+    public async Task EveryNode_ReportsAllMembers_IncludingADeadOne()
     {
         TestNode leader = await Cluster.LeaderAsync();
         await leader.AskAsync("SET", "a", "1");
@@ -40,7 +40,7 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
     }
 
     [Test]
-    public async Task ThePage_TakesNothingFromElsewhere_AndMakesNoMarkupOfData()
+    public async Task ThePage_LoadsNoExternalResources_AndEscapesData()
     {
         TestNode node = Cluster.Nodes[0];
         using HttpResponseMessage page = await Http.GetAsync(new Uri($"http://127.0.0.1:{node.SecondPort}/"));
@@ -111,7 +111,7 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
         }
     }
 
-    /// <summary>Makes a command slow, with a key that would be markup.</summary>
+    /// <summary>Runs a slow command with a key that looks like markup.</summary>
     private static async Task SlowAsync(TestNode leader)
     {
         using TestClient client = await leader.ConnectAsync();
@@ -127,7 +127,7 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
         return report.RootElement.Clone();
     }
 
-    /// <summary>Whether all three are there, this one leads, and just this trouble is told.</summary>
+    /// <summary>Whether the report lists all three nodes, this leader, and exactly this problem.</summary>
     private static bool Has(JsonElement report, TestNode leader, string trouble)
     {
         JsonElement[] members = [.. report.GetProperty("members").EnumerateArray()];

@@ -8,13 +8,13 @@ using Redis.Server.Tests.Server.Alerts;
 
 namespace Redis.Server.Tests.Server.Page;
 
-/// <summary>What the page shows of what the nodes told.</summary>
+/// <summary>What the page shows, given the nodes' reports.</summary>
 [TestFixture]
 internal sealed class ClusterReportTests
 {
     private const long Gigabyte = 1_000_000_000;
 
-    /// <summary>Those about several clusters in one job of Prometheus, and about Prometheus itself.</summary>
+    /// <summary>The alerts about several clusters in one Prometheus job, and about Prometheus itself.</summary>
     private static readonly string[] Elsewhere = ["RedisRaftSeveralLeaders", "RedisRaftNodeDown"];
 
     private static readonly NodeReport Healthy = new()
@@ -51,7 +51,7 @@ internal sealed class ClusterReportTests
     };
 
     [Test]
-    public void TheLeader_IsWhoSaysSoInTheLatestTerm_OrWhomOthersKnowWhileItIsBusy()
+    public void TheLeader_IsTheClaimantOfTheLatestTerm_OrAsKnownToOthersWhileItIsBusy()
     {
         MemberReport old = Member(1, Healthy with { Leads = true, Term = 4 });
         Assert.That(Report(old, Member(2, Healthy with { Leads = true, Leader = 2 })).Leader, Is.EqualTo(2));
@@ -64,7 +64,7 @@ internal sealed class ClusterReportTests
     }
 
     [Test]
-    public void TheHour_IsThatOfAllNodes_AlsoOfOneThatIsGone()
+    public void TheHistory_CoversAllNodes_IncludingOneThatIsGone()
     {
         MemberReport gone = Member(1, Healthy with { History = [new(100, 5, 50), new(80, 6, 60)] }, MemberReportCache.Unreachable)
             with
@@ -76,7 +76,7 @@ internal sealed class ClusterReportTests
         Assert.That(report.Members[0].Latest!.History, Is.Empty, "it is sent once");
     }
 
-    /// <summary>The page warns where the rules for Prometheus do, with the same limits and in their words.</summary>
+    /// <summary>The page warns in the same cases as the Prometheus rules, with the same thresholds and texts.</summary>
     [TestCase("RedisRaftDiskFull", "raft_disk_free_bytes", 7 * Gigabyte, 7 * Gigabyte - 1,
         "The disk of node1:6379 has 6.52 GB free. A leader whose disk is nearly full refuses writes")]
     [TestCase("RedisRaftMemberSilent", "raft_peer_silence{peer=\"1\"}", 10, 10.1,
@@ -126,7 +126,7 @@ internal sealed class ClusterReportTests
     }
 
     [Test]
-    public void EveryAlert_HasItsWords()
+    public void EveryAlert_HasAText()
     {
         string[] shown = [.. GetType().GetMethod(nameof(AWarning_IsTheAlert))!.GetCustomAttributes(false)
             .OfType<TestCaseAttribute>().Select(one => (string)one.Arguments[0]!), "RedisRaftNoLeader", .. Elsewhere];
@@ -160,7 +160,7 @@ internal sealed class ClusterReportTests
     }
 
     [Test]
-    public void TheJson_HasNoMarkup_AndComesBackFromOtherNodes()
+    public void TheJson_HasNoMarkup_AndRoundTripsBetweenNodes()
     {
         const string hostile = "<img src=x onerror=alert(1)>\"'&";
         NodeReport report = Healthy with { Slow = [new SlowCommand(1, 1, "get", hostile)] };
@@ -172,7 +172,7 @@ internal sealed class ClusterReportTests
         Assert.That(JsonSerializer.Serialize(received, ReportJson.Default.NodeReport), Is.EqualTo(sent));
     }
 
-    /// <summary>The first node with one figure of another value.</summary>
+    /// <summary>The first node's report with one metric changed.</summary>
     private static ClusterReport With(string alert, double value)
     {
         NodeReport node = alert switch
