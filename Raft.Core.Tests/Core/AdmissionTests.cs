@@ -6,7 +6,7 @@ namespace Raft.Core.Tests.Core;
 public sealed class AdmissionTests
 {
     [Test]
-    public void AsManyBytesWaitAsTheOptionsSay()
+    public void UncommittedBytesAreLimitedByTheOptions()
     {
         LoneServer leader = Leader(new RaftOptions { MaxUncommittedBytes = 150 });
         Assert.That(leader.Server.Propose(new byte[100], out _), Is.EqualTo(ProposeResult.Accepted));
@@ -18,7 +18,7 @@ public sealed class AdmissionTests
     }
 
     [Test]
-    public void OneEntryIsTakenHoweverLargeWhenNothingWaits()
+    public void OneLargeEntryIsAcceptedWhenNothingIsUncommitted()
     {
         LoneServer leader = Leader(new RaftOptions { MaxUncommittedBytes = 10 });
         Assert.That(leader.Server.WaitingBytes, Is.Zero);
@@ -27,7 +27,7 @@ public sealed class AdmissionTests
     }
 
     [Test]
-    public void MemberIsRemovedHoweverMuchItHoldsUp()
+    public void MemberCanBeRemovedDespiteTheUncommittedLimit()
     {
         LoneServer leader = Leader(new RaftOptions { MaxUncommittedBytes = 10 });
         leader.Server.Propose(new byte[100], out _);
@@ -36,7 +36,7 @@ public sealed class AdmissionTests
     }
 
     [Test]
-    public void EntriesAreAsLargeAsTheOptionsSay()
+    public void EntrySizeIsLimitedByTheOptions()
     {
         LoneServer leader = Leader(new RaftOptions { MaxEntryBytes = 10 });
         Assert.That(leader.Server.Propose(new byte[11], out _), Is.EqualTo(ProposeResult.TooLarge));
@@ -45,7 +45,7 @@ public sealed class AdmissionTests
     }
 
     [Test]
-    public void NothingIsTakenDuringATransfer()
+    public void ProposalsAreRefusedDuringATransfer()
     {
         LoneServer leader = Leader(new RaftOptions());
         leader.Server.TransferLeadership(2);

@@ -6,7 +6,7 @@ namespace Raft.Core.Tests.Core;
 public sealed class AppendBatchingTests
 {
     [Test]
-    public void BehindAMessageUnderWayOnlyTwiceAsManyEntriesGetTheirOwn()
+    public void SecondInFlightMessageNeedsTwiceAsManyEntries()
     {
         LoneServer leader = ReplicatingLeader();
         Propose(leader, 2);
@@ -20,7 +20,7 @@ public sealed class AppendBatchingTests
     }
 
     [Test]
-    public void AnAcknowledgementSendsWhatWaited()
+    public void AnAcknowledgementSendsPendingEntries()
     {
         LoneServer leader = ReplicatingLeader();
         Propose(leader, 3);
@@ -31,7 +31,7 @@ public sealed class AppendBatchingTests
     }
 
     [Test]
-    public void AnAcknowledgementSendsNothingAgain()
+    public void AnAcknowledgementCausesNoRetransmission()
     {
         LoneServer leader = ReplicatingLeader();
         Propose(leader, 2);
@@ -42,7 +42,7 @@ public sealed class AppendBatchingTests
     }
 
     [Test]
-    public void WhatAnAnswerDoesNotCoverStaysUnderWay()
+    public void UnacknowledgedEntriesStayInFlight()
     {
         LoneServer leader = ReplicatingLeader();
         long held = leader.Last.Index;
@@ -55,7 +55,7 @@ public sealed class AppendBatchingTests
     }
 
     [Test]
-    public void ASyncIsOfUseAsFarAsAVoterWasSent()
+    public void LeaderSyncsOnlyEntriesSentToAVoter()
     {
         LoneServer leader = ReplicatingLeader();
         long begun = leader.Last.Index;
@@ -68,7 +68,7 @@ public sealed class AppendBatchingTests
     }
 
     [Test]
-    public void WhileAVoterIsProbedEverySyncIsOfUse()
+    public void LeaderSyncsEverythingWhileAVoterIsProbed()
     {
         LoneServer leader = ReplicatingLeader();
         leader.Server.PeerDisconnected(3);
@@ -78,7 +78,7 @@ public sealed class AppendBatchingTests
     }
 
     [Test]
-    public void AFollowerSyncsAllThatItHas()
+    public void AFollowerSyncsItsWholeLog()
     {
         LoneServer follower = new(1, 0);
         follower.Server.Receive(2,
@@ -88,7 +88,7 @@ public sealed class AppendBatchingTests
 
     /// <summary>A witness is told only what this disk holds, and the others may be gone.</summary>
     [Test]
-    public void LeaderWithAWitnessSyncsWhatWaitsToBeSent()
+    public void LeaderWithAWitnessSyncsUnsentEntries()
     {
         LoneServer leader = new(2, 0);
         ClusterConfiguration members = leader.Server.Configuration;

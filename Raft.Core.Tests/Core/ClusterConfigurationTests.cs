@@ -14,7 +14,7 @@ public sealed class ClusterConfigurationTests
         select Build(ids, voters, removed);
 
     [Property]
-    public Property DecodingGivesBackWhatWasEncoded() => Prop.ForAll(Configurations.ToArbitrary(), configuration =>
+    public Property EncodingRoundTrips() => Prop.ForAll(Configurations.ToArbitrary(), configuration =>
     {
         ClusterConfiguration decoded = ClusterConfiguration.Decode(configuration.Encode());
         return decoded.Members.SequenceEqual(configuration.Members)
@@ -22,7 +22,7 @@ public sealed class ClusterConfigurationTests
     });
 
     [Property]
-    public Property AnyDamageIsAFormatExceptionOrAnotherConfiguration() => Prop.ForAll(
+    public Property CorruptInputThrowsFormatExceptionOrDecodesToAnotherConfiguration() => Prop.ForAll(
         Configurations.ToArbitrary(), Gen.Choose(0, 1000).ToArbitrary(), Gen.Choose(0, 255).ToArbitrary(),
         (configuration, place, value) =>
         {
@@ -45,7 +45,7 @@ public sealed class ClusterConfigurationTests
         && configuration.Members.All(m => configuration.Without(m.Id).UsedIds.Contains(m.Id)));
 
     [Test]
-    public void TheBytesOfAConfigurationNeverChange()
+    public void EncodingIsStable()
     {
         ClusterConfiguration configuration =
             ClusterConfiguration.Empty.With(new Member(7, true, "a:1", 9)).With(new Member(8, false, "b")).Without(8);
@@ -57,7 +57,7 @@ public sealed class ClusterConfigurationTests
     }
 
     [Test]
-    public void RolesFollowTheBytesThatEveryReleaseReads()
+    public void RolesAreAppendedToTheBackwardCompatibleEncoding()
     {
         ClusterConfiguration voters = ClusterConfiguration.Empty.With(new Member(7, true, "a:1", 9)).With(new Member(8, false, "b"));
         ClusterConfiguration roles = voters.With(new Member(8, false, "b") { Role = MemberRole.Learner });

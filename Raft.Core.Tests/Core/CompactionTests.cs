@@ -11,7 +11,7 @@ public sealed class CompactionTests
     [TestCase(0, 8)]
     [TestCase(3, 5)]
     [TestCase(100, 0)]
-    public void AsManyEntriesStayAsTheOptionsSay(int kept, long @base)
+    public void RetainedEntriesAreLimitedByTheOptions(int kept, long @base)
     {
         LoneServer server = Follower(new RaftOptions { KeptEntries = kept });
         server.Server.SnapshotTaken(At(server, 8));
@@ -23,7 +23,7 @@ public sealed class CompactionTests
     [TestCase(PayloadBytes - 1, 8)]
     [TestCase(PayloadBytes, 7)]
     [TestCase((3 * PayloadBytes) + 1, 5)]
-    public void AsManyBytesStayAsTheOptionsSay(long kept, long @base)
+    public void RetainedBytesAreLimitedByTheOptions(long kept, long @base)
     {
         LoneServer server = Follower(new RaftOptions { KeptBytes = kept });
         server.Server.SnapshotTaken(At(server, 8));
@@ -31,7 +31,7 @@ public sealed class CompactionTests
     }
 
     [Test]
-    public void KeptEntriesAreCountedFromTheSnapshotAndGoWithALaterOne()
+    public void RetainedEntriesCountFromTheLatestSnapshot()
     {
         LoneServer server = Follower(new RaftOptions { KeptEntries = 2 });
         server.Server.SnapshotTaken(At(server, 4));
@@ -50,7 +50,7 @@ public sealed class CompactionTests
     }
 
     [Test]
-    public void SnapshotOfTheSameEntryIsSentInPlaceOfTheFirst()
+    public void NewSnapshotOfTheSameEntryReplacesTheOneBeingSent()
     {
         LoneServer leader = new(2, 0);
         leader.Server.Options = leader.Server.Options with { KeptEntries = 0 };
@@ -66,7 +66,7 @@ public sealed class CompactionTests
     }
 
     [Test]
-    public void SnapshotOfWhatWasNotAppliedIsRefused()
+    public void SnapshotOfUnappliedEntriesIsRefused()
     {
         LoneServer server = Follower(new RaftOptions(), committed: 7);
         Assert.That(() => server.Server.SnapshotTaken(At(server, 8)), Throws.TypeOf<RaftInvariantException>());
@@ -81,7 +81,7 @@ public sealed class CompactionTests
     }
 
     [Test]
-    public void MembersOfBeforeTheSnapshotAreForgotten()
+    public void ConfigurationsBeforeTheSnapshotAreDiscarded()
     {
         LoneServer server = Follower(new RaftOptions());
         Assert.That(server.Server.ConfigurationAt(1).Members, Has.Count.EqualTo(3));
@@ -91,7 +91,7 @@ public sealed class CompactionTests
     }
 
     [Test]
-    public void SnapshotKeepsWhatTheDiskHadNotWrittenAndTheLeaderIsTold()
+    public void SnapshotCoversUnsyncedEntriesAndTheLeaderIsNotified()
     {
         LoneServer server = new(2, 0);
         server.Server.Receive(2,
@@ -103,7 +103,7 @@ public sealed class CompactionTests
     }
 
     [Test]
-    public void SnapshotUnderWayToASilentPeerHoldsNothing()
+    public void SnapshotTransferToAnUnresponsivePeerDoesNotBlockCompaction()
     {
         LoneServer leader = SendingASnapshot(out _);
         Assert.That(leader.Take<SnapshotRequest>(), Is.Not.Empty, "node 3 lacks everything");
@@ -120,7 +120,7 @@ public sealed class CompactionTests
 
     [TestCase(-1, true)]
     [TestCase(0, false)]
-    public void SnapshotUnderWayHoldsWhatFollowsItForAnElectionTimeout(int milliseconds, bool isHeld)
+    public void SnapshotTransferRetainsLaterEntriesForAnElectionTimeout(int milliseconds, bool isHeld)
     {
         LoneServer leader = SendingASnapshot(out SnapshotId first);
         leader.Server.Periodic(TimeSpan.Zero);

@@ -46,7 +46,7 @@ public sealed class ConfigurationHistoryTests
     });
 
     [Test]
-    public void WhatASnapshotCoversIsNotAskedFor()
+    public void IndexesCoveredByASnapshotCannotBeQueried()
     {
         ConfigurationHistory history = new(5, ClusterConfiguration.Empty);
 
@@ -56,7 +56,7 @@ public sealed class ConfigurationHistoryTests
 
     [TestCase(true, 8)]
     [TestCase(false, 6)]
-    public void AnInstalledSnapshotKeepsLaterConfigurationsWithTheLogOnly(bool keepLater, long latest)
+    public void InstalledSnapshotKeepsLaterConfigurationsOnlyIfTheLogIsKept(bool keepLater, long latest)
     {
         ConfigurationHistory history = new(0, ClusterConfiguration.Empty);
         history.Append(3, ClusterConfiguration.Empty.With(new Member(1, true, "")));

@@ -18,7 +18,7 @@ public sealed class ConflictHintTests
             follower.Select(t => (2 * t) + 1)));
 
     [Property(MaxTest = 2000)]
-    public Property ProbingEndsWhereTheLogsPartAndNeverBelow() => Prop.ForAll(Logs.ToArbitrary(), logs =>
+    public Property ProbingEndsWhereTheLogsDivergeAndNeverBelow() => Prop.ForAll(Logs.ToArbitrary(), logs =>
     {
         MemoryLog leader = LogOf(logs.Leader);
         MemoryLog follower = LogOf(logs.Follower);

@@ -19,7 +19,7 @@ public sealed class ElectionTests
     }
 
     [Test]
-    public void VoteThatIsGivenRestartsTheTimer()
+    public void GrantingAVoteRestartsTheTimer()
     {
         LoneServer voter = new(2, 0);
         voter.Server.Periodic(voter.Server.UntilCampaign - Instant);
@@ -49,7 +49,7 @@ public sealed class ElectionTests
     }
 
     [Test]
-    public void RefusedMessageOfTheLeaderIsASignOfItsLife()
+    public void RejectedAppendCountsAsLeaderContact()
     {
         LoneServer server = new(2, 0);
         server.Server.Periodic(server.Server.UntilCampaign - Instant);
@@ -60,7 +60,7 @@ public sealed class ElectionTests
     }
 
     [Test]
-    public void ServerThatRestartedTriesAgainOnlyWhenItsPromiseHasRunOut()
+    public void RestartedServerRetriesOnlyAfterTheLeaseHasExpired()
     {
         ClusterConfiguration members = ClusterConfiguration.Empty;
         for (int id = 1; id <= 3; id++)
@@ -96,7 +96,7 @@ public sealed class ElectionTests
     }
 
     [Test]
-    public void ConnectionToAnotherNodeSaysNothingOfTheLeader()
+    public void DisconnectOfAnotherNodeDoesNotAffectTheLeader()
     {
         LoneServer server = new(2, 0);
         server.Append(2, new EntryId(1, 1), 0);
@@ -111,7 +111,7 @@ public sealed class ElectionTests
 
     /// <summary>It has lost its office, or it would not ask.</summary>
     [Test]
-    public void FollowerIsNotLoyalToALeaderThatAsksForVotes()
+    public void LeaderStickinessEndsWhenTheLeaderRequestsVotes()
     {
         LoneServer server = new(2, 0);
         server.Append(2, new EntryId(1, 1), 0);
@@ -123,7 +123,7 @@ public sealed class ElectionTests
     }
 
     [Test]
-    public void LeaderThatIsToldToCampaignLeadsOn()
+    public void LeaderIgnoresARequestToCampaign()
     {
         LoneServer server = new(2, 0);
         server.BecomeLeader();
@@ -133,7 +133,7 @@ public sealed class ElectionTests
     }
 
     [Test]
-    public void ServerThatMayNotCampaignGivesUpASilentLeader()
+    public void ServerThatCannotCampaignForgetsAnUnresponsiveLeader()
     {
         LoneServer server = new(2, 0);
         server.Append(2, new EntryId(1, 1), 0);

@@ -19,7 +19,7 @@ public sealed class FigureTwoTests
     }
 
     [Test]
-    public void AppendEntriesAfterAnEntryThatIsNotThereIsRefused()
+    public void AppendEntriesWithAMissingPreviousEntryIsRefused()
     {
         LoneServer server = new(2, 0, 1);
         server.Append(2, new EntryId(2, 2), 0, LoneServer.Entry(2, 3));
@@ -36,7 +36,7 @@ public sealed class FigureTwoTests
     }
 
     [Test]
-    public void EntriesThatAreThereAreNotTouchedAndMissingOnesAppended()
+    public void ExistingEntriesAreKeptAndMissingOnesAppended()
     {
         LoneServer server = new(2, 0, 2, 2, 2);
         server.Append(2, new EntryId(1, 1), 0, LoneServer.Entry(2, 2));
@@ -76,7 +76,7 @@ public sealed class FigureTwoTests
     [TestCase(0, true)]
     [TestCase(2, true)]
     [TestCase(3, false)]
-    public void OneVoteATerm(int votedFor, bool granted)
+    public void AtMostOneVotePerTerm(int votedFor, bool granted)
     {
         LoneServer server = new(2, votedFor);
         server.Server.Receive(2, new VoteRequest(2, 2, new EntryId(1, 1), false, false));
@@ -97,7 +97,7 @@ public sealed class FigureTwoTests
     }
 
     [Test]
-    public void SameCandidateAgainMustStillBeUpToDate()
+    public void RepeatedVoteRequestMustStillBeUpToDate()
     {
         LoneServer server = new(2, 2, 2);
         server.Server.Receive(2, new VoteRequest(2, 2, new EntryId(1, 1), false, false));
@@ -105,7 +105,7 @@ public sealed class FigureTwoTests
     }
 
     [Test]
-    public void LaterTermMakesAFollower()
+    public void HigherTermConvertsToFollower()
     {
         LoneServer server = new(1, 0);
         server.BecomeLeader();
@@ -138,7 +138,7 @@ public sealed class FigureTwoTests
     }
 
     [Test]
-    public void NewLeaderSendsAtOnceAndCommitsOnlyByItsOwnTerm()
+    public void NewLeaderReplicatesAtOnceAndCommitsOnlyByAnEntryOfItsTerm()
     {
         LoneServer server = new(2, 0, 2);
         server.BecomeCandidate();
@@ -156,7 +156,7 @@ public sealed class FigureTwoTests
     }
 
     [Test]
-    public void LeaderGoesBackWhereAFollowerRefuses()
+    public void LeaderDecrementsNextIndexAfterARejection()
     {
         LoneServer server = new(2, 0, 1, 1, 2);
         server.BecomeLeader();
@@ -167,7 +167,7 @@ public sealed class FigureTwoTests
     }
 
     [Test]
-    public void InstallingASnapshotKeepsWhatFollowsIt()
+    public void InstallingASnapshotKeepsLaterEntries()
     {
         LoneServer server = new(2, 0, 2, 2, 2);
         SnapshotId id = new(new EntryId(2, 3), 1, 7);
@@ -181,7 +181,7 @@ public sealed class FigureTwoTests
     }
 
     [Test]
-    public void InstallingASnapshotDropsALogThatDiffers()
+    public void InstallingASnapshotDiscardsAConflictingLog()
     {
         LoneServer server = new(3, 0, 1, 1, 1);
         SnapshotId id = new(new EntryId(2, 3), 1, 7);

@@ -10,7 +10,7 @@ public sealed class FoundingTests
     private static readonly Member Other = new(2, IsVoter: true, "there", StoreId: 8);
 
     [Test]
-    public void FoundersHaveToBeDifferentVotersWithDisks()
+    public void InitialMembersMustBeDistinctVotersWithStoreIds()
     {
         RaftServer server = NewServer();
         AssertRefused(server, Other);
@@ -24,7 +24,7 @@ public sealed class FoundingTests
     }
 
     [Test]
-    public void MemberOfAClusterBeginsNoOther()
+    public void MemberCannotBootstrapAnotherCluster()
     {
         RaftServer server = NewServer();
         server.BootstrapTogether([Self, Other]);

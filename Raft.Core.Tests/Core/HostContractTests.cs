@@ -50,7 +50,7 @@ public sealed class HostContractTests
     private static IEnumerable<string> InputNames => Inputs.Keys;
 
     [TestCaseSource(nameof(InputNames))]
-    public void NoInputIsTakenInsideACallback(string input)
+    public void InputInsideACallbackIsRefused(string input)
     {
         LoneServer server = new(2, 0);
         string refusal = "";
@@ -70,7 +70,7 @@ public sealed class HostContractTests
     }
 
     [TestCaseSource(nameof(InputNames))]
-    public void NoInputIsTakenAfterOneThatFailed(string input)
+    public void InputAfterAFailedInputIsRefused(string input)
     {
         LoneServer server = new(2, 0);
         server.InStateChanged = () => throw new IOException("the disk is gone");
@@ -81,7 +81,7 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void EveryInputOfTheServerIsAmongThose() => Assert.That(
+    public void InputListCoversEveryInputOfTheServer() => Assert.That(
         typeof(RaftServer).GetMethods().Where(m => m.DeclaringType == typeof(RaftServer) && !m.IsSpecialName)
             .Select(m => m.Name == "Receive"
                 ? $"Receive {m.GetParameters()[1].ParameterType.GetElementType()!.Name}" : m.Name).Distinct(),
@@ -157,7 +157,7 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void LeastOptionsAreTaken()
+    public void MinimumOptionValuesAreAccepted()
     {
         LoneServer host = new(1, 0);
         host.Server.Options = new RaftOptions
@@ -182,7 +182,7 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void DefaultsAreThoseOfTheDocumentation()
+    public void DefaultsMatchTheDocumentation()
     {
         RaftOptions options = new();
         Assert.That(options.ElectionTimeout, Is.EqualTo(TimeSpan.FromMilliseconds(1000)));
@@ -199,7 +199,7 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void WhatWasKeptHasToFitTogether()
+    public void InconsistentPersistentStateIsRefused()
     {
         MemoryLog log = new();
         log.Append(LoneServer.Entry(5, 1));
@@ -212,14 +212,14 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void EntriesThatWereNotHandedOverCannotBeApplied()
+    public void UndeliveredEntriesCannotBeReportedApplied()
     {
         LoneServer server = new(2, 0);
         Assert.That(() => server.Server.EntriesApplied(1), Throws.TypeOf<RaftInvariantException>());
     }
 
     [Test]
-    public void TimeOfTheNextEntryNeverGoesBack()
+    public void EntryTimestampsAreMonotonic()
     {
         LoneServer server = new(2, 0);
         server.Server.Time = 500;
@@ -232,7 +232,7 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void CampaignBeginsWhenTheHostWasToldThatItWould()
+    public void CampaignStartsAtTheReportedDeadline()
     {
         LoneServer server = new(2, 0);
         server.Append(2, new EntryId(1, 1), 0);
@@ -251,7 +251,7 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void OnlyVoterIsDueAtOnce()
+    public void SoleVoterCampaignsImmediately()
     {
         MemoryLog log = new();
         log.Append(new LogEntry(new EntryId(1, 1), EntryType.Configuration, 0,
@@ -260,7 +260,7 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void ElectionTimeoutsAreSpreadOverTwice()
+    public void ElectionTimeoutsAreRandomizedUpToTwiceTheMinimum()
     {
         TimeSpan timeout = new RaftOptions().ElectionTimeout;
         TimeSpan[] waits =
@@ -272,7 +272,7 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void WaitingBytesAreThoseThatWereProposedAndNotHandedOver()
+    public void WaitingBytesCountProposedButUndeliveredEntries()
     {
         LoneServer server = new(2, 0);
         Assert.That(server.Server.WaitingBytes, Is.Zero);
@@ -289,7 +289,7 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void HeldByAllIsWhatNoMemberLacks()
+    public void HeldByAllIsTheLowestMatchIndex()
     {
         LoneServer server = new(2, 0);
         server.Append(2, new EntryId(1, 1), 2, LoneServer.Entry(2, 2), LoneServer.Entry(2, 3));
@@ -307,7 +307,7 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void HeldByAllLeavesOutAMemberUntilItIsHeardAgain()
+    public void HeldByAllExcludesAMemberUntilItRespondsAgain()
     {
         LoneServer server = new(2, 0);
         server.Append(2, new EntryId(1, 1), 2, LoneServer.Entry(2, 2), LoneServer.Entry(2, 3));
@@ -323,7 +323,7 @@ public sealed class HostContractTests
     }
 
     [Test]
-    public void ChangeOfRoleIsToldLast()
+    public void RoleChangeIsReportedLast()
     {
         LoneServer server = new(2, 0);
         int applied = -1;

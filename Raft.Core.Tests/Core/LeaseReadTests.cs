@@ -10,7 +10,7 @@ public sealed class LeaseReadTests
     private static readonly TimeSpan Instant = TimeSpan.FromMilliseconds(1);
 
     [Test]
-    public void LeaseLastsFromTheBeginningOfAConfirmedRoundLessTheMargin()
+    public void LeaseRunsFromTheStartOfAConfirmedRoundMinusTheMargin()
     {
         LoneServer leader = Leader();
         RaftOptions options = leader.Server.Options;
@@ -47,7 +47,7 @@ public sealed class LeaseReadTests
     }
 
     [Test]
-    public void ReadThatComesBehindOneWhichWaitsWaitsToo()
+    public void ReadAfterAPendingReadAlsoWaits()
     {
         LoneServer leader = Leader(isConfirmed: false);
         Read(leader, 1);
@@ -63,7 +63,7 @@ public sealed class LeaseReadTests
     }
 
     [Test]
-    public void HandingOverEndsTheLeaseForGood()
+    public void LeadershipTransferEndsTheLeasePermanently()
     {
         LoneServer leader = Leader();
         leader.Server.TransferLeadership(2);
@@ -96,7 +96,7 @@ public sealed class LeaseReadTests
     }
 
     [Test]
-    public void RoundThatIsForgottenGivesNoLease()
+    public void DiscardedRoundGrantsNoLease()
     {
         LoneServer leader = Leader();
         leader.Server.Options = leader.Server.Options with { HeartbeatInterval = Instant };

@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Core;
 public sealed class MembershipTests
 {
     [Test]
-    public void ServerThatBelongsToNoClusterBeginsOne()
+    public void ServerWithoutAClusterCanBootstrap()
     {
         RaftServer server = Empty();
         server.Bootstrap("here:1");
@@ -21,7 +21,7 @@ public sealed class MembershipTests
     }
 
     [Test]
-    public void MemberOfAClusterBeginsNoOther()
+    public void MemberCannotBootstrapAnotherCluster()
     {
         LoneServer member = new(2, 0);
         Assert.That(() => member.Server.Bootstrap("here:1"), Throws.InvalidOperationException);
@@ -29,7 +29,7 @@ public sealed class MembershipTests
     }
 
     [Test]
-    public void ServerThatALeaderTakesInBeginsNoCluster()
+    public void ServerAddedByALeaderCannotBootstrap()
     {
         RaftServer server = Empty();
         server.Receive(2, new AppendRequest(1, 2, new EntryId(1, 5), 0, 0, default));
@@ -49,7 +49,7 @@ public sealed class MembershipTests
     }
 
     [Test]
-    public void SurvivorAnswersForASnapshotBeforeItGoesOnAlone()
+    public void SurvivorCompletesASnapshotInstallBeforeASingleNodeRecovery()
     {
         LoneServer survivor = new(2, 0);
         SnapshotId id = new(new EntryId(2, 5), 1, 7);
@@ -62,7 +62,7 @@ public sealed class MembershipTests
     }
 
     [Test]
-    public void SurvivorGoesOnAloneWhenToldTo()
+    public void SurvivorCanBeForcedIntoASingleNodeCluster()
     {
         LoneServer survivor = new(2, 2, 1, 2);
         survivor.Server.RecoverAlone();
@@ -77,7 +77,7 @@ public sealed class MembershipTests
     }
 
     [Test]
-    public void ServerWithoutAClusterCannotGoOnAlone()
+    public void ServerWithoutAClusterCannotBeRecovered()
     {
         RaftServer server = Empty();
         Assert.That(() => server.RecoverAlone(), Throws.InvalidOperationException);
@@ -108,7 +108,7 @@ public sealed class MembershipTests
     }
 
     [Test]
-    public void MemberThatMovesKeepsItsVoteAndItsDisk()
+    public void AddressChangeKeepsTheVoteAndTheStoreId()
     {
         LoneServer leader = Leader();
         Member before = leader.Server.Configuration.Find(3)!;
@@ -132,7 +132,7 @@ public sealed class MembershipTests
     }
 
     [Test]
-    public void RemovedMemberIsNeitherSentAnythingNorBelieved()
+    public void RemovedMemberGetsNoMessagesAndItsRepliesAreIgnored()
     {
         LoneServer leader = Leader();
         leader.Server.RemoveMember(3, out _);
@@ -148,7 +148,7 @@ public sealed class MembershipTests
     }
 
     [Test]
-    public void OneChangeIsOpenAtATime()
+    public void OnlyOneMembershipChangeIsPendingAtATime()
     {
         LoneServer leader = Leader();
         leader.Server.AddMember(4, "", out _);
@@ -162,7 +162,7 @@ public sealed class MembershipTests
     }
 
     [Test]
-    public void VoteThatWasTakenComesBackWhenItMay()
+    public void DemotedVoterIsPromotedAgainWhenEligible()
     {
         LoneServer leader = Leader();
         Assert.That(leader.Server.DemoteMember(3, out _), Is.EqualTo(ProposeResult.Accepted));
@@ -208,7 +208,7 @@ public sealed class MembershipTests
     }
 
     [Test]
-    public void FollowerTakesNoOrders()
+    public void FollowerRefusesMembershipChanges()
     {
         LoneServer follower = new(2, 0);
         Assert.That(follower.Server.AddMember(4, "", out _), Is.EqualTo(ProposeResult.NotLeader));

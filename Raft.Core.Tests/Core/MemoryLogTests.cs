@@ -10,7 +10,7 @@ public sealed class MemoryLogTests
     [TestCase(8, 30, 3)]
     [TestCase(2, 30, 2)]
     [TestCase(8, 31, 3)]
-    public void SliceIsAsLongAsItMayBe(int maxCount, long maxBytes, int expected)
+    public void SliceIsAsLongAsTheLimitsAllow(int maxCount, long maxBytes, int expected)
     {
         MemoryLog log = new();
         for (int i = 1; i <= 5; i++)

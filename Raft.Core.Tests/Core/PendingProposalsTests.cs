@@ -29,7 +29,7 @@ public sealed class PendingProposalsTests
     }
 
     [Test]
-    public void AnEntryOfALaterTermBeforeItOverwritesIt()
+    public void AnEarlierEntryWithAHigherTermOverwritesAProposal()
     {
         _pending.Add(new EntryId(2, 9), "a");
 
@@ -38,7 +38,7 @@ public sealed class PendingProposalsTests
     }
 
     [Test]
-    public void AnEntryOfAnEarlierTermBeforeItDecidesNothing()
+    public void AnEarlierEntryWithALowerTermLeavesAProposalPending()
     {
         _pending.Add(new EntryId(3, 9), "a");
 
@@ -49,7 +49,7 @@ public sealed class PendingProposalsTests
     }
 
     [Test]
-    public void ASnapshotThatPassesOverItLeavesItsFateUnknown()
+    public void ASnapshotThatCoversAProposalLeavesItsOutcomeUnknown()
     {
         _pending.Add(new EntryId(2, 5), "a");
 
@@ -57,7 +57,7 @@ public sealed class PendingProposalsTests
     }
 
     [Test]
-    public void GivingUpTakesTheOldestFirst()
+    public void OldestProposalIsAbandonedFirst()
     {
         _pending.Add(new EntryId(2, 5), "a");
         _pending.Add(new EntryId(3, 4), "b");
@@ -69,7 +69,7 @@ public sealed class PendingProposalsTests
     }
 
     [Test]
-    public void ProposalsAreNotedInOrder()
+    public void ProposalsMustBeAddedInOrder()
     {
         _pending.Add(new EntryId(2, 5), "a");
 

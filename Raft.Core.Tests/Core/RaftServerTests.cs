@@ -8,7 +8,7 @@ public sealed class RaftServerTests
     private static readonly TimeSpan Instant = TimeSpan.FromMilliseconds(1);
 
     [Test]
-    public void FollowerAcknowledgesAfterEverySyncThatBringsItOn()
+    public void FollowerAcknowledgesAfterEverySyncThatMakesProgress()
     {
         LoneServer server = new(2, 0);
         LogEntry[] entries = [LoneServer.Entry(2, 2), LoneServer.Entry(2, 3)];
@@ -21,7 +21,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void FollowerAcknowledgesToTheNextLeaderWhatItDidToTheLast()
+    public void FollowerRepeatsItsAcknowledgementToANewLeader()
     {
         LoneServer server = new(2, 0);
         server.Append(2, new EntryId(1, 1), 0, LoneServer.Entry(2, 2), LoneServer.Entry(2, 3));
@@ -33,7 +33,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void FollowerAnswersANewRoundBeforeItsDiskIsDone()
+    public void FollowerAnswersANewRoundBeforeItsSyncCompletes()
     {
         LoneServer server = new(2, 0);
         server.Server.Receive(2, new AppendRequest(2, 2, new EntryId(1, 1), 0, 1, new[] { LoneServer.Entry(2, 2) }));
@@ -42,7 +42,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void ClosedConnectionOfTheLeaderIsAHintToPreVoteAndToGrantIt()
+    public void LeaderDisconnectTriggersAndPermitsAPreVote()
     {
         LoneServer server = new(2, 0);
         server.Append(2, new EntryId(1, 1), 0);
@@ -74,7 +74,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void PreCandidateWhoseDiskStallsGivesUp()
+    public void PreCandidateWithAStalledDiskAbandonsItsCampaign()
     {
         LoneServer server = new(2, 0);
         server.PassElectionTimeout();
@@ -178,7 +178,7 @@ public sealed class RaftServerTests
 
     [TestCase(1L, 2)]
     [TestCase(2L, 3)]
-    public void OnlyTheLeaderOfTheTermHandsOver(long term, int from)
+    public void OnlyTheCurrentLeaderCanTransferLeadership(long term, int from)
     {
         LoneServer server = new(2, 0);
         server.Append(2, new EntryId(1, 1), 0);
@@ -190,7 +190,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void FollowerRefusesAQuestionForAReadIndex()
+    public void FollowerRefusesAReadIndexRequest()
     {
         LoneServer server = new(2, 0);
         server.Server.Receive(3, new ReadIndexRequest(2, 5));
@@ -199,7 +199,7 @@ public sealed class RaftServerTests
 
     [TestCase(false)]
     [TestCase(true)]
-    public void VoterThatItsLeaderLeftAloneKeepsItsPromiseThroughARestart(bool hadCompany)
+    public void VoterOfAnIdleLeaderHonorsTheLeaseAcrossARestart(bool hadCompany)
     {
         ClusterConfiguration alone = ClusterConfiguration.Empty.With(new Member(1, IsVoter: true, "", 1));
         MemoryLog log = new();
@@ -239,7 +239,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void DamagedSnapshotIsTakenAgainFromTheStart()
+    public void CorruptSnapshotIsReceivedAgainFromTheStart()
     {
         LoneServer server = new(2, 0);
         SnapshotId id = new(new EntryId(2, 3), 1, 7);
@@ -275,7 +275,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void OperatorsCampaignKeepsThePromiseOfALease()
+    public void ForcedCampaignHonorsTheLease()
     {
         LoneServer server = new(2, 0);
         server.Server.Options = server.Server.Options with { LeaseReads = true };
@@ -290,7 +290,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void TransferThatTakesTooLongIsGivenUp()
+    public void TransferIsAbortedAfterItsTimeout()
     {
         LoneServer server = Leader(hasAll: false);
         Assert.That(server.Server.TransferLeadership(3), Is.True);
@@ -304,7 +304,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void EntriesAfterASnapshotUnderWayStay()
+    public void EntriesAfterASnapshotInTransferAreRetained()
     {
         LoneServer server = Leader(hasAll: false);
         server.Server.Options = server.Server.Options with { KeptEntries = 0 };
@@ -332,7 +332,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void SnapshotGoesOnWhereTheFollowerSaysWithinTheWindow()
+    public void SnapshotTransferResumesAtTheFollowersOffsetWithinTheWindow()
     {
         LoneServer server = Leader(hasAll: false);
         server.Server.Options = server.Server.Options
@@ -358,7 +358,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void TimeOfASnapshotCountsForTheNextEntry()
+    public void SnapshotTimestampIsALowerBoundForTheNextEntry()
     {
         LoneServer server = new(2, 0);
         SnapshotId id = new(new EntryId(2, 3), 1, 7);
@@ -372,7 +372,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void StateMachineIsHandedNoMoreThanItMayOwe()
+    public void DeliveredButUnappliedEntriesAreLimited()
     {
         LoneServer server = Leader();
         server.Server.Options = server.Server.Options with { MaxUnappliedBytes = 65 };
@@ -387,7 +387,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void WhatASnapshotPassedOverIsNotOwed()
+    public void EntriesCoveredByASnapshotDoNotCountAsUnapplied()
     {
         LoneServer server = new(2, 0);
         server.Server.Options = server.Server.Options with { MaxUnappliedBytes = 1 };
@@ -441,7 +441,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void LeaderThatStallsHandsOverToAVoterThatItHears()
+    public void StalledLeaderTransfersToAResponsiveVoter()
     {
         LoneServer server = Leader();
         for (int i = 0; i < 5; i++)
@@ -456,7 +456,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void LeaderThatStallsHandsOverToVotersOnly()
+    public void StalledLeaderTransfersOnlyToVoters()
     {
         LoneServer server = Leader();
         server.Server.DemoteMember(3, out _);
@@ -479,7 +479,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void EveryReadWaitsForWhatWasCommittedBeforeIt()
+    public void EveryReadWaitsForPreviouslyCommittedEntries()
     {
         LoneServer server = Leader();
         server.Server.Options = server.Server.Options with { MaxUnappliedBytes = 64 };
@@ -501,7 +501,7 @@ public sealed class RaftServerTests
     }
 
     [Test]
-    public void CandidateThatLosesAgainAndAgainWaitsLonger()
+    public void CandidateBacksOffAfterRepeatedLosses()
     {
         LoneServer server = new(2, 0);
         server.BecomeCandidate();

@@ -11,7 +11,7 @@ public sealed class RestartTests
         ClusterConfiguration.Empty.With(new Member(1, IsVoter: true, "here", 1));
 
     [Test]
-    public void LogGoesOnBehindASnapshotOfAnEntryThatItHolds()
+    public void LogThatContainsTheSnapshotsLastEntryIsKept()
     {
         MemoryLog log = Log(1, 1, 2, 2);
         RaftServer server = Restart(log, new EntryId(1, 2));
@@ -33,7 +33,7 @@ public sealed class RestartTests
     }
 
     [Test]
-    public void MembersAreTheLastOfSnapshotAndLog()
+    public void LatestConfigurationOfSnapshotAndLogIsUsed()
     {
         MemoryLog log = Log(1, 1);
         Assert.That(Restart(log, new EntryId(1, 2)).Configuration.Members, Has.Count.EqualTo(1));

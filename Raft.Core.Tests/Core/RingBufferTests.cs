@@ -35,6 +35,6 @@ public sealed class RingBufferTests
     });
 
     [Test]
-    public void APositionOutsideIsRefused() =>
+    public void AnIndexOutOfRangeIsRefused() =>
         Assert.That(() => new RingBuffer<int>()[0], Throws.TypeOf<RaftInvariantException>());
 }

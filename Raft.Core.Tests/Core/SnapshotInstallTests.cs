@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Core;
 public sealed class SnapshotInstallTests
 {
     [Test]
-    public void WhatFollowsAHeldEntryStays()
+    public void EntriesAfterAMatchingEntryAreKept()
     {
         LoneServer server = new(2, 0);
         ClusterConfiguration before = server.Server.Configuration;
@@ -26,7 +26,7 @@ public sealed class SnapshotInstallTests
     }
 
     [Test]
-    public void LogThatDiffersIsDroppedWithTheMembersInIt()
+    public void ConflictingLogIsDiscardedWithItsConfigurations()
     {
         LoneServer server = new(2, 0);
         ClusterConfiguration before = server.Server.Configuration;

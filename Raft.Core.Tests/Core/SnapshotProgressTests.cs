@@ -6,7 +6,7 @@ public sealed class SnapshotProgressTests
 {
     /// <summary>The link is slow, or the receiver paused: nothing of what was sent before the question is lost.</summary>
     [Test]
-    public void OnlyAnAnswerToTheQuestionSaysWhereToGoOn()
+    public void OnlyTheReplyToAProbeSetsTheResumeOffset()
     {
         SnapshotProgress progress = new(
             new RaftSnapshot(new SnapshotId(new EntryId(1, 5), 300, 7), 0, ClusterConfiguration.Empty), TimeSpan.Zero);

@@ -8,7 +8,7 @@ public sealed class StatusReportTests
     private static readonly TimeSpan Moment = TimeSpan.FromMilliseconds(100);
 
     [Test]
-    public void FollowerTellsWhomItFollowsAndSinceWhenItIsSilent()
+    public void FollowerReportsItsLeaderAndTheTimeSinceLastContact()
     {
         LoneServer follower = new(2, 0);
         Assert.That(follower.Server.Status().LeaderSilence, Is.EqualTo(TimeSpan.Zero), "there is none");
@@ -27,7 +27,7 @@ public sealed class StatusReportTests
     }
 
     [Test]
-    public void WhoFollowsNobodyHearsNoSilence()
+    public void ServerWithoutALeaderReportsNoTimeSinceLastContact()
     {
         LoneServer server = new(2, 0);
         server.Append(2, new EntryId(1, 1), 0);
@@ -45,7 +45,7 @@ public sealed class StatusReportTests
     }
 
     [Test]
-    public void PeerThatHasEverythingDoesNotLagThoughAllIsCompacted()
+    public void UpToDatePeerHasNoLagAfterFullCompaction()
     {
         LoneServer leader = Leader();
         leader.Server.Options = leader.Server.Options with { KeptEntries = 0 };
@@ -56,7 +56,7 @@ public sealed class StatusReportTests
     }
 
     [Test]
-    public void LeaderTellsHowFarItsPeersLag()
+    public void LeaderReportsPeerLag()
     {
         LoneServer leader = Leader();
         leader.Server.Time = 1500;
@@ -80,7 +80,7 @@ public sealed class StatusReportTests
     }
 
     [Test]
-    public void WhatAMemberSaidBeforeIsNoAnswerToARound()
+    public void EarlierReplyDoesNotCountForANewRound()
     {
         LoneServer leader = Leader();
         long round = leader.Server.BeginRound();
@@ -92,7 +92,7 @@ public sealed class StatusReportTests
     }
 
     [Test]
-    public void LeaderTellsOfSnapshotsOnTheirWayAndOfWipedDisks()
+    public void LeaderReportsSnapshotTransfersAndWipedDisks()
     {
         LoneServer leader = Leader();
         leader.Server.Options = leader.Server.Options with { KeptEntries = 0 };
@@ -109,7 +109,7 @@ public sealed class StatusReportTests
     }
 
     [Test]
-    public void ChangesUnderWayAreTold()
+    public void PendingChangesAreReported()
     {
         LoneServer leader = Leader();
         leader.Server.AddMember(4, "there", out _);

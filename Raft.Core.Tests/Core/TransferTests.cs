@@ -8,7 +8,7 @@ public sealed class TransferTests
     private static readonly TimeSpan Instant = TimeSpan.FromMilliseconds(1);
 
     [Test]
-    public void TargetIsAskedAgainInEveryHeartbeatInterval()
+    public void TimeoutNowIsResentEveryHeartbeatInterval()
     {
         LoneServer leader = Leader();
         Assert.That(leader.Server.TransferLeadership(2), Is.True);
@@ -24,7 +24,7 @@ public sealed class TransferTests
     }
 
     [Test]
-    public void TargetIsAskedWhenItHasTheWholeLog()
+    public void TimeoutNowIsSentWhenTheTargetHasTheWholeLog()
     {
         LoneServer leader = Leader();
         leader.Server.Propose(new byte[1], out EntryId last);
@@ -38,7 +38,7 @@ public sealed class TransferTests
     }
 
     [Test]
-    public void VoterThatWasHeardInThisTickAnswers()
+    public void VoterThatRepliedInThisTickCountsAsResponsive()
     {
         LoneServer leader = Leader();
         for (int i = 0; i < 5; i++)
@@ -56,7 +56,7 @@ public sealed class TransferTests
     }
 
     [Test]
-    public void VoterThatDoesNotAnswerIsNoTarget()
+    public void UnresponsiveVoterCannotBeTheTarget()
     {
         LoneServer leader = Leader();
         leader.Server.PeerDisconnected(3);
@@ -76,7 +76,7 @@ public sealed class TransferTests
     }
 
     [Test]
-    public void OrderThatIsRepeatedDoesNotProlongTheTimeWithoutProposals()
+    public void RepeatedTransferRequestDoesNotExtendTheDeadline()
     {
         LoneServer leader = Leader();
         leader.Server.Propose(new byte[1], out EntryId last);
@@ -92,7 +92,7 @@ public sealed class TransferTests
     }
 
     [Test]
-    public void WipedVoterIsNoTarget()
+    public void WipedVoterCannotBeTheTarget()
     {
         LoneServer leader = Leader();
         leader.Server.Receive(2, new AppendReply(leader.Server.Term, true, 0, default, 0, StoreId: 99));
@@ -102,7 +102,7 @@ public sealed class TransferTests
     }
 
     [Test]
-    public void NobodyIsPromotedDuringATransfer()
+    public void NoMemberIsPromotedDuringATransfer()
     {
         LoneServer leader = Leader();
         leader.Server.AddMember(4, "", out EntryId added);

@@ -9,7 +9,7 @@ public sealed class EmbeddingTests
     [TestCase("counter")]
     [TestCase("sqlite-counter")]
     [Category("Long")]
-    public void NetworkCounterLosesNothingWithANode(string example)
+    public void NetworkCounterLosesNoWriteWhenANodeIsKilled(string example)
     {
         using TemporaryDirectory directory = new();
         string[] arguments = [typeof(Program).Assembly.Location, example];
@@ -20,7 +20,7 @@ public sealed class EmbeddingTests
 
     [Test]
     [Category("Long")]
-    public async Task ConfigurationServiceTellsEveryChangeAlthoughANodeIsKilled()
+    public async Task ConfigurationServiceReportsEveryChangeWhenANodeIsKilled()
     {
         using TemporaryDirectory directory = new();
         string[] arguments = [typeof(Program).Assembly.Location, "configuration"];
@@ -36,7 +36,7 @@ public sealed class EmbeddingTests
     }
 
     [Test]
-    public void DurableCounterCountsOnAfterARestart()
+    public void DurableCounterResumesAfterARestart()
     {
         using TemporaryDirectory directory = new();
         using (DurableCounter counter = new(directory.Path))
@@ -53,7 +53,7 @@ public sealed class EmbeddingTests
     }
 
     [Test]
-    public async Task ReplicaCounterCountsOnAfterASnapshotAndARestart()
+    public async Task ReplicaCounterResumesAfterASnapshotAndARestart()
     {
         using TemporaryDirectory directory = new();
         ReplicaCounter counter = ReplicaCounter.Start(directory.Path);
@@ -70,7 +70,7 @@ public sealed class EmbeddingTests
     }
 
     [Test]
-    public void PageShowsTheFirstProgram()
+    public void ManualShowsTheFirstExampleVerbatim()
     {
         string page = File.ReadAllText(Path.Combine(SourceTree.Root, "docs", "embedding.md"));
         string program = File.ReadAllText(Path.Combine(SourceTree.Root, "docs", "examples", "NetworkCounter.cs"));

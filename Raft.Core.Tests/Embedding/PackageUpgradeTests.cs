@@ -25,7 +25,7 @@ public sealed class PackageUpgradeTests
         """;
 
     [Test]
-    public async Task A_cluster_is_upgraded_node_by_node_and_can_go_back_until_the_last_one()
+    public async Task A_rolling_upgrade_can_be_rolled_back_until_the_last_node_is_upgraded()
     {
         using TemporaryDirectory directory = new();
         string old = await BuildPreviousAsync();

@@ -15,7 +15,7 @@ public sealed class ScenarioTests
             .Order(StringComparer.Ordinal);
 
     [TestCaseSource(nameof(Names))]
-    public void ScenarioPlaysAsWritten(string name)
+    public void ScenarioMatchesItsRecordedTrace(string name)
     {
         string file = Path.Combine(Folder, name + ".txt");
         string written = File.ReadAllText(file);

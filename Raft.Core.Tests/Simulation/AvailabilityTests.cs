@@ -35,12 +35,12 @@ public sealed class AvailabilityTests
     [TestCase("stall 1 500", "run 5", "stalled 1")]
     [TestCase("disconnect 2 1", "disconnect 3 1")]
     [Category("Long")]
-    public void WritesGoOn(params string[] steps) =>
+    public void WritesContinueDuringAnOperatorCommand(params string[] steps) =>
         Assert.That(LongestPause(steps), Is.LessThanOrEqualTo(Bound), "milliseconds without a write");
 
     /// <summary>Whom the operator chose may lack entries, and lose.</summary>
     [Test]
-    public void CampaignByOrderCostsLessThanAnElectionTimeout() =>
+    public void ForcedCampaignPausesWritesForLessThanAnElectionTimeout() =>
         Assert.That(LongestPause(["campaign 2"]), Is.LessThan(ElectionTimeout), "milliseconds without a write");
 
     private static int LongestPause(string[] steps) =>

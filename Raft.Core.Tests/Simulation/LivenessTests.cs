@@ -9,7 +9,7 @@ namespace Raft.Core.Tests.Simulation;
 public sealed class LivenessTests
 {
     [Test]
-    public void NewcomerGetsTheTimeThatTheWholeLogTakesOneEntryAtATime()
+    public void LivenessBoundAllowsANewMemberToCatchUpOneEntryAtATime()
     {
         Schedule schedule = Schedule.Parse("""
             cluster seed=1 voters=1 spares=1 maxappendentries=1 maxappendsinflight=1

@@ -9,7 +9,7 @@ public sealed class QuietTests
     private const int IdleHeartbeat = 10_000;
 
     [Test]
-    public void AHundredIdleGroupsCostWhatOneDoes()
+    public void AHundredIdleGroupsCostAsMuchAsOne()
     {
         (int messages, int ticks) = CostOfIdling(new SimulationSettings());
         (int quietMessages, int quietTicks) = CostOfIdling(

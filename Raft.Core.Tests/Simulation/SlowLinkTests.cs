@@ -11,7 +11,7 @@ public sealed class SlowLinkTests
     private const int SnapshotBytes = 4_000_000;
 
     [Test]
-    public void SnapshotArrivesOnceAlthoughItsReceiverPausedOnce()
+    public void SnapshotIsSentOnceAlthoughItsReceiverPauses()
     {
         SimulatedCluster cluster = Begin("cluster seed=1 voters=1 spares=1 keptentries=0 chunkbytes=65536 chunksinflight=32 " +
             $"snapshotbytes={SnapshotBytes}");
@@ -28,7 +28,7 @@ public sealed class SlowLinkTests
     }
 
     [Test]
-    public void LeaderStaysInOfficeWhileItsFollowersCatchUpSlowly()
+    public void LeaderKeepsLeadershipWhileItsFollowersCatchUpSlowly()
     {
         SimulatedCluster cluster = Begin("cluster seed=1 voters=3 writebytes=5000");
         Do(cluster, "campaign 1", "run 50", "crash 3 0", "propose 1 1000", "run 50", $"rate 2 {Rate}", $"rate 3 {Rate}",

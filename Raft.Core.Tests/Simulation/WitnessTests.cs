@@ -15,7 +15,7 @@ public sealed class WitnessTests
     [TestCase(1, Description = "the leader")]
     [TestCase(2, Description = "the other one that has the data")]
     [TestCase(3, Description = "the witness")]
-    public void AnyOneIsLost(int lost)
+    public void ClusterSurvivesTheLossOfAnyOneNode(int lost)
     {
         for (int seed = 0; seed < Seeds; seed++)
         {
@@ -36,7 +36,7 @@ public sealed class WitnessTests
     }
 
     [Test]
-    public void WhoCameBackAndCaughtUpCanReplaceTheOther()
+    public void NodeThatRestartedAndCaughtUpCanTakeOver()
     {
         for (int seed = 0; seed < Seeds; seed++)
         {

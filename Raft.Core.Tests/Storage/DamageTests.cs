@@ -18,7 +18,7 @@ internal sealed class DamageTests
     ];
 
     [Test]
-    public void A_damaged_last_record_is_cut_off_and_named()
+    public void A_corrupt_last_record_is_truncated_and_reported()
     {
         FaultyDisk disk = Run(OneByOne);
         long offset = SegmentContent.RecordsOf(disk, First)[^1].Position.Offset;
@@ -34,7 +34,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_damaged_record_before_others_stops_the_start()
+    public void A_corrupt_record_in_the_middle_prevents_startup()
     {
         FaultyDisk disk = Run(OneByOne);
         LogRecord[] records = SegmentContent.RecordsOf(disk, First);
@@ -54,7 +54,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_log_that_was_stopped_or_idle_admits_no_damage_at_all([Values(Verb.Restart, Verb.Idle)] Verb end)
+    public void A_cleanly_stopped_or_idle_log_tolerates_no_corruption([Values(Verb.Restart, Verb.Idle)] Verb end)
     {
         FaultyDisk disk = Run([new(Verb.Append, 3), new(end)]);
         LogRecord[] records = SegmentContent.RecordsOf(disk, First);
@@ -68,7 +68,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_file_that_ends_early_is_cut_in_its_last_record_only()
+    public void A_short_file_is_accepted_only_if_it_ends_in_its_last_record()
     {
         FaultyDisk disk = Run([new(Verb.Append, 5, 900), new(Verb.Sync), new(Verb.Append, 1, 600), new(Verb.Sync)]);
         LogRecord[] records = SegmentContent.RecordsOf(disk, Second);
@@ -88,7 +88,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_missing_segment_stops_the_start()
+    public void A_missing_segment_prevents_startup()
     {
         FaultyDisk disk = Run([new(Verb.Append, 30, 900), new(Verb.Sync)]);
         string[] segments = [.. disk.Paths.Where(path => path.StartsWith("/data/log.", StringComparison.Ordinal))];
@@ -102,7 +102,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_log_of_another_node_or_cluster_is_refused_by_name()
+    public void A_log_of_another_node_or_cluster_is_refused_with_a_clear_error()
     {
         FaultyDisk disk = Run(OneByOne);
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -118,7 +118,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void Damaged_metadata_is_survived_in_one_copy_and_refused_in_both()
+    public void Metadata_survives_one_corrupt_copy_but_not_two()
     {
         FaultyDisk disk = Run([new(Verb.Vote, 1), new(Verb.Vote, 3)]);
         foreach (int copy in (int[])[0, 4096])

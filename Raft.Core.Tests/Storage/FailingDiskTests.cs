@@ -66,7 +66,7 @@ internal sealed class FailingDiskTests
     }
 
     [Test]
-    public void A_full_disk_is_named()
+    public void A_full_disk_is_reported()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -80,7 +80,7 @@ internal sealed class FailingDiskTests
 
     /// <summary>There would be a hole in the log where the first batch should be, and the later one would be lost.</summary>
     [Test]
-    public void A_disk_that_was_full_is_not_written_to_when_it_has_room_again()
+    public void Writes_do_not_resume_when_a_full_disk_has_free_space_again()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -95,7 +95,7 @@ internal sealed class FailingDiskTests
     }
 
     [Test]
-    public void A_failed_vote_stays_failed()
+    public void A_failed_write_of_the_vote_is_permanent()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -109,7 +109,7 @@ internal sealed class FailingDiskTests
     }
 
     [Test]
-    public void A_vanished_directory_is_named()
+    public void A_deleted_directory_is_reported()
     {
         using TemporaryDirectory temporary = new();
         using DataDirectory directory = DataDirectory.Open(temporary["node"], new PosixDisk());

@@ -28,14 +28,14 @@ internal sealed class GradualRemovalTests
     public void Delete() => _directory.Dispose();
 
     [Test]
-    public void AFileThatNobodyHasGoesInSteps()
+    public void AnUnusedFileIsTruncatedInSteps()
     {
         Assert.That(Remove(), Is.True);
         Assert.That(Directory.GetFiles(_directory.Path), Is.Empty);
     }
 
     [Test]
-    public void AFileThatWasNotReplacedAfterAllStaysWhole()
+    public void AFileWhoseReplacementFailedStaysIntact()
     {
         Assert.That(GradualRemoval.Begin(Snapshot, Former)!.End(), Is.False);
         Assert.That(Directory.GetFiles(_directory.Path), Is.EqualTo(new[] { Snapshot }));
@@ -43,7 +43,7 @@ internal sealed class GradualRemovalTests
     }
 
     [Test]
-    public void WhatASymbolicLinkLeadsToIsLeftAlone()
+    public void TheTargetOfASymbolicLinkStaysIntact()
     {
         File.Move(Snapshot, Snapshot + ".elsewhere");
         File.CreateSymbolicLink(Snapshot, Snapshot + ".elsewhere");
@@ -51,7 +51,7 @@ internal sealed class GradualRemovalTests
     }
 
     [Test]
-    public void AStoreLeavesOneFile_AlsoOfWhatAKilledNodeWasRemoving()
+    public void AStoreKeepsOneFile_AndRemovesLeftoversOfAKilledNode()
     {
         File.WriteAllBytes(Snapshot + ".former.taken.tmp", new byte[Length]);
         using DataDirectory directory = DataDirectory.Open(_directory.Path, new PosixDisk());
@@ -76,7 +76,7 @@ internal sealed class GradualRemovalTests
     }
 
     [Test]
-    public void AFileWithAnotherNameStaysWhole()
+    public void AFileWithAnotherHardLinkStaysIntact()
     {
         using (Process link = Process.Start("ln", [Snapshot, Snapshot + ".kept"]))
             link.WaitForExit();

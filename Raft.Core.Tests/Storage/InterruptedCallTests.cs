@@ -12,7 +12,7 @@ internal sealed class InterruptedCallTests
     private const int InputOutput = 5;
 
     [Test]
-    public void ACallThatASignalInterrupts_IsMadeAgain()
+    public void ACallThatASignalInterrupts_IsRetried()
     {
         Queue<int> errors = new([Interrupted, Interrupted, 0]);
         Assert.That(LibC.Uninterrupted(Fail, errors), Is.EqualTo((nint)0));
@@ -20,7 +20,7 @@ internal sealed class InterruptedCallTests
     }
 
     [Test]
-    public void AnyOtherError_IsFinal()
+    public void AnyOtherError_IsNotRetried()
     {
         Queue<int> errors = new([Interrupted, InputOutput, 0]);
         Assert.That(LibC.Uninterrupted(Fail, errors), Is.EqualTo((nint)(-1)));

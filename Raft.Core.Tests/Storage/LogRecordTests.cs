@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage;
 internal sealed class LogRecordTests
 {
     [Test]
-    public void A_head_is_read_at_its_own_place_only()
+    public void A_record_header_is_valid_only_at_its_own_position()
     {
         LogPosition place = new(2, 4096);
         LogRecord record = new(place, default, new EntryId(1, 1), 0, RecordKind.Application, 0);

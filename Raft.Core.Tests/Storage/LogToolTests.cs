@@ -7,7 +7,7 @@ namespace Raft.Core.Tests.Storage;
 internal sealed class LogToolTests
 {
     [Test]
-    public void A_sound_log_is_printed_and_verified()
+    public void A_valid_log_is_printed_and_verified()
     {
         using TemporaryDirectory temporary = Log();
         StringWriter shown = new();
@@ -22,7 +22,7 @@ internal sealed class LogToolTests
     }
 
     [Test]
-    public void A_damaged_log_is_named_and_untouched()
+    public void A_corrupt_log_is_reported_and_not_modified()
     {
         using TemporaryDirectory temporary = Log();
         string file = temporary["log.0000000001"];
@@ -38,7 +38,7 @@ internal sealed class LogToolTests
     }
 
     [Test]
-    public void What_is_not_a_log_is_said_to_be_none()
+    public void Input_that_is_not_a_log_is_reported()
     {
         using TemporaryDirectory temporary = new();
         File.WriteAllText(temporary["x"], "not a log");

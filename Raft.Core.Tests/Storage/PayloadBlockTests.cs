@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage;
 internal sealed class PayloadBlockTests
 {
     [Test]
-    public void The_log_keeps_a_block_alive_until_it_lets_go_of_the_entry([Values(10, 70_000)] int size)
+    public void The_log_keeps_a_block_alive_until_it_evicts_the_entry([Values(10, 70_000)] int size)
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { MaxCacheBytes = 0 });
@@ -25,7 +25,7 @@ internal sealed class PayloadBlockTests
     }
 
     [Test]
-    public void Payloads_are_packed_one_behind_the_other()
+    public void Payloads_are_packed_contiguously()
     {
         PayloadBlock block = PayloadBlock.Rent();
         ReadOnlyMemory<byte> first = block.Append([1, 2, 3]);

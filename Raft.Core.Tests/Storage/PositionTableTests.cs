@@ -9,7 +9,7 @@ public sealed class PositionTableTests
     private const int Size = 256;
 
     [FsCheck.NUnit.Property(MaxTest = 200)]
-    public void EveryPlaceComesBack(byte first, ushort[] lengths, byte cut)
+    public void EveryPositionRoundTrips(byte first, ushort[] lengths, byte cut)
     {
         PositionTable table = new(Size);
         ulong[] places = new ulong[Size];

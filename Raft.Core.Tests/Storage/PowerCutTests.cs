@@ -75,11 +75,11 @@ internal sealed class PowerCutTests
     [Test]
     public void Torn_writes_lose_nothing_acknowledged(
         [Values(nameof(Appends), nameof(SnapshotsTaken), nameof(Votes))] string workload) =>
-        Nothing_acknowledged_is_lost_and_nothing_else_is_half_there(workload, CrashKind.Torn);
+        A_power_cut_loses_nothing_acknowledged_and_leaves_no_partial_write(workload, CrashKind.Torn);
 
     [Category("Long")]
     [Test]
-    public void Nothing_acknowledged_is_lost_and_nothing_else_is_half_there(
+    public void A_power_cut_loses_nothing_acknowledged_and_leaves_no_partial_write(
         [ValueSource(nameof(Workloads))] string workload, [Values(CrashKind.Lost, CrashKind.Torn)] CrashKind kind)
     {
         bool fillsFiles = workload != nameof(SegmentsFillUp) || kind is CrashKind.Lost or CrashKind.Killed;
@@ -90,10 +90,10 @@ internal sealed class PowerCutTests
 
     [Category("Long")]
     [Test]
-    public void Nor_is_it_after_other_ends(
+    public void Other_kinds_of_crash_lose_nothing_acknowledged(
         [ValueSource(nameof(Workloads))] string workload,
         [Values(CrashKind.Kept, CrashKind.NamesOnly, CrashKind.Killed, CrashKind.DataOnly)] CrashKind kind) =>
-        Nothing_acknowledged_is_lost_and_nothing_else_is_half_there(workload, kind);
+        A_power_cut_loses_nothing_acknowledged_and_leaves_no_partial_write(workload, kind);
 
     private static Operation[] Workload(string name) => name switch
     {

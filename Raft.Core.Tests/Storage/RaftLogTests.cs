@@ -20,7 +20,7 @@ internal sealed class RaftLogTests
     /// each the log must give the same entries as the list, whether they are in memory or on file.
     /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 60, EndSize = 30)]
-    public Property The_log_equals_a_list() => Prop.ForAll(Arb.From(Steps.ArrayOf()), steps =>
+    public Property The_log_behaves_like_a_list() => Prop.ForAll(Arb.From(Steps.ArrayOf()), steps =>
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -96,7 +96,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void A_compaction_lets_go_of_its_entries_a_chunk_at_a_time()
+    public void Compaction_releases_entries_a_chunk_at_a_time()
     {
         const int chunk = 1024;
         const int chunks = 4;
@@ -136,7 +136,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void Entries_that_left_memory_are_read_back()
+    public void Evicted_entries_are_read_back()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { MaxCacheBytes = 1000 });
@@ -153,7 +153,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void What_was_read_back_is_forgotten_with_the_log_that_a_snapshot_replaces()
+    public void A_reset_by_a_snapshot_discards_entries_that_were_read_back()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { MaxCacheBytes = 1 });
@@ -172,7 +172,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void What_every_member_has_leaves_memory_but_for_the_newest_when_it_is_applied_and_on_disk()
+    public void Replicated_applied_and_durable_entries_are_evicted_except_the_newest()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { MaxCacheBytes = long.MaxValue });
@@ -194,7 +194,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void Sizes_of_entries_that_left_memory_are_known_without_reading_each()
+    public void Sizes_of_evicted_entries_are_known_without_reading_each()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -215,7 +215,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void A_large_entry_is_given_alone_and_read_back_whole()
+    public void A_large_entry_is_returned_alone_and_read_back_whole()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options);
@@ -232,7 +232,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void An_entry_that_does_not_follow_is_refused()
+    public void A_noncontiguous_entry_is_refused()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options);
@@ -248,7 +248,7 @@ internal sealed class RaftLogTests
     /// An entry that is truncated and comes back must not be vouched for by the sync of its first writing.
     /// </summary>
     [Test]
-    public void An_entry_written_again_is_not_durable_because_it_once_was()
+    public void A_rewritten_entry_is_not_durable_until_it_is_synced_again()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options);
@@ -284,7 +284,7 @@ internal sealed class RaftLogTests
 
     /// <summary>Compaction frees what it covers; what is left counts only what the next one could free.</summary>
     [Test]
-    public void File_size_falls_with_compaction_and_files_go()
+    public void Compaction_reduces_the_size_and_deletes_files()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);

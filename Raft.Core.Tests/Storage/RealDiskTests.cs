@@ -17,7 +17,7 @@ internal sealed class RealDiskTests
     };
 
     [Test]
-    public void What_was_synced_is_there_after_a_restart()
+    public void Synced_entries_survive_a_restart()
     {
         using TemporaryDirectory temporary = new();
         using (DataDirectory directory = DataDirectory.Open(temporary.Path, new PosixDisk()))
@@ -57,7 +57,7 @@ internal sealed class RealDiskTests
     /// Appends as they come, alone or in numbers, with pauses that let the syncer sleep: no wake-up may be lost.
     /// </summary>
     [Test]
-    public void Every_append_is_synced_without_another_one_to_push_it()
+    public void Every_append_is_synced_without_a_later_append()
     {
         using TemporaryDirectory temporary = new();
         using DataDirectory directory = DataDirectory.Open(temporary.Path, new PosixDisk());

@@ -16,7 +16,7 @@ internal sealed class SegmentReuseTests
     ];
 
     [Test]
-    public void A_segment_that_is_no_longer_needed_becomes_the_next()
+    public void An_obsolete_segment_is_reused_as_the_next_one()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -32,7 +32,7 @@ internal sealed class SegmentReuseTests
     }
 
     [Test]
-    public void What_stands_in_such_a_file_survives_a_power_cut()
+    public void Entries_in_a_reused_segment_survive_a_power_cut()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -45,7 +45,7 @@ internal sealed class SegmentReuseTests
 
     /// <summary>The log's thread writes while another one prepares the file, on a disk that is slow with names.</summary>
     [Test]
-    public void Nothing_in_such_a_file_is_durable_before_its_name()
+    public void Entries_in_a_reused_segment_are_not_durable_before_its_rename()
     {
         using TemporaryDirectory temporary = new();
         using SlowNames disk = new(new PosixDisk());
@@ -64,7 +64,7 @@ internal sealed class SegmentReuseTests
     }
 
     [Test]
-    public void A_disk_with_little_room_gets_them_back()
+    public void Spare_segments_are_deleted_when_disk_space_is_low()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -79,7 +79,7 @@ internal sealed class SegmentReuseTests
     }
 
     [Test]
-    public void What_an_older_segment_left_is_no_torn_record()
+    public void Stale_data_in_a_reused_segment_is_not_a_torn_record()
     {
         FaultyDisk disk = Reused(out long last);
         disk.Crash(CrashKind.Kept, new Random(1));
@@ -90,7 +90,7 @@ internal sealed class SegmentReuseTests
     }
 
     [Test]
-    public void A_torn_record_is_cut_off_there_as_anywhere()
+    public void A_torn_record_in_a_reused_segment_is_truncated()
     {
         FaultyDisk disk = Reused(out long last);
         disk.Crash(CrashKind.Kept, new Random(1));
@@ -124,7 +124,7 @@ internal sealed class SegmentReuseTests
     }
 
     [Test]
-    public void An_older_program_refuses_such_a_file()
+    public void An_older_release_refuses_a_reused_segment()
     {
         FaultyDisk disk = Reused(out _);
         byte[] content = disk[Segments(disk).Last()].Content();

@@ -9,7 +9,7 @@ internal sealed class SnapshotStoreTests
     private static readonly byte[] Content = [.. Enumerable.Range(0, 600_000).Select(i => (byte)(i * 7 / 3))];
 
     [Test]
-    public void A_snapshot_taken_is_read_in_chunks_until_a_later_one_comes()
+    public void A_snapshot_is_readable_in_chunks_until_it_is_replaced()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using SnapshotStore store = SnapshotStore.Open(directory, "dump.rdb");
@@ -53,7 +53,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void A_next_snapshot_may_come_in_while_one_is_installed()
+    public void Another_snapshot_can_be_received_during_an_install()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using SnapshotStore store = SnapshotStore.Open(directory, "dump.rdb");
@@ -121,7 +121,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void A_snapshot_that_is_given_up_leaves_nothing()
+    public void An_abandoned_snapshot_leaves_no_files()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);

@@ -20,7 +20,7 @@ public sealed class PublicApiTests
     ];
 
     [TestCaseSource(nameof(Packages))]
-    public void PublicApiIsAsWritten(object package)
+    public void PublicApiMatchesTheBaseline(object package)
     {
         Assembly assembly = (Assembly)package;
         string file = Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Tidy", $"{assembly.GetName().Name}.api.txt");

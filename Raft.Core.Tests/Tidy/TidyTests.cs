@@ -22,7 +22,7 @@ public sealed partial class TidyTests
     [TestCase("Raft.Storage", "Raft.Core",
         "Microsoft.Extensions.Diagnostics.HealthChecks.Abstractions Microsoft.Extensions.Hosting.Abstractions"
         + " Microsoft.Extensions.Logging.Abstractions Microsoft.Extensions.Options")]
-    public void ArrowsGoOneWay(string project, string allowed, string? packages)
+    public void DependenciesPointOneWay(string project, string allowed, string? packages)
     {
         XDocument definition = XDocument.Load(Path.Combine(SourceTree.Root, project, $"{project}.csproj"));
         IEnumerable<string> references = definition.Descendants("ProjectReference")
@@ -39,7 +39,7 @@ public sealed partial class TidyTests
     }
 
     [TestCaseSource(nameof(Rooms))]
-    public void NothingIsLeftForLater(string room)
+    public void SourcesHaveNoUnfinishedWorkMarkers(string room)
     {
         IEnumerable<string> found =
             from file in SourcesOf(room)

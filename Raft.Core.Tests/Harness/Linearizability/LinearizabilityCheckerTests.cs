@@ -24,7 +24,7 @@ public sealed class LinearizabilityCheckerTests
     }
 
     [Test]
-    public void WriteOfUnknownFateMayTakeEffectLateOrNever()
+    public void WriteWithUnknownOutcomeMayTakeEffectLateOrNever()
     {
         ClientOperation<RegisterCall> lost = new(0, null, new RegisterCall(RegisterVerb.Write, "a"));
         Assert.That(Check(lost, Read(null, 10, 20), Read("a", 30, 40)), Is.True);
@@ -50,7 +50,7 @@ public sealed class LinearizabilityCheckerTests
     }
 
     [Test]
-    public void AppendedTwiceIsFound()
+    public void DuplicateAppendIsFound()
     {
         ClientOperation<ListCall>[] once = [new(0, 10, new ListCall("a", Length: 1)),
             new(20, 30, new ListCall(null, ["a"]))];
@@ -60,7 +60,7 @@ public sealed class LinearizabilityCheckerTests
     }
 
     [Test]
-    public void AgreesWithTryingEveryOrder()
+    public void AgreesWithExhaustiveSearch()
     {
         Gen<ClientOperation<RegisterCall>> operation =
             from begin in Gen.Choose(0, 12)

@@ -9,14 +9,14 @@ public sealed class OperationHistoryTests
     private const int Rounds = 150;
 
     [Test]
-    public void ThreadsOnACounterThatLocksAreLinearizable() => Assert.That(CountWith((counter, key) =>
+    public void CounterWithALockIsLinearizable() => Assert.That(CountWith((counter, key) =>
     {
         lock (counter)
             return ++counter[key];
     }), Is.Null);
 
     [Test]
-    public void ACounterThatForgetsIsFound()
+    public void CounterThatLosesUpdatesIsFound()
     {
         int calls = 0;
         string? violation = CountWith((counter, key) =>
@@ -29,7 +29,7 @@ public sealed class OperationHistoryTests
 
     /// <summary>Every third append loses its answer; half of those took effect. Nothing else is wrong.</summary>
     [Test]
-    public void ManyAppendsOfUnknownFateAreExplained()
+    public void ManyAppendsWithUnknownOutcomeAreLinearizable()
     {
         OperationHistory<ListCall> history = new();
         List<string> list = [];

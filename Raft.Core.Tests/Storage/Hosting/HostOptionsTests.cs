@@ -15,7 +15,7 @@ public sealed class HostOptionsTests
     private static readonly string[] Needed = ["Directory=data", "Address=a.example:7000", "Members:0=a.example:7000"];
 
     [Test]
-    public void Text_becomes_settings()
+    public void Configuration_strings_are_bound_to_options()
     {
         RaftNodeOptions node = Read([.. Needed, "Members:1=b.example:7000", "Listen=0.0.0.0:7001", "Timeout=00:00:03",
             "ElectionTimeout=00:00:00.4", "SnapshotInterval=1000", "PassedOver:0=17", "SkippedEntries:0=9",
@@ -33,7 +33,7 @@ public sealed class HostOptionsTests
     }
 
     [Test]
-    public void What_is_not_set_is_as_without_a_host()
+    public void Unset_options_keep_their_defaults()
     {
         RaftNodeOptions plain = new() { Directory = "data", Address = "a.example:7000" };
         Assert.That($"{Read(Needed)}", Is.EqualTo($"{plain}"));
@@ -48,13 +48,13 @@ public sealed class HostOptionsTests
     [TestCase("ElectionTimeout=1", "00:00:10")]
     [TestCase("Listen=7000", "0.0.0.0:7000")]
     [TestCase("KeyFile=node.key", "CertificateFile")]
-    public void What_cannot_be_meant_is_refused(string setting, string message) => Assert.That(
+    public void Invalid_values_are_refused(string setting, string message) => Assert.That(
         () => Read([.. Needed, setting]), Throws.InstanceOf<ArgumentException>().With.Message.Contains(message));
 
     /// <summary>Without members a node would begin a cluster of its own.</summary>
     [TestCase("Members=a.example:7000,b.example:7000")]
     [TestCase("Member:0=a.example:7000")]
-    public void Members_that_are_no_list_are_refused(string setting) => Assert.That(
+    public void Members_that_are_not_a_list_are_refused(string setting) => Assert.That(
         () => Read([.. Needed[..2], setting]), Throws.ArgumentException.With.Message.Contains("Members"));
 
     [Test]
@@ -76,7 +76,7 @@ public sealed class HostOptionsTests
     }
 
     [Test]
-    public void Code_changes_what_configuration_cannot_say()
+    public void Code_can_set_options_that_configuration_cannot_express()
     {
         RaftHostOptions host = new()
         {

@@ -30,7 +30,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task A_host_has_several_nodes_by_their_names()
+    public async Task A_host_can_have_several_named_nodes()
     {
         using TemporaryDirectory directory = new();
         string[] addresses = TestCluster.FreeAddresses(2);
@@ -58,7 +58,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task The_leader_hands_over_when_its_host_stops()
+    public async Task The_leader_transfers_leadership_when_its_host_stops()
     {
         using TemporaryDirectory directory = new();
         using LogLines log = new();
@@ -91,7 +91,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task A_node_that_cannot_go_on_ends_its_host()
+    public async Task A_failed_node_stops_its_host()
     {
         using TemporaryDirectory directory = new();
         using IHost host = Build(directory.Path, TestCluster.FreeAddresses(1));
@@ -101,7 +101,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task A_host_goes_on_without_its_node_if_it_says_so()
+    public async Task A_host_can_be_configured_to_outlive_its_failed_node()
     {
         using TemporaryDirectory directory = new();
         using IHost host = Build(directory.Path, TestCluster.FreeAddresses(1), stopsHost: false);
@@ -113,7 +113,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task What_a_test_puts_in_the_place_of_the_node_is_left_alone()
+    public async Task A_test_double_registered_for_the_node_is_not_replaced()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(1, _ => new TestCounters());
         foreach (IRaftNode<long> node in new IRaftNode<long>[] { new FakeNode(), cluster[0] })

@@ -30,7 +30,7 @@ public sealed class ProposeEachTests
 
     /// <summary>Nothing takes them yet; then there is less room than they need.</summary>
     [Test]
-    public async Task So_they_do_while_a_cluster_forms_and_when_too_much_waits()
+    public async Task Results_stay_in_order_during_bootstrap_and_under_backpressure()
     {
         await using TestCluster cluster = new(3);
         cluster.Options = cluster.Options with
@@ -45,7 +45,7 @@ public sealed class ProposeEachTests
     }
 
     [Test]
-    public async Task Each_entry_has_its_own_fate()
+    public async Task Each_entry_has_its_own_outcome()
     {
         Task<long>[] answers = new FakeNode().ProposeEach([new byte[] { 1 }, new byte[2], new byte[] { 3 }]);
         Assert.That((await answers[0], await answers[2]), Is.EqualTo((2, 6)));

@@ -11,7 +11,7 @@ namespace Raft.Core.Tests.Storage.Links;
 internal sealed class AcceptLoopTests
 {
     [Test]
-    public async Task AFailedAccept_IsNotTheLast()
+    public async Task AFailedAccept_DoesNotEndTheLoop()
     {
         using Socket listener = Listen();
         Queue<SocketError> errors = new(
@@ -29,7 +29,7 @@ internal sealed class AcceptLoopTests
     }
 
     [Test]
-    public async Task AConnectionThatCannotBeServed_IsClosed_AndTheNextOneIsTaken()
+    public async Task AConnectionThatCannotBeServed_IsClosed_AndTheNextOneIsAccepted()
     {
         using Socket listener = Listen();
         int count = 0;

@@ -16,7 +16,7 @@ public sealed class RaftFrameTests
     public void Begin() => _bytes.ResetWrittenCount();
 
     [Test]
-    public void EveryMessageHasTheBytesThatItAlwaysHad()
+    public void EncodingOfEveryMessageIsStable()
     {
         RaftFrameWriter writer = new(_bytes);
         writer.Write(new VoteRequest(3, 1, Some, IsPreVote: true, IsTransfer: false));
@@ -50,7 +50,7 @@ public sealed class RaftFrameTests
     }
 
     [Test]
-    public void ServersUnderstandEachOther()
+    public void MessagesRoundTripBetweenServers()
     {
         LoneServer server = new(2, 0);
         AppendRequest request = new(2, 2, new EntryId(1, 1), 1, 1, new[] { LoneServer.Entry(2, 2) });
@@ -72,7 +72,7 @@ public sealed class RaftFrameTests
     }
 
     [Test]
-    public void DamagedFrameTellsTheServerNothing()
+    public void CorruptFrameDoesNotReachTheServer()
     {
         LoneServer server = new(2, 0);
         new RaftFrameWriter(_bytes).Write(new TimeoutNow(2, 2));

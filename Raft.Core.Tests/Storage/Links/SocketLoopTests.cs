@@ -33,7 +33,7 @@ internal sealed class SocketLoopTests
     }
 
     [Test]
-    public async Task Bytes_ArriveWhetherSomebodyWaitsOrNot()
+    public async Task Bytes_ArriveWithOrWithoutAPendingReceive()
     {
         _client.Send([1]);
         Assert.That(await ReceiveAsync(100), Is.EqualTo(new byte[] { 1 }));
@@ -44,7 +44,7 @@ internal sealed class SocketLoopTests
     }
 
     [Test]
-    public async Task WhatDoesNotFitIntoTheBuffer_ComesNext()
+    public async Task BytesBeyondTheBuffer_ArriveWithTheNextReceive()
     {
         _client.Send([1, 2, 3, 4, 5]);
         Assert.That(await ReceiveAsync(2), Is.EqualTo(new byte[] { 1, 2 }));
@@ -53,7 +53,7 @@ internal sealed class SocketLoopTests
     }
 
     [Test]
-    public async Task AnEndThatComesWithTheLastBytes_IsNoticed([Values] bool waits)
+    public async Task EndOfStreamWithTheLastBytes_IsDetected([Values] bool waits)
     {
         Task<byte[]>? waiting = waits ? ReceiveAsync(100) : null;
         _client.Send([1]);
@@ -64,7 +64,7 @@ internal sealed class SocketLoopTests
     }
 
     [Test]
-    public async Task MoreThanTheReceiverTakes_WaitsForIt()
+    public async Task ASlowReceiver_BlocksTheSend()
     {
         byte[] large = new byte[20_000_000];
         new Random(1).NextBytes(large);
@@ -78,7 +78,7 @@ internal sealed class SocketLoopTests
     }
 
     [Test]
-    public void AClosedTransport_KeepsNobodyWaiting()
+    public void AClosedTransport_CompletesPendingOperations()
     {
         Task<byte[]> receiving = ReceiveAsync(100);
         Task sending = _transport.SendAsync(new byte[20_000_000]).AsTask();
@@ -88,7 +88,7 @@ internal sealed class SocketLoopTests
     }
 
     [Test]
-    public async Task AShutDownTransport_ReadsItsEnd()
+    public async Task AShutDownTransport_ReadsEndOfStream()
     {
         Task<byte[]> receiving = ReceiveAsync(100);
         _transport.Shutdown();
@@ -96,7 +96,7 @@ internal sealed class SocketLoopTests
     }
 
     [Test]
-    public void SendingToWhoHasGone_Fails()
+    public void SendingToAClosedPeer_Fails()
     {
         _client.LingerState = new LingerOption(true, 0);
         _client.Dispose();
@@ -108,7 +108,7 @@ internal sealed class SocketLoopTests
     }
 
     [Test]
-    public async Task NewConnections_AreServedInTheirOrder_WhateverTheyBringAndWhen()
+    public async Task NewConnections_AreServedInAcceptOrder_WheneverTheirDataArrives()
     {
         using Socket listener = new(SocketType.Stream, ProtocolType.Tcp);
         listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
@@ -150,7 +150,7 @@ internal sealed class SocketLoopTests
     }
 
     [Test]
-    public async Task WorkOfATurn_IsDoneOnceBehindAllThatPutItOff()
+    public async Task DeferredWork_RunsOnceAtTheEndOfTheIteration()
     {
         Turn turn = new();
         Assert.That(SocketLoop.TryDefer(turn), Is.False, "on a thread that serves no sockets");

@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Links;
 internal sealed class TimeSliceTests
 {
     [Test]
-    public async Task WhoAlwaysHasMore_GivesWay_AndGoesOn()
+    public async Task ABusyConnection_YieldsAndResumes()
     {
         TimeSlice slice = default;
         Assert.That(slice.YieldIfExpiredAsync(10, now: 1000).AsTask().IsCompleted);
@@ -20,7 +20,7 @@ internal sealed class TimeSliceTests
     }
 
     [Test]
-    public async Task ASliceBeginsWithTheFirstBytes_HoweverLongThisThreadWasHeldUpBefore()
+    public async Task ASlice_StartsWithTheFirstBytes_RegardlessOfEarlierDelays()
     {
         TimeSlice slice = default;
         await slice.YieldIfExpiredAsync(0); // a connection has been made

@@ -54,7 +54,7 @@ public sealed class NodeMonitorTests
     }
 
     [Test]
-    public async Task A_leader_with_a_wrong_clock_hands_over()
+    public async Task A_leader_with_a_wrong_clock_transfers_leadership()
     {
         using LogLines log = new();
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(

@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Membership;
 internal sealed class SeedNameTests
 {
     [Test]
-    public void JustOneOfThemBegins_WhenEnoughAreThere()
+    public void ExactlyOneNodeBootstraps_WhenEnoughArePresent()
     {
         Nodes nodes = new("abc");
         Assert.That(nodes.Round("a:ab", "b:ab"), Is.Empty, "two of three");
@@ -18,7 +18,7 @@ internal sealed class SeedNameTests
 
     /// <summary>An engine enters nodes one after the other, and each of them may be told at another time.</summary>
     [Test]
-    public void WhoSeeOthers_BeginNothing()
+    public void NodesWithDifferentViews_DoNotBootstrap()
     {
         Nodes nodes = new("abcd");
         string[] views = ["a:abc", "b:bcd", "c:abc", "d:bcd"];
@@ -30,7 +30,7 @@ internal sealed class SeedNameTests
     }
 
     [Test]
-    public void WhoeverIsSilentOrOfAnotherMind_IsWaitedFor()
+    public void AnUnresponsiveOrDisagreeingNode_DelaysBootstrap()
     {
         SeedNamePolicy plan = Policy("a");
         BootstrapState own = new("a", BootstrapState.Waiting, "", plan.Seeds);

@@ -11,7 +11,7 @@ public sealed class ApplyLoopTests
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
 
     [Test]
-    public void An_idle_loop_runs_work_on_the_thread_that_brings_it()
+    public void An_idle_loop_runs_work_inline()
     {
         using Machine machine = new(ApplyThreading.Inline);
         Thread? thread = null;

@@ -9,7 +9,7 @@ public sealed class CallOutcomeTests
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
 
     [Test]
-    public async Task A_proposal_with_a_token_is_unknown_when_its_node_fails_at_it()
+    public async Task A_proposal_with_a_token_has_an_unknown_outcome_if_it_fails_its_node()
     {
         ScriptedMachine[] machines = [new(), new(), new()];
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(3, node => machines[node]);
@@ -23,7 +23,7 @@ public sealed class CallOutcomeTests
     }
 
     [Test]
-    public async Task The_empty_guid_is_no_token()
+    public async Task The_empty_guid_is_not_a_valid_token()
     {
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(1, _ => new ScriptedMachine());
         Assert.That(() => cluster[0].ProposeAsync(new byte[1], Guid.Empty, default), Throws.ArgumentException);
@@ -71,7 +71,7 @@ public sealed class CallOutcomeTests
     }
 
     [Test]
-    public async Task A_removal_that_was_appended_but_not_committed_is_unknown()
+    public async Task An_appended_but_uncommitted_removal_has_an_unknown_outcome()
     {
         ManualTime time = new();
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
@@ -88,7 +88,7 @@ public sealed class CallOutcomeTests
 
     [Test]
     [Category("Long")]
-    public async Task A_leader_whose_state_machine_hangs_says_so_hands_over_and_can_be_stopped()
+    public async Task A_leader_with_a_hung_state_machine_reports_it_transfers_leadership_and_can_be_stopped()
     {
         using LogLines log = new();
         TaskCompletionSource released = new();

@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class DisasterTests
 {
     [Test]
-    public async Task The_last_node_goes_on_alone_and_takes_in_others()
+    public async Task The_last_node_recovers_as_a_single_node_cluster_and_admits_others()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -27,7 +27,7 @@ public sealed class DisasterTests
     }
 
     [Test]
-    public async Task A_cluster_begins_with_a_backup()
+    public async Task A_cluster_bootstraps_from_a_backup()
     {
         using MemoryStream backup = new();
         Guid token = Guid.NewGuid();
@@ -50,7 +50,7 @@ public sealed class DisasterTests
     }
 
     [Test]
-    public void What_is_no_backup_is_refused()
+    public void An_invalid_backup_is_refused()
     {
         using TemporaryDirectory directory = new();
         RaftNodeOptions options = new() { Directory = directory["node"], Address = "127.0.0.1:1" };

@@ -45,7 +45,7 @@ public sealed class DurableStateMachineTests
 
     [TestCase(3, 1, 4, TestName = "A_database_that_a_power_cut_set_back_before_the_snapshot_is_restored")]
     [TestCase(7, 0, 3, TestName = "A_database_that_a_power_cut_set_back_gets_the_entries_that_it_lacks")]
-    public async Task After_a_power_cut(int survived, int restores, int applied)
+    public async Task State_is_recovered_after_a_power_cut(int survived, int restores, int applied)
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         string earlier = Directory.CreateDirectory(Path.Combine(_directory.Path, "earlier")).FullName;

@@ -15,7 +15,7 @@ internal sealed class ForwardedIntakeTests
     public void Elect() => _leader = new Leader();
 
     [Test]
-    public void A_refusal_is_repeated_and_not_decided_anew()
+    public void A_retransmitted_proposal_gets_the_same_refusal()
     {
         _leader.Verdicts[2] = ProposalRefusal.Aborted;
         _leader.Receive(isFirst: true, oldest: 1, 1, 2, 3);
@@ -28,7 +28,7 @@ internal sealed class ForwardedIntakeTests
     }
 
     [Test]
-    public void Nothing_overtakes_a_proposal_that_is_put_off()
+    public void No_proposal_overtakes_a_deferred_one()
     {
         _leader.Verdicts[2] = ProposalRefusal.Deferred;
         _leader.Receive(isFirst: true, oldest: 1, 1, 2, 3);
@@ -44,14 +44,14 @@ internal sealed class ForwardedIntakeTests
     }
 
     [Test]
-    public void A_frame_whose_predecessor_was_lost_is_not_taken()
+    public void A_frame_whose_predecessor_was_lost_is_not_accepted()
     {
         _leader.Receive(isFirst: false, oldest: 1, 2);
         Assert.That(_leader.Appended, Is.Empty);
     }
 
     [Test]
-    public void What_was_taken_in_an_earlier_term_says_nothing_about_this_one()
+    public void Deduplication_state_of_an_earlier_term_is_discarded()
     {
         ProposalDeduplicator taken = new();
         taken.Begin(term: 2, session: 7, oldest: 1, isFirst: true)!.Take(1);

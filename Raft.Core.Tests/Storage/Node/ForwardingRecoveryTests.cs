@@ -19,7 +19,7 @@ internal sealed class ForwardingRecoveryTests
     public void Stop() => _node.Dispose();
 
     [Test]
-    public void A_read_at_a_follower_that_the_leader_does_not_hear_times_out([Values] bool isConnected)
+    public void A_follower_read_times_out_if_its_requests_do_not_reach_the_leader([Values] bool isConnected)
     {
         _node.Follow(2);
         _node.Connection = isConnected ? _node.Connection : null;
@@ -199,7 +199,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_write_in_a_snapshot_is_not_repeated_after_late_proposals_of_earlier_runs(
+    public void A_write_in_a_snapshot_is_not_repeated_after_late_proposals_of_earlier_sessions(
         [Values(1, AppliedProposals.SessionsPerNode)] int earlierRuns)
     {
         _node.Follow(2);
@@ -219,7 +219,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void The_table_of_applied_proposals_is_bounded_and_keeps_the_recent_runs()
+    public void The_table_of_applied_proposals_is_bounded_and_keeps_the_recent_sessions()
     {
         AppliedProposals proposals = new();
         for (int i = 1; i <= 3 * AppliedProposals.SessionsPerNode; i++)

@@ -14,7 +14,7 @@ public sealed class FoundingTests
     /// for a sign that there is no cluster.
     /// </summary>
     [Test]
-    public async Task A_leader_that_comes_back_empty_founds_no_second_cluster()
+    public async Task A_leader_that_restarts_empty_does_not_bootstrap_a_second_cluster()
     {
         await using TestCluster cluster = new(3);
         using Other first = new(cluster, 1);
@@ -64,7 +64,7 @@ public sealed class FoundingTests
 
     [TestCase(true, TestName = "Members that spell the own address differently are named as the cause")]
     [TestCase(false, TestName = "Members that lack the own address are named as the cause")]
-    public async Task Nodes_say_why_they_do_not_bootstrap(bool isMisspelt)
+    public async Task Nodes_report_why_they_do_not_bootstrap(bool isMisspelt)
     {
         await using TestCluster cluster = new(2);
         for (int node = 0; node < 2; node++)

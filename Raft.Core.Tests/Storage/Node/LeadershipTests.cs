@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class LeadershipTests
 {
     [Test]
-    public async Task It_is_handed_over_with_a_greater_number()
+    public async Task Transferred_leadership_has_a_higher_term()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -23,7 +23,7 @@ public sealed class LeadershipTests
     }
 
     [Test]
-    public async Task It_ends_with_the_node()
+    public async Task Leadership_ends_when_the_node_stops()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);
@@ -36,7 +36,7 @@ public sealed class LeadershipTests
     }
 
     [Test]
-    public async Task The_only_node_cannot_hand_it_over()
+    public async Task A_single_node_cannot_transfer_leadership()
     {
         await using TestCluster cluster = new(1);
         cluster.Options = cluster.Options with { Timeout = TimeSpan.FromMilliseconds(200) };

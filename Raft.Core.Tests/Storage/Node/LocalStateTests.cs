@@ -7,7 +7,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class LocalStateTests
 {
     [Test]
-    public async Task It_is_read_without_a_majority()
+    public async Task Local_state_is_readable_without_a_majority()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -19,7 +19,7 @@ public sealed class LocalStateTests
 
     /// <summary>Watching begins exactly where the reading ended, whatever is applied at the same time.</summary>
     [Test]
-    public async Task It_can_be_followed_without_a_gap()
+    public async Task Local_state_can_be_watched_without_a_gap()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);
@@ -40,7 +40,7 @@ public sealed class LocalStateTests
     }
 
     [Test]
-    public async Task Who_follows_hears_that_the_node_has_stopped()
+    public async Task A_watcher_is_notified_when_the_node_stops()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);

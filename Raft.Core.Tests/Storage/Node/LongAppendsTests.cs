@@ -26,7 +26,7 @@ public sealed class LongAppendsTests
     }
 
     [Test]
-    public void Until_it_is_acknowledged_heartbeats_stand_for_what_follows()
+    public void Heartbeats_replace_later_appends_until_a_long_append_is_acknowledged()
     {
         Assert.That(_appends.Sort(Append(after: 4, size: 10), saveTurn: 0).Entries.Length, Is.EqualTo(1));
         Assert.That(_lane.Frames, Is.Zero);
@@ -45,7 +45,7 @@ public sealed class LongAppendsTests
     /// long one, and Raft sends that again: this was held back for ever.
     /// </summary>
     [Test]
-    public void A_lost_acknowledgement_is_asked_for_again()
+    public void A_lost_acknowledgement_is_requested_again()
     {
         _appends.Sort(Append(after: 5, size: Long), saveTurn: 0);
         _appends.Answered(Reply(success: true, match: 5));

@@ -30,7 +30,7 @@ internal sealed class NamedProposalTests
 
     /// <summary>A leader passes over a number below one that it has taken, and its proposer would wait for ever.</summary>
     [Test]
-    public void NumbersGrow_AlsoAfterATermAsLeaderWithRoomForOneOnly()
+    public void SequenceNumbersIncrease_AfterATermAsLeaderWithCapacityForOne()
     {
         OutstandingProposals<int> named = new();
         for (int value = 1; value <= 2; value++)
@@ -53,7 +53,7 @@ internal sealed class NamedProposalTests
     }
 
     [Test]
-    public void TheEntryOfAProposalThatWasGivenUp_AnswersNobodyElse()
+    public void TheEntryOfAnAbandonedProposal_CompletesNoOtherProposal()
     {
         OutstandingProposals<string> named = new();
         named.Add(new byte[] { 0 }, "first");

@@ -12,7 +12,7 @@ public sealed class NodeFailureTests
 {
     /// <summary>Callers at a node that lives notice no more than a pause, and nothing is done twice or lost.</summary>
     [Test]
-    public async Task Proposals_at_a_living_node_outlive_their_leader()
+    public async Task Proposals_at_a_surviving_node_complete_after_a_leader_failure()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -32,7 +32,7 @@ public sealed class NodeFailureTests
 
     /// <summary>Its majority is away for a good part of the time that a caller waits, and comes back.</summary>
     [Test]
-    public async Task A_proposal_that_takes_long_is_not_made_again()
+    public async Task A_slow_proposal_is_not_duplicated()
     {
         await using TestCluster cluster = new(3);
         cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(2) };
@@ -56,7 +56,7 @@ public sealed class NodeFailureTests
     }
 
     [Test]
-    public async Task A_vote_is_written_with_whom_it_is_for()
+    public async Task A_vote_is_persisted_with_its_candidate()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);
@@ -121,7 +121,7 @@ public sealed class NodeFailureTests
     private static long LastEntryOf(RaftNode<long> node) => node.Member.Look(server => server.Cursors.Last, 0L);
 
     [Test]
-    public async Task An_entry_is_called_applied_when_the_state_machine_is_done_with_it()
+    public async Task An_entry_is_reported_applied_only_after_the_state_machine_has_finished_it()
     {
         using TemporaryDirectory directory = new();
         using HeldMachine machine = new();

@@ -27,12 +27,12 @@ public sealed class NodeOptionsTests
     private static IEnumerable<string> WrongSettings => Wrong.Keys;
 
     [TestCaseSource(nameof(WrongSettings))]
-    public void A_setting_that_cannot_work_is_named(string setting) => Assert.That(
+    public void An_invalid_option_is_named_in_the_error(string setting) => Assert.That(
         () => RaftNode.StartAsync(Wrong[setting] with { Disk = new MemoryDisk() }, new TestCounters()),
         Throws.InstanceOf<ArgumentException>().With.Message.Contains(setting));
 
     [Test]
-    public void Own_Raft_options_keep_the_limits_that_they_do_not_set()
+    public void Custom_Raft_options_keep_the_defaults_of_unset_limits()
     {
         Assert.That((Good with { Raft = new RaftOptions() }).Raft, Is.EqualTo(Good.Raft));
         RaftOptions raft = (Good with { Raft = new RaftOptions { MaxEntryBytes = 1L << 30 } }).Raft;

@@ -22,7 +22,7 @@ public sealed class NodeSavingTests
     public void TearDown() => _directory.Dispose();
 
     [Test]
-    public async Task Entries_go_on_while_a_view_of_the_state_is_written()
+    public async Task Entries_are_applied_while_a_captured_state_is_written()
     {
         RaftNodeOptions options = Alone() with { SnapshotInterval = 2 * _kept.Length };
         using Archive archive = new() { HasViews = true, IsHeld = true };
@@ -59,12 +59,12 @@ public sealed class NodeSavingTests
     }
 
     [Test]
-    public void An_interval_that_was_set_holds_for_any_state() =>
+    public void An_explicit_snapshot_interval_applies_to_any_state_size() =>
         Assert.That((Alone() with { SnapshotInterval = 1000 }).IntervalAfter(100 * Megabyte), Is.EqualTo(1000));
 
     /// <summary>A node that saves may answer nothing, but the others do.</summary>
     [Test]
-    public async Task Nodes_save_one_after_the_other()
+    public async Task Nodes_take_snapshots_one_at_a_time()
     {
         string[] addresses = TestCluster.FreeAddresses(3);
         Archive[] archives = [new(), new(), new()];
@@ -100,7 +100,7 @@ public sealed class NodeSavingTests
     }
 
     [Test]
-    public async Task A_small_disk_takes_more_than_it_has_room_for()
+    public async Task Compaction_lets_total_writes_exceed_the_size_of_a_small_disk()
     {
         using Archive archive = new();
         await using RaftNode<long> node = await RaftNode.StartAsync(
@@ -112,7 +112,7 @@ public sealed class NodeSavingTests
     }
 
     [Test]
-    public async Task A_disk_that_is_nearly_full_refuses_data_and_can_be_read()
+    public async Task A_nearly_full_disk_refuses_writes_but_serves_reads()
     {
         NarrowDisk disk = new(12 * Megabyte);
         RaftNodeOptions options = Alone() with { Disk = disk };
@@ -142,7 +142,7 @@ public sealed class NodeSavingTests
     /// <summary>More than an array holds is saved, sent to a new node, and loaded.</summary>
     [Test]
     [Explicit("Writes seven gigabytes.")]
-    public async Task Gigabytes_go_as_a_stream()
+    public async Task A_snapshot_of_gigabytes_is_streamed()
     {
         const long size = 2_300_000_000;
         string[] addresses = TestCluster.FreeAddresses(3);

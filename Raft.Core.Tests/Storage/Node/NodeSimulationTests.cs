@@ -19,22 +19,22 @@ public sealed class NodeSimulationTests
     [TestCase(3)]
     [TestCase(4)]
     [Category("Long")]
-    public void NodesKeepTheirPromises(int part)
+    public void NodesAreSafeAndLiveUnderFaults(int part)
     {
         for (int seed = part * SeedsOfPart; seed < (part + 1) * SeedsOfPart; seed++)
             Assert.That(NodeWorld.Play(NodeWorldSettings.Draw(seed)), Is.Null, $"seed {seed}");
     }
 
     [Test]
-    public void NodesKeepTheirPromises_WithTheFirstSeeds([Range(0, 5)] int seed) =>
+    public void NodesAreSafeAndLiveUnderFaults_WithTheFirstSeeds([Range(0, 5)] int seed) =>
         Assert.That(NodeWorld.Play(NodeWorldSettings.Draw(seed)), Is.Null);
 
     [Test]
-    public void WithoutFaultsNobodyWaits() =>
+    public void WithoutFaultsRepliesAreNotDelayed() =>
         Assert.That(NodeWorld.Play(new NodeWorldSettings(1) { FaultInterval = 0 }), Is.Null);
 
     [Test]
-    public void ARead_OutlivesTheLeaderThatWasAsked()
+    public void ARead_SurvivesALeaderChange()
     {
         using NodeWorld world = new(new NodeWorldSettings(1) { FaultInterval = 0 });
         world.Run(2000);

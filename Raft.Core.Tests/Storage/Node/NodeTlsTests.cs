@@ -9,7 +9,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class NodeTlsTests
 {
     [Test]
-    public async Task Nodes_with_certificates_of_their_authority_are_a_cluster()
+    public async Task Nodes_with_certificates_from_the_same_authority_form_a_cluster()
     {
         using X509Certificate2 authority = TestCertificates.Authority();
         using X509Certificate2 certificate = TestCertificates.Signed(authority);
@@ -65,7 +65,7 @@ public sealed class NodeTlsTests
     [TestCase(false, TestName = "A node without a certificate stays outside")]
     [TestCase(true, TestName = "A node with a certificate of another authority stays outside")]
     [Category("Long")]
-    public async Task Strangers_stay_outside(bool hasCertificate)
+    public async Task Untrusted_nodes_are_rejected(bool hasCertificate)
     {
         using X509Certificate2 authority = TestCertificates.Authority();
         using X509Certificate2 certificate = TestCertificates.Signed(authority);

@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class ProposalsWithoutIdTests
 {
     [Test]
-    public void A_leader_appends_one_and_names_its_entry_and_another_node_refuses_it([Values] bool leads)
+    public void A_leader_appends_it_and_returns_the_entry_id_while_a_follower_refuses_it([Values] bool leads)
     {
         RaftNodeOptions options = new()
         {

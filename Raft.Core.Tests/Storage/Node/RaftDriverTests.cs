@@ -20,7 +20,7 @@ internal sealed class RaftDriverTests
     public void Stop() => _node.Dispose();
 
     [Test]
-    public void A_proposal_that_the_leader_refuses_is_answered_behind_those_before_it()
+    public void A_refused_proposal_is_answered_after_earlier_ones()
     {
         _node.Follow(2);
         _node.Propose("a", "b");
@@ -36,7 +36,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_refusal_for_an_earlier_run_of_the_node_means_nothing()
+    public void A_refusal_for_an_earlier_session_is_ignored()
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -47,7 +47,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void What_the_leader_puts_off_is_sent_again_soon()
+    public void A_deferred_proposal_is_resent_soon()
     {
         _node.Follow(2);
         _node.Propose("a", "b");
@@ -60,7 +60,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_leader_that_says_nothing_of_a_proposal_is_asked_again()
+    public void An_unacknowledged_proposal_is_resent()
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -70,7 +70,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_new_connection_begins_with_all_that_is_open()
+    public void A_new_connection_resends_all_outstanding_proposals()
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -80,7 +80,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_long_proposal_keeps_its_place_although_it_has_a_connection_of_its_own()
+    public void A_long_proposal_stays_in_order_despite_its_separate_connection()
     {
         _node.Follow(2);
         _node.Propose("a", Long, "b");
@@ -96,7 +96,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void Without_a_leader_for_long_what_was_sent_is_unknown_and_the_rest_refused()
+    public void After_a_long_time_without_a_leader_sent_proposals_are_unknown_and_others_refused()
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -110,7 +110,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_leader_judges_its_own_proposals_in_order()
+    public void A_leader_admits_its_own_proposals_in_order()
     {
         _node.Lead();
         _node.Verdicts["a"] = ProposalRefusal.DiskIsFull;
@@ -126,7 +126,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_leader_with_too_much_uncommitted_keeps_its_own_proposals()
+    public void A_leader_defers_its_own_proposals_at_the_uncommitted_limit()
     {
         using LoneDriver node = new(new RaftOptions { MaxUncommittedBytes = 1 });
         node.Lead();
@@ -141,7 +141,7 @@ internal sealed class RaftDriverTests
 
     /// <summary>With its old number the entry would count as the answer to whatever has that number later.</summary>
     [Test]
-    public void A_node_that_comes_to_lead_appends_what_it_had_sent_without_a_number()
+    public void A_new_leader_appends_its_forwarded_proposals_without_a_sequence_number()
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -154,7 +154,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void What_a_former_leader_had_appended_in_vain_goes_to_the_next_as_it_was_proposed()
+    public void Overwritten_proposals_of_a_deposed_leader_are_forwarded_unchanged()
     {
         _node.Lead();
         _node.Propose("a");
@@ -164,7 +164,7 @@ internal sealed class RaftDriverTests
 
     [TestCase(0, "1a")]
     [TestCase(-1, null)]
-    public void A_leader_takes_only_what_is_meant_for_its_term(int later, string? appended)
+    public void A_leader_accepts_only_proposals_for_its_term(int later, string? appended)
     {
         _node.Lead();
         _node.Receive(queue => ForwardingCodec.Write(
@@ -173,7 +173,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void The_last_commit_of_many_is_told_once_and_the_others_travel_with_entries()
+    public void Only_the_last_commit_of_a_series_gets_a_separate_notification()
     {
         const int Writes = 200;
         _node.Lead();
@@ -199,7 +199,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void Who_waits_for_an_entry_of_any_kind_is_told()
+    public void A_waiter_for_an_entry_of_any_kind_is_notified()
     {
         _node.Lead();
         _node.Commit();
@@ -209,7 +209,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void What_waits_at_a_leader_that_stops_is_told()
+    public void Pending_requests_are_completed_when_a_leader_stops()
     {
         _node.Lead();
         _node.Propose("a");
@@ -228,7 +228,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void Entries_held_back_from_a_slow_state_machine_come_as_soon_as_it_has_caught_up()
+    public void Entries_held_back_from_a_slow_state_machine_are_delivered_when_it_catches_up()
     {
         using LoneDriver node = new(new RaftOptions { MaxUnappliedBytes = 1 });
         node.Follow(2);

@@ -12,7 +12,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class RaftNodeTests
 {
     [Test]
-    public async Task Any_node_takes_proposals_and_reads()
+    public async Task Any_node_accepts_proposals_and_reads()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -51,7 +51,7 @@ public sealed class RaftNodeTests
     }
 
     [Test]
-    public async Task All_that_was_answered_is_there_after_a_restart_of_all()
+    public async Task Acknowledged_writes_survive_a_restart_of_all_nodes()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -68,7 +68,7 @@ public sealed class RaftNodeTests
     /// <summary>The one that founds could answer alone. What it did would be lost with its disk.</summary>
     [Test]
     [Category("Long")]
-    public async Task Nothing_is_proposed_before_all_first_members_are_there()
+    public async Task Nothing_is_proposed_before_all_initial_members_have_joined()
     {
         await using TestCluster cluster = new(3);
         cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(20) };
@@ -82,7 +82,7 @@ public sealed class RaftNodeTests
     }
 
     [Test]
-    public void An_address_that_is_taken_is_named()
+    public void An_address_in_use_is_reported()
     {
         using Socket taken = new(SocketType.Stream, ProtocolType.Tcp);
         taken.Bind(new IPEndPoint(IPAddress.Loopback, 0));
@@ -121,7 +121,7 @@ public sealed class RaftNodeTests
     }
 
     [Test]
-    public async Task What_cannot_be_done_is_said_at_once()
+    public async Task Invalid_calls_fail_immediately()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);
@@ -148,13 +148,13 @@ public sealed class RaftNodeTests
     [TestCase("", "host:port")]
     [TestCase("localhost", "host:port")]
     [TestCase("localhost:70000", "host:port")]
-    public void An_address_that_is_none_is_refused(string address, string message) => Assert.That(
+    public void An_invalid_address_is_refused(string address, string message) => Assert.That(
         () => RaftNode.StartAsync(new RaftNodeOptions { Directory = "never", Address = address }, new TestCounters()),
         Throws.ArgumentException.With.Message.Contains(message));
 
     /// <summary>It is too short for the state machine, on every node alike, now and when the log is read again.</summary>
     [Test]
-    public async Task An_entry_that_cannot_be_read_is_refused_and_stops_nobody()
+    public async Task An_unreadable_entry_is_refused_and_stops_no_node()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -172,7 +172,7 @@ public sealed class RaftNodeTests
 
     /// <summary>Nothing that it would answer from then on could be trusted.</summary>
     [Test]
-    public async Task A_state_machine_that_fails_stops_its_node_until_the_entry_is_passed_over()
+    public async Task A_failing_state_machine_stops_its_node_until_the_entry_is_skipped()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);
@@ -243,7 +243,7 @@ public sealed class RaftNodeTests
     /// </summary>
     [Test]
     [Category("Long")]
-    public async Task A_founder_without_its_disk_joins_as_a_new_node()
+    public async Task A_bootstrap_node_that_lost_its_disk_joins_as_a_new_node()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -283,7 +283,7 @@ public sealed class RaftNodeTests
     }
 
     [Test]
-    public async Task A_node_measures_itself()
+    public async Task A_node_publishes_metrics()
     {
         HashSet<string> seen = [];
         await using TestCluster cluster = new(1);

@@ -8,7 +8,7 @@ internal sealed class RaftStepsTests
 {
     /// <summary>A host may take a while to end its process, and what Raft says meanwhile could not be trusted.</summary>
     [Test]
-    public void After_an_input_that_failed_no_other_is_taken()
+    public void Input_after_a_failed_input_is_refused()
     {
         using ReplicaFiles files = new("/data", "log", "snapshot", new FaultyDisk());
         files.Enter("cluster", 1, isFounding: false);

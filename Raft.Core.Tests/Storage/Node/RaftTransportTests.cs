@@ -59,7 +59,7 @@ public sealed class RaftTransportTests
     }
 
     [Test]
-    public void Settings_of_tcp_are_refused() => Assert.That(
+    public void Tcp_options_are_refused() => Assert.That(
         () => RaftNode.StartAsync(
             Options("a:1", new Switchboard([])) with { Listen = new(IPAddress.Loopback, 1) }, new TestCounters()),
         Throws.ArgumentException.With.Message.Contains("apply only to TCP"));

@@ -10,7 +10,7 @@ internal sealed class RehearsalTests
 {
     [Test]
     [CancelAfter(20_000)]
-    public async Task ARehearsal_LosesALeaderAndIsNotMeasured(CancellationToken limit)
+    public async Task WarmUp_IncludesAFailoverAndRecordsNoMetrics(CancellationToken limit)
     {
         List<string> measured = [];
         using MeterListener listener = new()

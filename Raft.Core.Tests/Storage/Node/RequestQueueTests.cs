@@ -64,7 +64,7 @@ public sealed class RequestQueueTests
     }
 
     [Test]
-    public async Task A_continuation_that_blocks_holds_up_no_other_call()
+    public async Task A_blocking_continuation_delays_no_other_call()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         RaftNode<long> node = cluster[0];

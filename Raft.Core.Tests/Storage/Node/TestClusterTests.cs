@@ -7,7 +7,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class TestClusterTests
 {
     [Test]
-    public async Task It_goes_on_without_its_leader_and_takes_it_back()
+    public async Task The_cluster_survives_a_leader_failure_and_the_node_rejoins()
     {
         TestCounters[] counters = new TestCounters[3];
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
@@ -26,7 +26,7 @@ public sealed class TestClusterTests
 
     [Test]
     [Category("Long")]
-    public async Task A_node_that_is_cut_off_answers_nothing_until_it_is_back()
+    public async Task A_partitioned_node_answers_nothing_until_it_is_reconnected()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
             3, _ => new TestCounters(), options => options with { Timeout = TimeSpan.FromSeconds(5) });
@@ -43,7 +43,7 @@ public sealed class TestClusterTests
 
     /// <summary>A node that gets it in place of entries has to know which of its own took effect.</summary>
     [Test]
-    public async Task A_snapshot_says_how_far_the_proposals_of_each_node_have_come()
+    public async Task A_snapshot_records_the_last_applied_proposal_of_each_node()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
             3, _ => new TestCounters(), // a busy machine changes no leader
@@ -71,7 +71,7 @@ public sealed class TestClusterTests
     }
 
     [Test]
-    public async Task The_leader_that_it_names_can_be_stopped_or_cut_off_at_once([Values] bool isStopped)
+    public async Task The_reported_leader_can_be_stopped_or_partitioned_immediately([Values] bool isStopped)
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(3, _ => new TestCounters());
         int first = await cluster.LeaderAsync();
@@ -86,7 +86,7 @@ public sealed class TestClusterTests
     }
 
     [Test]
-    public async Task Three_nodes_answer_while_the_time_of_the_test_stands_still()
+    public async Task Three_nodes_answer_while_the_test_clock_is_stopped()
     {
         ManualTime time = new();
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
@@ -102,7 +102,7 @@ public sealed class TestClusterTests
     /// <summary>Nothing happens by itself: an hour passes in a moment, and no moment passes unasked.</summary>
     [Test]
     [Category("Long")]
-    public async Task A_test_drives_the_time()
+    public async Task A_test_controls_the_clock()
     {
         ManualTime time = new();
         TestCounters machine = new();

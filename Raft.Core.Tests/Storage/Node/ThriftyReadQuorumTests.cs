@@ -27,7 +27,7 @@ public sealed class ThriftyReadQuorumTests
     }
 
     [Test]
-    public void Who_was_not_needed_gets_only_the_latest_round_a_moment_later()
+    public void A_spare_voter_gets_only_the_latest_round_after_a_delay()
     {
         Assert.That((Ask(2), Ask(3)), Is.EqualTo(("2", "2")));
         _time.Advance(10 * Soon);
@@ -35,7 +35,7 @@ public sealed class ThriftyReadQuorumTests
     }
 
     [Test]
-    public void It_takes_the_place_of_one_that_stands_still()
+    public void A_spare_voter_replaces_a_stalled_one()
     {
         Ask(2);
         _time.Advance(10 * Soon);
@@ -47,7 +47,7 @@ public sealed class ThriftyReadQuorumTests
     }
 
     [Test]
-    public void News_never_waits_and_replaces_what_does([Values] bool hasEntries)
+    public void New_information_is_sent_immediately_and_replaces_a_deferred_message([Values] bool hasEntries)
     {
         Ask(2);
         Assert.That(_spare.TryHold(3, hasEntries

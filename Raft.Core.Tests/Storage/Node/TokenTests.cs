@@ -7,7 +7,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class TokenTests
 {
     [Test]
-    public async Task Any_node_answers_what_was_answered_first_also_from_snapshots()
+    public async Task Any_node_returns_the_first_result_even_after_a_snapshot()
     {
         await using TestCluster cluster = new(3);
         cluster.Options = cluster.Options with { SnapshotInterval = 2000 };
@@ -32,7 +32,7 @@ public sealed class TokenTests
 
     [Test]
     [Category("Long")]
-    public async Task Nothing_counts_twice_while_leaders_stop()
+    public async Task No_entry_is_applied_twice_across_leader_failures()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -63,7 +63,7 @@ public sealed class TokenTests
     }
 
     [Test]
-    public async Task A_state_machine_has_to_say_how_results_are_kept()
+    public async Task Tokens_require_a_state_machine_that_serializes_results()
     {
         using TemporaryDirectory directory = new();
         RaftNodeOptions options = new() { Directory = directory["node"], Address = TestCluster.FreeAddresses(1)[0] };
