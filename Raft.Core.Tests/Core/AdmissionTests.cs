@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>How much a leader takes, to the byte.</summary>
+/// <summary>The exact limits on the proposals that a leader accepts.</summary>
 public sealed class AdmissionTests
 {
     [Test]
@@ -55,7 +55,7 @@ public sealed class AdmissionTests
         Assert.That(leader.Server.DemoteMember(3, out _), Is.EqualTo(ProposeResult.Transferring));
     }
 
-    /// <summary>Everything is committed and applied.</summary>
+    /// <summary>Creates a leader whose whole log is committed and applied.</summary>
     private static LoneServer Leader(RaftOptions options)
     {
         LoneServer leader = new(2, 0);

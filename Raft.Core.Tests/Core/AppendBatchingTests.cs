@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>When a leader sends what was proposed, and how far a sync of its own log is of use.</summary>
+/// <summary>When a leader sends proposed entries, and how much of its own log is worth syncing.</summary>
 public sealed class AppendBatchingTests
 {
     [Test]
@@ -86,7 +86,9 @@ public sealed class AppendBatchingTests
         Assert.That(follower.Server.SyncTarget, Is.EqualTo(3));
     }
 
-    /// <summary>A witness is told only what this disk holds, and the others may be gone.</summary>
+    /// <summary>
+    /// A witness is sent only entries that are durable on the leader, and the other voters may be down.
+    /// </summary>
     [Test]
     public void LeaderWithAWitnessSyncsUnsentEntries()
     {
@@ -108,7 +110,7 @@ public sealed class AppendBatchingTests
         Assert.That((leader.Last.Index, leader.Server.SyncTarget), Is.EqualTo((5L, 5L)));
     }
 
-    /// <summary>Nodes 2 and 3 have everything and take entries as they come.</summary>
+    /// <summary>Creates a leader whose followers 2 and 3 are up to date and are being replicated to.</summary>
     private static LoneServer ReplicatingLeader()
     {
         LoneServer leader = new(1, 0);
@@ -131,7 +133,7 @@ public sealed class AppendBatchingTests
     private static void Acknowledge(LoneServer leader, long match, int node = 2) =>
         leader.Server.Receive(node, new AppendReply(leader.Server.Term, true, match, default, 0, node));
 
-    /// <summary>How many entries each message carried that node 2 was sent.</summary>
+    /// <summary>The number of entries in each message sent to node 2.</summary>
     private static IEnumerable<int> Sent(LoneServer leader) =>
         leader.Take<AppendRequest>().Where((_, i) => i % 2 == 0).Select(request => request.Entries.Length);
 }

@@ -34,7 +34,7 @@ public sealed class ClusterConfigurationTests
             }
             catch (FormatException)
             {
-                // Refused, as it should be.
+                // Expected: the input is refused.
             }
         });
 

@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>What stays in the log behind a snapshot, and what is forgotten with the rest.</summary>
+/// <summary>Which entries and configurations the log retains after a snapshot.</summary>
 public sealed class CompactionTests
 {
     private const int Entries = 10;
@@ -132,7 +132,9 @@ public sealed class CompactionTests
         Assert.That(leader.Base, Is.EqualTo(isHeld ? first.Last : leader.Last));
     }
 
-    /// <summary>A leader that keeps no entries behind its snapshot, and whose peer 3 lacks everything.</summary>
+    /// <summary>
+    /// Creates a leader that retains no entries before its snapshot, and whose peer 3 has an empty log.
+    /// </summary>
     private static LoneServer SendingASnapshot(out SnapshotId snapshot)
     {
         LoneServer leader = new(2, 0);
@@ -149,7 +151,7 @@ public sealed class CompactionTests
         new(new EntryId(server.TermAt(index), index), 10, (ulong)index);
 
     /// <summary>
-    /// It has ten entries, the first of term 1 and the members, the others of term 2 with a payload each.
+    /// Creates a follower with ten entries: the configuration in term 1, then nine with payloads in term 2.
     /// </summary>
     private static LoneServer Follower(RaftOptions options, long committed = Entries)
     {

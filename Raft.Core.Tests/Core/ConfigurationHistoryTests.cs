@@ -7,7 +7,7 @@ namespace Raft.Core.Tests.Core;
 
 public sealed class ConfigurationHistoryTests
 {
-    /// <summary>Against the slow version: a configuration for every index, looked up.</summary>
+    /// <summary>Compares with a naive model that stores a configuration for every index.</summary>
     [Property(MaxTest = 1000)]
     public Property KnowsTheConfigurationOfEveryIndexItHolds() =>
         Prop.ForAll(Gen.Choose(0, 19).ListOf().ToArbitrary(), steps =>

@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Core;
 public sealed class ConflictHintTests
 {
     /// <summary>
-    /// Two logs that were equal up to some place, as Log Matching makes them: a common part, then terms of their own.
+    /// Generates two logs that satisfy Log Matching: a common prefix, then entries of different terms.
     /// </summary>
     private static readonly Gen<(long[] Leader, long[] Follower)> Logs =
         from common in Terms(0)
@@ -35,7 +35,7 @@ public sealed class ConflictHintTests
             refusals++;
         }
 
-        // A round trip a term, not one an entry.
+        // One round trip per term, not per entry.
         return refusals <= terms.Count + 1;
     });
 
@@ -70,8 +70,7 @@ public sealed class ConflictHintTests
     }
 
     /// <summary>
-    /// The parts after the common one use even terms in one log and odd ones in the other, and none of the common
-    /// part's.
+    /// After the common prefix, one log uses even terms and the other odd ones, none of which occur in the prefix.
     /// </summary>
     private static long[] Join(long[] common, IEnumerable<long> rest) => [.. common, .. rest.Select(t => t + 100)];
 

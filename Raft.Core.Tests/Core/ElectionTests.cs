@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>What makes a server campaign, or wait, and what it keeps meanwhile.</summary>
+/// <summary>When a server campaigns or waits, and which state it keeps meanwhile.</summary>
 public sealed class ElectionTests
 {
     private static readonly TimeSpan Instant = TimeSpan.FromMilliseconds(1);
@@ -81,7 +81,9 @@ public sealed class ElectionTests
             "before the restart it may have promised another leader not to campaign");
     }
 
-    /// <summary>On a busy machine the clock may come late; that is no silence of the others.</summary>
+    /// <summary>
+    /// On a busy machine a tick may come late. That must not count as time without replies from followers.
+    /// </summary>
     [Test]
     public void NewLeaderLeadsForAnElectionTimeoutAtLeast()
     {
@@ -109,7 +111,7 @@ public sealed class ElectionTests
         Assert.That(server.Server.UntilCampaign, Is.EqualTo(due));
     }
 
-    /// <summary>It has lost its office, or it would not ask.</summary>
+    /// <summary>A leader that requests votes must have stepped down.</summary>
     [Test]
     public void LeaderStickinessEndsWhenTheLeaderRequestsVotes()
     {

@@ -3,8 +3,8 @@ using NUnit.Framework;
 namespace Raft.Core.Tests.Core;
 
 /// <summary>
-/// The rules of the Raft paper's figure 2 (and figure 13's sixth), one by one, on one server whose messages the test
-/// writes: no other server's care can hide a rule that is missing here.
+/// The rules of the Raft paper's figure 2 (and step 6 of figure 13), each tested on a single server with hand-written
+/// messages, so that other servers cannot mask a missing rule.
 /// </summary>
 public sealed class FigureTwoTests
 {

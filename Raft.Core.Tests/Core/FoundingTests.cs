@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>What a server refuses that is told to begin a cluster with others.</summary>
+/// <summary>The checks on a request to bootstrap a cluster with several members.</summary>
 public sealed class FoundingTests
 {
     private static readonly Member Self = new(1, IsVoter: true, "here", StoreId: 7);

@@ -2,7 +2,9 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>What a host must not do is refused by name, and what it is told for its own use is true.</summary>
+/// <summary>
+/// Misuse by the host is refused with a clear error, and the values reported to the host are correct.
+/// </summary>
 public sealed class HostContractTests
 {
     private static readonly TimeSpan Instant = TimeSpan.FromMilliseconds(1);

@@ -3,7 +3,7 @@ using NUnit.Framework;
 namespace Raft.Core.Tests.Core;
 
 /// <summary>
-/// When a leader with a lease answers reads without asking, to the millisecond (thesis, section 6.4.1).
+/// Exactly when a leader with a lease serves reads without a heartbeat round (thesis, section 6.4.1).
 /// </summary>
 public sealed class LeaseReadTests
 {
@@ -110,7 +110,9 @@ public sealed class LeaseReadTests
         Assert.That(leader.ReadsReady, Is.EqualTo(1));
     }
 
-    /// <summary>An entry of its term is committed and applied; a round that began just now may be confirmed.</summary>
+    /// <summary>
+    /// Creates a leader that has applied an entry of its term, optionally with a just confirmed round.
+    /// </summary>
     private static LoneServer Leader(bool isConfirmed = true)
     {
         LoneServer leader = new(2, 0);
@@ -136,7 +138,7 @@ public sealed class LeaseReadTests
         leader.Server.Replicate();
     }
 
-    /// <summary>Node 2 answers the latest round that it was told of.</summary>
+    /// <summary>Node 2 acknowledges the latest round that it was sent.</summary>
     private static void Answer(LoneServer leader)
     {
         long round = leader.Take<AppendRequest>().Select(request => request.Round).DefaultIfEmpty().Max();

@@ -2,9 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>
-/// Orders to change the members: which are taken, and what the first and the last member of a cluster may do alone.
-/// </summary>
+/// <summary>Which membership changes are accepted, bootstrap, and recovery of the last surviving member.</summary>
 public sealed class MembershipTests
 {
     [Test]
@@ -224,7 +222,7 @@ public sealed class MembershipTests
             new RaftRestart(StoreId: 7, Term: 0, VotedFor: 0, Snapshot: null));
     }
 
-    /// <summary>It leads, and an entry of its term is committed.</summary>
+    /// <summary>Creates a leader that has committed an entry of its term.</summary>
     private static LoneServer Leader()
     {
         LoneServer leader = new(2, 0);

@@ -2,7 +2,9 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>What a log in memory does beyond what every log must (<see cref="RaftLogConformanceTests"/>).</summary>
+/// <summary>
+/// Behaviour of the in-memory log beyond the common contract (<see cref="RaftLogConformanceTests"/>).
+/// </summary>
 public sealed class MemoryLogTests
 {
     [TestCase(1, 0, 1)]

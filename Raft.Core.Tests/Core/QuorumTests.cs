@@ -40,7 +40,7 @@ public sealed class QuorumTests
     private static long SlowAgreed(IEnumerable<long> values) =>
         values.Where(candidate => values.Count(v => v >= candidate) * 2 > values.Count()).Max();
 
-    /// <summary>0 open, 1 granted, 2 refused.</summary>
+    /// <summary>0: no reply yet, 1: granted, 2: refused.</summary>
     private static VoteOutcome SlowOutcome(List<int> answers)
     {
         int votes = answers.Count(a => a == 1);

@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>What one server does beyond figure 2: limits, hints, and how soon it answers.</summary>
+/// <summary>Behaviour of a single server beyond figure 2: limits, hints, and when it replies.</summary>
 public sealed class RaftServerTests
 {
     private static readonly TimeSpan Instant = TimeSpan.FromMilliseconds(1);
@@ -532,7 +532,7 @@ public sealed class RaftServerTests
         return server;
     }
 
-    /// <summary>The own disk and node 2's hold everything; what that commits is applied.</summary>
+    /// <summary>Makes the whole log durable on this server and on node 2, and applies the committed entries.</summary>
     private static void CommitAll(LoneServer server)
     {
         Commit(server);

@@ -3,7 +3,7 @@ using NUnit.Framework;
 namespace Raft.Core.Tests.Core;
 
 /// <summary>
-/// What a server makes of the log and the snapshot that it finds: power may have been cut between one and the other.
+/// How a restarted server reconciles its log and snapshot, which a power cut may have left out of step.
 /// </summary>
 public sealed class RestartTests
 {
@@ -24,7 +24,7 @@ public sealed class RestartTests
     [TestCase(1, 5)]
     public void LogThatLacksTheSnapshotsEntryIsDropped(long term, long index)
     {
-        // Up to entry 4 of term 1: longer than the snapshot, as long, and shorter. What it holds was never committed.
+        // The log has up to four uncommitted entries of term 1: longer than the snapshot, as long, and shorter.
         MemoryLog log = Log(1, 1, 1, 1);
         EntryId covered = new(term, index);
         RaftServer server = Restart(log, covered);

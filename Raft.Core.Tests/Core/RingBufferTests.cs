@@ -7,7 +7,7 @@ namespace Raft.Core.Tests.Core;
 
 public sealed class RingBufferTests
 {
-    /// <summary>Positive: add that number; 0: take; negative: clear, now and then.</summary>
+    /// <summary>Positive: enqueue that number; 0: dequeue; negative: occasionally clear.</summary>
     [Property(MaxTest = 500)]
     public Property BehavesLikeAQueue() => Prop.ForAll(Gen.Choose(-1, 12).ListOf().ToArbitrary(), steps =>
     {

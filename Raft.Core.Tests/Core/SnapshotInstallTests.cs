@@ -2,9 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>
-/// What an installed snapshot takes away from the log, and what it leaves (Raft paper, figure 13, steps 6 and 7).
-/// </summary>
+/// <summary>Which entries installing a snapshot discards and keeps (Raft paper, figure 13, steps 6 and 7).</summary>
 public sealed class SnapshotInstallTests
 {
     [Test]

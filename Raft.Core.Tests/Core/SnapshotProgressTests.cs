@@ -4,7 +4,9 @@ namespace Raft.Core.Tests.Core;
 
 public sealed class SnapshotProgressTests
 {
-    /// <summary>The link is slow, or the receiver paused: nothing of what was sent before the question is lost.</summary>
+    /// <summary>
+    /// The link is slow or the receiver paused, so the chunks sent before the probe are late, not lost.
+    /// </summary>
     [Test]
     public void OnlyTheReplyToAProbeSetsTheResumeOffset()
     {

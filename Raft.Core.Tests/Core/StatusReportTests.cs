@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>What an operator is told of a server and of its peers.</summary>
+/// <summary>The status that a server reports about itself and its peers.</summary>
 public sealed class StatusReportTests
 {
     private static readonly TimeSpan Moment = TimeSpan.FromMilliseconds(100);
@@ -121,7 +121,9 @@ public sealed class StatusReportTests
         Assert.That(leader.Server.Status().IsTransferring, Is.False, "it does not lead any more");
     }
 
-    /// <summary>Its first entry, of time 1000, is committed; node 2 has it, node 3 was not heard.</summary>
+    /// <summary>
+    /// Creates a leader whose first entry (time 1000) is committed with node 2. Node 3 has not replied.
+    /// </summary>
     private static LoneServer Leader()
     {
         LoneServer leader = new(2, 0);

@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
 
-/// <summary>Whom a leader asks to campaign in its place, and when (thesis, section 3.10).</summary>
+/// <summary>Which voter a leader transfers leadership to, and when (thesis, section 3.10).</summary>
 public sealed class TransferTests
 {
     private static readonly TimeSpan Instant = TimeSpan.FromMilliseconds(1);
@@ -131,7 +131,7 @@ public sealed class TransferTests
         Assert.That(leader.Server.Status().IsTransferring, Is.False);
     }
 
-    /// <summary>Nodes 2 and 3 have everything.</summary>
+    /// <summary>Creates a leader whose followers 2 and 3 are up to date.</summary>
     private static LoneServer Leader()
     {
         LoneServer leader = new(1, 0);

@@ -8,8 +8,8 @@ using System.Text.Json;
 namespace Embedding;
 
 /// <summary>
-/// Tries <see cref="ConfigurationService"/> as its users do: somebody counts a setting up and somebody else watches,
-/// while one of three processes is killed and comes back.
+/// Tests <see cref="ConfigurationService"/> end to end: one client increments a setting and another watches it, while
+/// one of three processes is killed and restarted.
 /// </summary>
 public sealed class ConfigurationProcesses : IDisposable
 {
@@ -36,9 +36,9 @@ public sealed class ConfigurationProcesses : IDisposable
         })];
     }
 
-    /// <param name="program">What starts a node.</param>
+    /// <param name="program">The program that starts a node.</param>
     /// <param name="arguments">Its arguments before the settings.</param>
-    /// <param name="addresses">Six free ones, in their order.</param>
+    /// <param name="addresses">Six free addresses, in order.</param>
     /// <param name="directory">Where the nodes keep their files.</param>
     public static async Task CheckAsync(string program, string[] arguments, string[] addresses, string directory)
     {
@@ -53,7 +53,7 @@ public sealed class ConfigurationProcesses : IDisposable
         {
             found = await service.SetAsync(value, found?.Version ?? 0);
             if (value == Last / 3)
-                service.Kill(0); // it founded the cluster and leads, and is the one that is watched
+                service.Kill(0); // the bootstrap node, which leads and is being watched
 
             if (value == 2 * Last / 3)
                 service.Start(0);
@@ -97,9 +97,7 @@ public sealed class ConfigurationProcesses : IDisposable
             await Task.Delay(100, _limit.Token);
     }
 
-    /// <summary>
-    /// Asks one node after the other. The version tells whether an attempt without an answer took effect.
-    /// </summary>
+    /// <summary>Tries each node in turn. The version shows whether an unanswered attempt took effect.</summary>
     private async Task<Found> SetAsync(int value, long version)
     {
         string text = value.ToString(CultureInfo.InvariantCulture);
@@ -122,9 +120,7 @@ public sealed class ConfigurationProcesses : IDisposable
     private async Task<Found> FindAsync(int node) =>
         (await _clients[node].GetFromJsonAsync<Found>("settings/step", _limit.Token))!;
 
-    /// <summary>
-    /// The values of the setting, in their order: from one node as long as it answers, then from the next.
-    /// </summary>
+    /// <summary>Collects the setting's values in order, moving to the next node when one stops answering.</summary>
     private async Task<List<int>> WatchAsync()
     {
         List<int> seen = [];
@@ -155,7 +151,7 @@ public sealed class ConfigurationProcesses : IDisposable
         }
     }
 
-    /// <summary>Null: the node is not there, or was killed before it answered.</summary>
+    /// <summary>Returns null if the node is down or was killed before it answered.</summary>
     private async Task<HttpResponseMessage?> AnswerAsync(int node, Func<HttpClient, Task<HttpResponseMessage>> ask)
     {
         try
@@ -169,6 +165,6 @@ public sealed class ConfigurationProcesses : IDisposable
         }
     }
 
-    /// <summary>What its users know of a setting.</summary>
+    /// <summary>A setting as clients see it.</summary>
     private sealed record Found(string Value, long Version);
 }

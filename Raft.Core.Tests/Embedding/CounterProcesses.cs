@@ -3,7 +3,7 @@ using System.Diagnostics;
 namespace Embedding;
 
 /// <summary>
-/// Tries <see cref="NetworkCounter"/> as its reader does: three processes, one of which is killed and brought back.
+/// Tests <see cref="NetworkCounter"/> end to end with three processes, one of which is killed and restarted.
 /// </summary>
 public sealed class CounterProcesses(string program, string[] arguments, string[] addresses, string directory)
     : IDisposable
@@ -12,9 +12,9 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
 
     private readonly Process?[] _nodes = new Process?[addresses.Length];
 
-    /// <param name="program">What starts a node.</param>
+    /// <param name="program">The program that starts a node.</param>
     /// <param name="arguments">Its arguments before the addresses.</param>
-    /// <param name="addresses">Three free ones.</param>
+    /// <param name="addresses">Three free addresses.</param>
     /// <param name="directory">Where the nodes keep their files.</param>
     public static void Check(string program, string[] arguments, string[] addresses, string directory)
     {
@@ -25,7 +25,7 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
         counter.Ask(0, "5", "5");
         counter.Ask(2, "", "5");
 
-        counter.KillWhileAsking(0, 1); // it founded the cluster, and leads
+        counter.KillWhileAsking(0, 1); // the bootstrap node, which leads
         counter.Ask(1, "", "5");
         counter.Ask(2, "2", "7");
 
@@ -42,7 +42,7 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
             Kill(node);
     }
 
-    /// <summary>Starts a node, or restarts it; with other arguments, such as another build, if there are any.</summary>
+    /// <summary>Starts or restarts a node, optionally with other arguments, such as another build.</summary>
     public void Start(int node, params string[] instead)
     {
         Kill(node);
@@ -65,7 +65,9 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
             throw new InvalidOperationException($"Node {node} was told '{line}' and answered '{answer}' instead of '{expected}'.");
     }
 
-    /// <summary>Of some additions of nothing to another node the fate is not known then. That one goes on.</summary>
+    /// <summary>
+    /// Kills a node while another is adding zero. Some outcomes are then unknown, but that node continues.
+    /// </summary>
     private void KillWhileAsking(int node, int asked)
     {
         const int additions = 100;
@@ -100,7 +102,7 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
         }
     }
 
-    /// <summary>Without more input a node ends by itself.</summary>
+    /// <summary>Closes the input of the nodes, which makes them exit.</summary>
     private void End()
     {
         foreach (Process? process in _nodes)

@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Performance;
 
-/// <summary>On the steady path Raft allocates nothing, neither an entry nor a batch at a time.</summary>
+/// <summary>In the steady state Raft allocates nothing, neither per entry nor per batch.</summary>
 public sealed class AllocationTests
 {
     private const int Batches = 1000;
@@ -28,8 +28,7 @@ public sealed class AllocationTests
     }
 
     /// <summary>
-    /// The log in memory doubles its array now and then, so a few batches in a thousand may allocate; those in between
-    /// must not.
+    /// The in-memory log occasionally doubles its array, so a few batches in a thousand may allocate.
     /// </summary>
     private static void AllocatesNothing(Action work)
     {

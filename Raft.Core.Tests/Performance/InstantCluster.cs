@@ -12,7 +12,7 @@ public sealed class InstantCluster
     private readonly byte[] _payload;
     private long _readId;
 
-    /// <summary>Elects the first of some voters.</summary>
+    /// <summary>Creates the voters and elects the first.</summary>
     public InstantCluster(int voters, int payload)
     {
         _payload = new byte[payload];
@@ -55,7 +55,7 @@ public sealed class InstantCluster
         Settle();
     }
 
-    /// <summary>Forgets the log when it has become long.</summary>
+    /// <summary>Compacts the log when it has grown long.</summary>
     public void Tidy()
     {
         foreach (Node node in _nodes)
@@ -97,7 +97,7 @@ public sealed class InstantCluster
 
         public long ReadsAnswered { get; private set; }
 
-        /// <summary>Does what a host does between inputs. Whether there was anything to do.</summary>
+        /// <summary>Does a host's work between inputs. Returns whether there was any.</summary>
         public bool Work()
         {
             bool moved = false;
@@ -135,8 +135,7 @@ public sealed class InstantCluster
                 Server.SnapshotTaken(new SnapshotId(Applied, 1, 0));
         }
 
-        // A request is handled by its receiver during the call, as the payload it refers to is valid then; answers
-        // wait.
+        // Requests are delivered during the call, while their payload is valid. Replies are queued.
         public void Send(int to, in VoteRequest message) =>
             _cluster._nodes[to - 1].Server.Receive(Server.NodeId, message);
 

@@ -2,22 +2,22 @@ using System.Diagnostics;
 
 namespace Raft.Core.Tests.Planted;
 
-/// <summary>A program that is started, and ended when it does not end by itself.</summary>
+/// <summary>Runs a program, and kills it if it hangs.</summary>
 internal static class ChildProcess
 {
     /// <summary>
-    /// Processor time after which a program counts as hung: a bug may loop, but a busy machine must not look like one.
+    /// Processor time after which a program counts as hung. Elapsed time would mistake a busy machine for a loop.
     /// </summary>
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(4);
 
-    /// <summary>What waits for ever needs no processor.</summary>
+    /// <summary>A limit on elapsed time, because a deadlocked program uses no processor time.</summary>
     private static readonly TimeSpan LongestWait = TimeSpan.FromMinutes(20);
 
-    /// <summary>Its exit code, -1 when it had to be ended, and what it said.</summary>
+    /// <summary>Returns the exit code (-1 if the program was killed) and the output.</summary>
     /// <param name="program">What to start.</param>
-    /// <param name="arguments">Of it.</param>
-    /// <param name="folder">Where.</param>
-    /// <param name="patience">Processor time that it may take.</param>
+    /// <param name="arguments">The program's arguments.</param>
+    /// <param name="folder">The working directory.</param>
+    /// <param name="patience">The limit on processor time.</param>
     public static (int Code, string Output) Run(
         string program, IEnumerable<string> arguments, string folder, TimeSpan? patience = null)
     {

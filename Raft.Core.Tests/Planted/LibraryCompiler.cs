@@ -3,16 +3,16 @@ using System.Text.Json;
 namespace Raft.Core.Tests.Planted;
 
 /// <summary>
-/// Compiles a library of the copied source over and over. The first time it is built as always; from then on the
-/// compiler is called as that build called it, which takes a third of the time.
+/// Compiles a library of the copied source repeatedly. The first build is a normal one. Later ones call the compiler
+/// directly with the same arguments, which takes a third of the time.
 /// </summary>
 internal sealed class LibraryCompiler(string source, string project, string destination)
 {
     private const string BuildOptions =
         "-p:TreatWarningsAsErrors=false -p:RunAnalyzers=false -p:GenerateDocumentationFile=false";
 
-    // What design-time builds of an editor ask for: the compiler's arguments, whether or not anything changed, and no
-    // compilation. Without PrepareResources they lack the server's embedded files.
+    // Options of a design-time build, which returns the compiler's arguments without compiling, even if nothing
+    // changed. Without PrepareResources the arguments lack the server's embedded files.
     private const string QueryOptions =
         "-t:PrepareResources,Compile -p:NonExistentFile=none -p:SkipCompilerExecution=true -p:ProvideCommandLineArgs=true -getItem:CscCommandLineArgs -getProperty:RoslynTargetsPath";
 
@@ -23,7 +23,7 @@ internal sealed class LibraryCompiler(string source, string project, string dest
     // Redis.Server/Engine builds Redis.Server.Engine.dll.
     private string FileName => $"{project.Replace('/', '.')}.dll";
 
-    /// <summary>Builds it; what was said, if that fails, or null.</summary>
+    /// <summary>Compiles the library. Returns the output on failure, otherwise null.</summary>
     public string? Compile()
     {
         string? failure = _compilation is null

@@ -25,7 +25,7 @@ internal sealed record PlantedBug(string Number, string Title, string? Excluded,
     }
 }
 
-/// <summary>One passage of one file and what it becomes.</summary>
+/// <summary>A passage of one file and its replacement.</summary>
 internal sealed record SourceChange(string File, string Find, string Replace)
 {
     public static SourceChange Parse(string text)
@@ -36,7 +36,7 @@ internal sealed record SourceChange(string File, string Find, string Replace)
             : throw new FormatException($"Not a change: {text}");
     }
 
-    /// <summary>Whether the passage stands in its file of a source tree, exactly once.</summary>
+    /// <summary>Whether the passage occurs exactly once in its file of a source tree.</summary>
     public bool Fits(string root)
     {
         string file = Path.Combine(root, File);

@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace Raft.Core.Tests.Planted;
 
 /// <summary>
-/// Plants each bug in a copy of the source, builds it, puts the library in place of the good one in a copy of these
-/// tests, and lets the simulation look for it; what the simulation does not see, the test suite may.
+/// Plants each bug in a copy of the source, builds the library, and swaps it into a copy of these tests. The simulation
+/// runs first, and the test suite if the simulation misses the bug.
 /// </summary>
 internal sealed class PlantedBugRunner
 {
@@ -50,8 +50,8 @@ internal sealed class PlantedBugRunner
     }
 
     /// <summary>
-    /// Whether the list fits the source: a bug that cannot be planted is not hunted. The default suite does not ask, so
-    /// that a new name in the source breaks nothing but the list.
+    /// Checks that every bug can still be planted. The default suite does not run this check, so that a rename in the
+    /// source breaks only the list.
     /// </summary>
     public static int CheckList()
     {
@@ -76,7 +76,7 @@ internal sealed class PlantedBugRunner
 
     private static string ServerListFile => Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Planted", "server-bugs.txt");
 
-    /// <summary>The control: what fails without a bug would seem to catch every one.</summary>
+    /// <summary>The control run: a check that fails without any bug would appear to catch them all.</summary>
     private bool HoldsWithoutABug()
     {
         PlantedBug none = new("0", "No bug", null, []);
@@ -96,7 +96,7 @@ internal sealed class PlantedBugRunner
         if (!PrepareSource(bug))
             return Tell(bug, false, "the list no longer fits the source");
 
-        // Raft.Storage is built only when the bug is in it: the good one goes with either Raft.Core.
+        // Raft.Storage is rebuilt only if the bug is in it; the regular build works with either Raft.Core.
         bool isInCore = bug.Changes.All(c => c.File.StartsWith("Raft.Core", StringComparison.Ordinal));
         if (!Build(bug, isInCore ? [_core] : [_core, _storage]))
             return Tell(bug, false, "does not build");
@@ -172,7 +172,7 @@ internal sealed class PlantedBugRunner
         return true;
     }
 
-    /// <summary>What catches it, or null.</summary>
+    /// <summary>Returns the check that catches the bug, or null.</summary>
     private static string? HuntInCore()
     {
         Stopwatch watch = Stopwatch.StartNew();
@@ -189,7 +189,7 @@ internal sealed class PlantedBugRunner
         return HuntByTests("FullyQualifiedName!~SimulationProperties&FullyQualifiedName!~Storage");
     }
 
-    /// <summary>Whole nodes, with the seeds of the suite.</summary>
+    /// <summary>Simulates complete nodes with the seeds of the suite.</summary>
     private static string? HuntInNodes()
     {
         Stopwatch watch = Stopwatch.StartNew();
@@ -249,7 +249,7 @@ internal sealed class PlantedBugRunner
         return true;
     }
 
-    /// <summary>Unchanged files keep their times, so that only what is planted is built anew.</summary>
+    /// <summary>Unchanged files keep their timestamps, so that only planted changes are rebuilt.</summary>
     private static void CopySources(string from, string to)
     {
         Directory.CreateDirectory(to);

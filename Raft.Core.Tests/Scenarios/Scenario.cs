@@ -3,13 +3,12 @@ using System.Globalization;
 namespace Raft.Core.Tests.Scenarios;
 
 /// <summary>
-/// A scenario file: comments (#), commands, and under each command, indented, what happened because of it. The commands
-/// are the steps of schedules and a few that only make sense for a written story: <c>log NODE TERMS</c> and <c>vote
-/// NODE TERM FOR</c> say what a disk holds before <c>start</c>; <c>expect NODE WHAT VALUE</c> (role, term, commit, log,
-/// members, leader) must hold whatever the trace says; <c>backup NODE</c> copies a disk, <c>putback NODE</c> stops the
-/// node and puts the copy in its place; <c>show</c> prints every node; <c>messages on|off</c> adds every delivery to
-/// the trace; <c>hold</c>, <c>deliver FROM TO</c>, <c>lose FROM TO</c>, <c>flow</c> take the network in hand;
-/// <c>settle</c> ends all faults and checks liveness.
+/// A scenario file: comments (#), commands, and the trace of each command indented below it. The commands are the steps
+/// of schedules, plus these: <c>log NODE TERMS</c> and <c>vote NODE TERM FOR</c> set a disk's content before
+/// <c>start</c>; <c>expect NODE WHAT VALUE</c> (role, term, commit, log, members, leader) asserts independently of the
+/// trace; <c>backup NODE</c> copies a disk, and <c>putback NODE</c> stops the node and restores the copy; <c>show</c>
+/// prints every node; <c>messages on|off</c> adds every delivery to the trace; <c>hold</c>, <c>deliver FROM TO</c>,
+/// <c>lose FROM TO</c> and <c>flow</c> control the network manually; <c>settle</c> ends all faults and checks liveness.
 /// </summary>
 internal sealed class Scenario
 {
@@ -17,7 +16,7 @@ internal sealed class Scenario
     private readonly Dictionary<SimulatedNode, SimulatedDisk> _backups = [];
     private SimulatedCluster? _cluster;
 
-    /// <summary>Plays the file and gives it back with the trace that it should have.</summary>
+    /// <summary>Runs the scenario and returns its text with the resulting trace.</summary>
     public static string Play(string text)
     {
         Scenario scenario = new();
@@ -105,9 +104,7 @@ internal sealed class Scenario
     private SimulatedNode Node(string name) =>
         StepVerbs.Node(_cluster!, name) ?? throw new FormatException($"There is no node {name}");
 
-    /// <summary>
-    /// Puts entries of the given terms on a disk, after the first, and the last one's term beside them.
-    /// </summary>
+    /// <summary>Writes entries of the given terms after a disk's first entry, and persists the last term.</summary>
     private static void WriteLog(SimulatedCluster cluster, SimulatedNode node, int[] terms)
     {
         LogContents log = node.Disk.DurableLog;

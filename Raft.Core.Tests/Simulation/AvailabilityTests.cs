@@ -4,8 +4,8 @@ using NUnit.Framework;
 namespace Raft.Core.Tests.Simulation;
 
 /// <summary>
-/// While clients write without a pause, an operator gives an order that no voter's life depends on: writes go on, or
-/// pause for less than it takes to miss a leader. Node 1 leads three voters; node 4 is no member yet.
+/// An operator issues a command while clients write continuously and all voters are up. Writes must continue, or pause
+/// for less than an election timeout. Node 1 leads three voters; node 4 is not yet a member.
 /// </summary>
 public sealed class AvailabilityTests
 {
@@ -38,7 +38,7 @@ public sealed class AvailabilityTests
     public void WritesContinueDuringAnOperatorCommand(params string[] steps) =>
         Assert.That(LongestPause(steps), Is.LessThanOrEqualTo(Bound), "milliseconds without a write");
 
-    /// <summary>Whom the operator chose may lack entries, and lose.</summary>
+    /// <summary>The node that the operator chose may lack entries and lose the election.</summary>
     [Test]
     public void ForcedCampaignPausesWritesForLessThanAnElectionTimeout() =>
         Assert.That(LongestPause(["campaign 2"]), Is.LessThan(ElectionTimeout), "milliseconds without a write");

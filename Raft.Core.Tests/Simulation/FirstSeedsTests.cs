@@ -3,9 +3,8 @@ using NUnit.Framework;
 namespace Raft.Core.Tests.Simulation;
 
 /// <summary>
-/// A quick look at the first schedules, without shrinking: an answer within seconds for who changes the algorithm, and
-/// for mutation testing, which asks it of every mutant. What lies deeper is found by
-/// <see cref="SimulationProperties"/>.
+/// Runs the first schedules without shrinking. This gives feedback within seconds after a change to the algorithm, and
+/// for each mutant in mutation testing. <see cref="SimulationProperties"/> finds deeper bugs.
 /// </summary>
 public sealed class FirstSeedsTests
 {

@@ -3,8 +3,7 @@ using NUnit.Framework;
 namespace Raft.Core.Tests.Simulation;
 
 /// <summary>
-/// Schedules after which the checker of liveness asked for more than is owed, and whose traces are too long for a
-/// scenario.
+/// Schedules on which the liveness checker was too strict, and whose traces are too long for a scenario.
 /// </summary>
 public sealed class LivenessTests
 {

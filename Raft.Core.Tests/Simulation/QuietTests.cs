@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Simulation;
 
-/// <summary>What a cluster costs that nobody uses, and how soon it is in use again.</summary>
+/// <summary>The cost of an idle cluster, and how quickly it serves clients again.</summary>
 public sealed class QuietTests
 {
     /// <summary>500 heartbeat intervals.</summary>

@@ -6,8 +6,8 @@ using NUnit.Framework;
 namespace Raft.Core.Tests.Simulation;
 
 /// <summary>
-/// Whatever is done to a cluster of one to seven servers, it stays correct, and when the faults end it works again. The
-/// seeds are fixed, so that a run of the suite is repeatable; the soak target looks at new ones.
+/// A cluster of one to seven servers stays safe under any faults, and is live after they end. The seeds are fixed so
+/// that the suite is repeatable; the Soak target tries new ones.
 /// </summary>
 [Parallelizable(ParallelScope.All)]
 [Category("Long")]

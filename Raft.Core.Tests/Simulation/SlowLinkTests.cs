@@ -2,10 +2,10 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Simulation;
 
-/// <summary>Links that carry only so many bytes in a time, which is no loss and no silence.</summary>
+/// <summary>Limited bandwidth must not be mistaken for message loss or an unresponsive peer.</summary>
 public sealed class SlowLinkTests
 {
-    /// <summary>Bytes a millisecond: 16 KiB take a sixth of an election timeout.</summary>
+    /// <summary>Bytes per millisecond: 16 KiB take a sixth of an election timeout.</summary>
     private const int Rate = 1000;
 
     private const int SnapshotBytes = 4_000_000;

@@ -3,8 +3,8 @@ using NUnit.Framework;
 namespace Raft.Core.Tests.Simulation;
 
 /// <summary>
-/// Two nodes with data and a witness, under steady writes: whichever is lost, at whichever moment, with all that its
-/// disk held, the others go on. The checkers see to it that nothing is missing that was answered.
+/// Two data nodes and a witness under steady writes. If any one is lost with its disk at any moment, the others
+/// continue. The checkers verify that no acknowledged write is lost.
 /// </summary>
 public sealed class WitnessTests
 {

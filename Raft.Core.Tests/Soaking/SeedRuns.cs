@@ -2,8 +2,8 @@ using System.Diagnostics;
 
 namespace Raft.Core.Tests.Soaking;
 
-/// <summary>What many seeds have shown.</summary>
-/// <param name="Done">How many ran.</param>
+/// <summary>The result of running many seeds.</summary>
+/// <param name="Done">The number of seeds run.</param>
 /// <param name="Failing">The first that failed; null: none.</param>
 /// <param name="Elapsed">How long that took.</param>
 internal sealed record SeedRuns(int Done, int? Failing, TimeSpan Elapsed)
@@ -11,10 +11,10 @@ internal sealed record SeedRuns(int Done, int? Failing, TimeSpan Elapsed)
     /// <summary>
     /// Runs seed after seed on all processors until time is up, there are no more, or one fails.
     /// </summary>
-    /// <param name="firstSeed">To begin with.</param>
-    /// <param name="count">The most there are.</param>
-    /// <param name="duration">The time.</param>
-    /// <param name="holds">Runs one; false: it fails.</param>
+    /// <param name="firstSeed">The first seed.</param>
+    /// <param name="count">The maximum number of seeds.</param>
+    /// <param name="duration">The time limit.</param>
+    /// <param name="holds">Runs one seed and returns whether it passed.</param>
     public static SeedRuns Run(int firstSeed, long count, TimeSpan duration, Func<int, bool> holds)
     {
         Stopwatch watch = Stopwatch.StartNew();

@@ -5,7 +5,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage;
 
-/// <summary>Damage that no crash explains must stop the start; a torn end must not.</summary>
+/// <summary>Corruption that no crash explains must prevent startup; a torn tail must not.</summary>
 [TestFixture]
 internal sealed class DamageTests
 {
@@ -137,9 +137,7 @@ internal sealed class DamageTests
         Assert.Throws<LogDamagedException>(() => _ = new StorageNode(disk));
     }
 
-    /// <summary>
-    /// Whatever bytes stand in the files: a start ends, in time, with a log or with an error that names a file.
-    /// </summary>
+    /// <summary>For any file content, startup ends promptly, with a log or with an error that names a file.</summary>
     [FsCheck.NUnit.Property(MaxTest = 400)]
     public Property Files_of_any_content_are_refused_or_read(int seed) => Prop.ToProperty(() =>
     {
@@ -179,7 +177,7 @@ internal sealed class DamageTests
             case 1:
                 random.NextBytes(content.AsSpan(at, Math.Min(random.Next(3000), content.Length - at)));
                 break;
-            case 2: // one piece in the place of another
+            case 2: // a misplaced block
                 int from = random.Next(Math.Max(content.Length, 1));
                 int count = Math.Min(Math.Min(content.Length - at, content.Length - from), random.Next(4000));
                 content.AsSpan(from, count).ToArray().CopyTo(content, at);

@@ -4,7 +4,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage;
 
 /// <summary>
-/// A write or sync fails at every step: that is final, nothing is acknowledged any more, and no retry is trusted.
+/// Fails a write or sync at each step. The failure is permanent: nothing more is acknowledged, and no retry is trusted.
 /// </summary>
 [TestFixture]
 internal sealed class FailingDiskTests
@@ -78,7 +78,9 @@ internal sealed class FailingDiskTests
         Assert.That(node.Failure?.Message, Does.Contain("No space left on device").And.Contain("log.0000000002"));
     }
 
-    /// <summary>There would be a hole in the log where the first batch should be, and the later one would be lost.</summary>
+    /// <summary>
+    /// Otherwise the log would have a gap in place of the first batch, and the later batch would be lost.
+    /// </summary>
     [Test]
     public void Writes_do_not_resume_when_a_full_disk_has_free_space_again()
     {
@@ -137,7 +139,7 @@ internal sealed class FailingDiskTests
                 node.Run(operation);
                 if (node.Failure is not null)
                 {
-                    node.Run([new(Verb.Append, 1), new(Verb.Sync)]); // asks in vain
+                    node.Run([new(Verb.Append, 1), new(Verb.Sync)]); // must have no effect
                     break;
                 }
             }

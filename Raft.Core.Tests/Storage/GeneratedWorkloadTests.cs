@@ -4,7 +4,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Storage;
 
-/// <summary>Workloads that nobody thought of, cut at a step that nobody chose.</summary>
+/// <summary>Random workloads with a power cut at a random step.</summary>
 [TestFixture]
 internal sealed class GeneratedWorkloadTests
 {

@@ -4,9 +4,9 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage;
 
-/// <summary>A replaced snapshot is freed in steps, unless somebody can still read it.</summary>
+/// <summary>A replaced snapshot is freed in steps, unless it can still be read.</summary>
 [Platform("Linux")]
-[NonParallelizable] // a process that another test starts has all open files for a moment
+[NonParallelizable] // another test's child process briefly inherits all open files
 internal sealed class GradualRemovalTests
 {
     private const long Length = 3 * GradualRemoval.Step;

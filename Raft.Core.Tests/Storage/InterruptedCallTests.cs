@@ -4,7 +4,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage;
 
-/// <summary>Signals reach every process: a system call that one interrupts has not failed.</summary>
+/// <summary>Any process can receive signals, and a system call that one interrupts has not failed.</summary>
 [TestFixture]
 internal sealed class InterruptedCallTests
 {

@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage;
 
-/// <summary>What a head says of itself is believed at its own place only, whatever its checksum.</summary>
+/// <summary>A record header is valid only at the position it was written for, even with a correct checksum.</summary>
 [TestFixture]
 internal sealed class LogRecordTests
 {

@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage;
 
-/// <summary>Term and vote without a log beside them, whose files would be made durable in the same directory.</summary>
+/// <summary>Tests term and vote without a log, whose syncs of the same directory would mask a missing one.</summary>
 [TestFixture]
 internal sealed class MetadataFileTests
 {

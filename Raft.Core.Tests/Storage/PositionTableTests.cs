@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage;
 
-/// <summary>Where entries stand, kept in little memory.</summary>
+/// <summary>The compact table of the entries' file positions.</summary>
 public sealed class PositionTableTests
 {
     private const int Size = 256;
@@ -20,7 +20,7 @@ public sealed class PositionTableTests
             if (slot == Size)
                 break;
 
-            // Long entries, new files, and entries that take the place of others.
+            // Covers long entries, new files, and overwritten entries.
             position += length % 50 == 0 ? 1UL << 32 : length % 20 == 0 ? 70_000UL : length % 200U;
             slot = length % 90 == 1 ? Math.Max(first, slot - (cut % 40)) : slot;
             places[slot] = position;

@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage;
 
-/// <summary>The logs of this repository keep the contract, and the check sees those that do not.</summary>
+/// <summary>This repository's logs satisfy the contract, and the conformance check detects logs that do not.</summary>
 public sealed class RaftLogConformanceTests
 {
     [Test]

@@ -5,7 +5,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage;
 
-/// <summary>The log as consensus sees it, against a list.</summary>
+/// <summary>The log as Raft uses it, compared with a list as the model.</summary>
 [TestFixture]
 internal sealed class RaftLogTests
 {
@@ -105,7 +105,7 @@ internal sealed class RaftLogTests
         List<ReadOnlyMemory<byte>> payloads = [];
         for (int i = 0; i < chunks; i++)
         {
-            // never pooled, so nobody else takes it
+            // Never pooled, so no other test can rent it.
             PayloadBlock block = PayloadBlock.Rent(PayloadBlock.StandardCapacity + 1);
             payloads.Add(block.Append([1, 2, 3]));
             while (log.Last.Index + 1 < (i + 1) * chunk)
@@ -245,7 +245,7 @@ internal sealed class RaftLogTests
     }
 
     /// <summary>
-    /// An entry that is truncated and comes back must not be vouched for by the sync of its first writing.
+    /// An entry that is truncated and appended again must not count as durable through its first sync.
     /// </summary>
     [Test]
     public void A_rewritten_entry_is_not_durable_until_it_is_synced_again()
@@ -282,7 +282,9 @@ internal sealed class RaftLogTests
         Assert.That(log.Statistics.FsyncCount, Is.Zero);
     }
 
-    /// <summary>Compaction frees what it covers; what is left counts only what the next one could free.</summary>
+    /// <summary>
+    /// Compaction frees what it covers. The remaining size counts only what the next compaction could free.
+    /// </summary>
     [Test]
     public void Compaction_reduces_the_size_and_deletes_files()
     {

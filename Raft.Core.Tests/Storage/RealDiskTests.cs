@@ -53,9 +53,7 @@ internal sealed class RealDiskTests
         }
     }
 
-    /// <summary>
-    /// Appends as they come, alone or in numbers, with pauses that let the syncer sleep: no wake-up may be lost.
-    /// </summary>
+    /// <summary>Single appends and bursts, with pauses that let the syncer sleep. No wake-up may be lost.</summary>
     [Test]
     public void Every_append_is_synced_without_a_later_append()
     {

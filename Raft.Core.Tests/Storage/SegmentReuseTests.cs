@@ -4,9 +4,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage;
 
-/// <summary>
-/// Segments that are no longer needed become the next ones, and what is left in them counts for nothing.
-/// </summary>
+/// <summary>Obsolete segment files are reused, and their stale content is ignored.</summary>
 [TestFixture]
 internal sealed class SegmentReuseTests
 {
@@ -43,7 +41,9 @@ internal sealed class SegmentReuseTests
         Assert.That(new StorageNode(disk).Judge(node), Is.Null);
     }
 
-    /// <summary>The log's thread writes while another one prepares the file, on a disk that is slow with names.</summary>
+    /// <summary>
+    /// The log's thread writes while another prepares the file, on a disk where renames are slow to be durable.
+    /// </summary>
     [Test]
     public void Entries_in_a_reused_segment_are_not_durable_before_its_rename()
     {
@@ -104,7 +104,7 @@ internal sealed class SegmentReuseTests
     }
 
     /// <summary>
-    /// A client chooses its payloads: one may hold bytes that read as a record of the segment that takes the file over.
+    /// Clients choose payloads, so one may contain bytes that look like a record of the segment that reuses the file.
     /// </summary>
     [Test]
     public void A_payload_cannot_pass_for_a_record_of_a_later_segment()

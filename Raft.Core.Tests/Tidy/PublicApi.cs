@@ -4,9 +4,7 @@ using System.Text;
 
 namespace Raft.Core.Tests.Tidy;
 
-/// <summary>
-/// Writes down what an assembly shows to its users, in an order that does not depend on the source's.
-/// </summary>
+/// <summary>Lists the public API of an assembly, in an order that does not depend on the source.</summary>
 internal static class PublicApi
 {
     private const BindingFlags Declared = BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.Instance |
@@ -59,7 +57,7 @@ internal static class PublicApi
         return names.Length == 0 ? kind : $"{kind} : {string.Join(", ", names)}";
     }
 
-    /// <summary>What the compiler makes of a record says nothing that its constructor does not say.</summary>
+    /// <summary>The generated members of a record add nothing to its constructor, so they are omitted.</summary>
     private static bool IsShown(MemberInfo member) => member switch
     {
         Type => false,

@@ -8,8 +8,8 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Tidy;
 
 /// <summary>
-/// What the packages show to their users changes on purpose only: REWRITE_API=1 writes the files beside this test anew,
-/// and the change of the file is part of the change of the code.
+/// Guards the public API against accidental changes. REWRITE_API=1 regenerates the baseline files beside this test,
+/// which are committed with the code change.
 /// </summary>
 public sealed class PublicApiTests
 {

@@ -4,7 +4,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Tidy;
 
-/// <summary>The rules of the house that a compiler does not keep.</summary>
+/// <summary>Project conventions that the compiler does not enforce.</summary>
 public sealed partial class TidyTests
 {
     private static readonly string[] Rooms = ["Raft.Core", "Raft.Storage", "Redis.Server"];
@@ -15,8 +15,8 @@ public sealed partial class TidyTests
         Is.LessThan(3500));
 
     /// <summary>
-    /// Who takes a room takes its packages, too. Those of Raft.Storage are the interfaces by which libraries of .NET
-    /// reach the program around them: its log, its settings, and its host, which starts nodes and asks for their health.
+    /// Users of a project inherit its package dependencies. Raft.Storage needs only the standard .NET abstractions for
+    /// logging, configuration, hosting and health checks.
     /// </summary>
     [TestCase("Raft.Core", "", "")]
     [TestCase("Raft.Storage", "Raft.Core",

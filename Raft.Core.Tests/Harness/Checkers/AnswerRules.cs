@@ -1,18 +1,18 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// What a leader concludes from a member's answer is so, however old the answer is: the member's disk holds the
-/// leader's log as far as it is counted for, and it answered the rounds of this term that it confirms.
+/// Checks what a leader concludes from a member's reply, however old: the member's disk holds the leader's log up to
+/// the match index, and the member really acknowledged the rounds of this term that it is counted for.
 /// </summary>
 internal sealed class AnswerRules(SimulatedCluster cluster)
 {
     private readonly Dictionary<(long Term, int Node), long> _rounds = [];
 
-    /// <summary>A member says which round of a term it has heard of.</summary>
+    /// <summary>Records that a member acknowledges a round of a term.</summary>
     public void Answering(int node, long term, long round) =>
         _rounds[(term, node)] = Math.Max(round, _rounds.GetValueOrDefault((term, node)));
 
-    /// <summary>An answer came, and was counted or not.</summary>
+    /// <summary>Checks the leader's state after a reply, whether or not it counted the reply.</summary>
     public void Answered(SimulatedNode node, int from)
     {
         if (node.Server is not { Role: RaftRole.Leader } leader || leader.State.Leadership!.Find(from) is not Peer peer)

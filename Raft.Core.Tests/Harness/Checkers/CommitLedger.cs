@@ -1,9 +1,9 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// The one log that the cluster has agreed on, as an observer who sees every disk knows it. An entry comes in when a
-/// leader commits it, and only if the rules for that held; from then on nothing may contradict it: Leader Completeness
-/// and State Machine Safety (Raft paper, figure 3).
+/// The cluster's committed log, as seen by an observer of every disk. An entry is added when a leader commits it
+/// according to the commit rules. Nothing may contradict it afterwards: Leader Completeness and State Machine Safety
+/// (Raft paper, figure 3).
 /// </summary>
 internal sealed class CommitLedger(SimulatedCluster cluster)
 {
@@ -12,12 +12,12 @@ internal sealed class CommitLedger(SimulatedCluster cluster)
     private readonly List<ulong> _digests = [0];
     private readonly List<(long Index, byte[] Configuration)> _configurations = [];
 
-    /// <summary>The last index agreed on.</summary>
+    /// <summary>The last committed index.</summary>
     public long Last => _entries.Count;
 
     public EntryId At(long index) => index == 0 ? EntryId.None : _entries[(int)index - 1].Id;
 
-    /// <summary>The last members agreed on, and where; nobody at 0 before there are any.</summary>
+    /// <summary>The last committed configuration and its index; empty at index 0 before the first.</summary>
     public (long Index, ClusterConfiguration Configuration) LastConfiguration => _configurations.Count == 0
         ? (0, ClusterConfiguration.Empty)
         : (_configurations[^1].Index, ClusterConfiguration.Decode(_configurations[^1].Configuration));
@@ -25,14 +25,14 @@ internal sealed class CommitLedger(SimulatedCluster cluster)
     public bool Has(EntryId id) => id.Index <= Last && At(id.Index) == id;
 
     /// <summary>
-    /// Whether a node of a term may no longer lose the entry. Before the term in which it was committed it may, to a
-    /// leader of an earlier term that it hears late: the majority that committed the entry did without it.
+    /// Whether a node in this term must keep the entry. Before the term in which the entry was committed, a late
+    /// message from an older leader may still overwrite it, because that node was not in the committing majority.
     /// </summary>
     public bool Binds(EntryId id, long term) => Has(id) && _committedIn[(int)id.Index - 1] <= term;
 
     public void Preset(in LogEntry entry) => Add(entry, entry.Term);
 
-    /// <summary>A node moves its commit index.</summary>
+    /// <summary>Checks a node's new commit index.</summary>
     public void Committing(SimulatedNode node, long from, long to)
     {
         SimulatedLog log = node.Log;
@@ -54,7 +54,7 @@ internal sealed class CommitLedger(SimulatedCluster cluster)
     }
 
     /// <summary>
-    /// Every entry that was agreed on in an earlier term is in the log of a new leader (Raft paper, section 5.4.3).
+    /// Checks that a new leader has every entry committed in an earlier term (Raft paper, section 5.4.3).
     /// </summary>
     public void CheckLeaderComplete(SimulatedNode node)
     {
@@ -98,8 +98,8 @@ internal sealed class CommitLedger(SimulatedCluster cluster)
     }
 
     /// <summary>
-    /// Only a leader decides, only by an entry of its own term (Raft paper, section 5.4.2), and only when a majority of
-    /// the voters, by the latest members in its log, would find the entry again after losing power.
+    /// Only a leader commits, only by an entry of its own term (Raft paper, section 5.4.2), and only when the entry is
+    /// durable on a majority of the voters in its latest configuration.
     /// </summary>
     private void CheckFirstCommit(SimulatedNode node, long to)
     {
@@ -118,7 +118,8 @@ internal sealed class CommitLedger(SimulatedCluster cluster)
         Majorities.Agree(configuration, member => Keeps(member, entry));
 
     /// <summary>
-    /// Only the disk that was promoted to voter counts; what it held when it was wiped had been acknowledged.
+    /// Only the disk that was promoted to voter counts. If it was wiped, its contents at that time count as
+    /// acknowledged.
     /// </summary>
     public bool Keeps(Member voter, EntryId entry) => cluster.Find(voter.Id) is SimulatedNode node
         && (node.Disk.StoreId == voter.StoreId

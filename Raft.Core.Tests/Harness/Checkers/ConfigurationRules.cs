@@ -1,8 +1,8 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// One voter at a time, or several by way of a joint configuration whose one side is what was and whose other side is
-/// what comes (thesis, chapter 4), with the correction that a leader first commits in its own term.
+/// Checks membership changes: one voter at a time, or several through a joint configuration of the old and new voters
+/// (thesis, chapter 4), with the correction that a leader first commits an entry in its own term.
 /// </summary>
 internal static class ConfigurationRules
 {
@@ -46,7 +46,7 @@ internal static class ConfigurationRules
     }
 
     /// <summary>
-    /// Who becomes a voter has, on the disk that will count, at least the log up to where it became a member.
+    /// A promoted member's registered disk must hold the log at least up to the entry that added the member.
     /// </summary>
     private static void CheckCaughtUp(SimulatedNode node, ClusterConfiguration previous, ClusterConfiguration next)
     {

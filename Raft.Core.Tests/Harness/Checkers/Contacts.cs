@@ -1,8 +1,8 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Whom one incarnation of a node heard, by its own clock, and what follows: what it promised a leader, and whether it
-/// may still lead. A contact counts from the end of the tick in which it was made.
+/// When one incarnation of a node last heard from each peer, by its own clock. This decides its promise to a leader and
+/// whether it may still lead. A contact counts from the end of the tick in which it was made.
 /// </summary>
 internal sealed class Contacts
 {
@@ -15,16 +15,16 @@ internal sealed class Contacts
     private bool _leaderSuspected;
     private (long Term, long Round) _answered;
 
-    /// <summary>Microseconds that this incarnation was told have passed.</summary>
+    /// <summary>The elapsed microseconds reported to this incarnation.</summary>
     public long Now { get; private set; }
 
     /// <summary>
-    /// Since when the present leadership, or its present members, last: nobody can have been heard before. Counts from
-    /// the end of the tick, too.
+    /// When the current leadership or configuration began; no contact can be expected earlier. Also counts from the end
+    /// of the tick.
     /// </summary>
     public long LedSince { get; private set; }
 
-    /// <summary>Until then the disk was reported not to keep up.</summary>
+    /// <summary>The time until which the disk was reported as stalled.</summary>
     public long StalledUntil { get; set; }
 
     public void Pass(long elapsed)
@@ -60,7 +60,7 @@ internal sealed class Contacts
     public bool HasAnswered(long term, long round) => _answered.Term == term && _answered.Round >= round;
 
     /// <summary>
-    /// Whether a follower in this term heard its leader too recently to help another one (thesis, section 4.2.3).
+    /// Whether this follower heard from its leader too recently to vote for another (thesis, section 4.2.3).
     /// </summary>
     public bool IsLoyal(long term, long electionTimeout) =>
         term == _leaderTerm && !_leaderSuspected && (_heardLeaderNow || Now - _leaderHeardAt < electionTimeout);
@@ -68,7 +68,9 @@ internal sealed class Contacts
     public bool Hears(int node, long store, long electionTimeout) => _heardNow.Contains((node, store))
         || Now - Math.Max(LedSince, _heardAt.GetValueOrDefault((node, store), LedSince)) < electionTimeout;
 
-    /// <summary>Whether the node was heard at all, recently, and not only has had no chance yet.</summary>
+    /// <summary>
+    /// Whether the node was really heard from recently, as opposed to being within its initial grace period.
+    /// </summary>
     public bool HasHeard(int node, long store, long electionTimeout) =>
         _heardNow.Contains((node, store))
             || (_heardAt.TryGetValue((node, store), out long at) && Now - at < electionTimeout);

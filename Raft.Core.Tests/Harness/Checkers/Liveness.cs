@@ -1,16 +1,18 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// The second phase of a run: every fault ends, and within a bound the cluster elects a leader, commits, answers reads
-/// on every member, changes members, hands leadership over, and then stays as it is, even if removed nodes still talk
-/// to it.
+/// The second phase of a run. All faults end, and within a time bound the cluster must elect a leader, commit, serve
+/// reads on every member, change members, transfer leadership, and then stay stable even if removed nodes still send
+/// messages.
 /// </summary>
 internal sealed class Liveness(SimulatedCluster cluster)
 {
     /// <summary>Election timeouts within which each goal must be reached.</summary>
     private const int Bound = 40;
 
-    /// <summary>Milliseconds more for each entry that a member lacks: a newcomer may get them one at a time.</summary>
+    /// <summary>
+    /// Extra milliseconds per entry that a member lacks, because a new member may get them one at a time.
+    /// </summary>
     private const int BoundAnEntry = 4;
 
     private const int Slice = 5;
@@ -38,7 +40,9 @@ internal sealed class Liveness(SimulatedCluster cluster)
 
     private bool IsWiped(Member member) => member.IsVoter && cluster.Find(member.Id)!.Disk.StoreId != member.StoreId;
 
-    /// <summary>As many as the settings ask for, as long as the others can go on without them.</summary>
+    /// <summary>
+    /// Chooses as many nodes to stay down as the settings ask for, provided that the rest can make progress.
+    /// </summary>
     private List<SimulatedNode> ChooseDead()
     {
         List<SimulatedNode> dead = [];
@@ -56,9 +60,8 @@ internal sealed class Liveness(SimulatedCluster cluster)
     }
 
     /// <summary>
-    /// Nothing is owed without a majority of the voters by every configuration that may yet count: the last one agreed
-    /// on, and those beyond it that a node has, or that are on their way to one; nor without one that has data among them.
-    /// Wiped disks do not come back.
+    /// Liveness requires a majority of voters, including one with data, in every configuration that may still take
+    /// effect: the last committed one, and later ones in any log or in flight. Wiped disks do not count.
     /// </summary>
     private bool MajorityRemains(IReadOnlyCollection<SimulatedNode> dead)
     {
@@ -70,8 +73,8 @@ internal sealed class Liveness(SimulatedCluster cluster)
     }
 
     /// <summary>
-    /// A leader that is gone may have asked for a change that only a message still knows: whoever gets it goes by it,
-    /// and may need the vote of a node that the last members agreed on could do without.
+    /// A dead leader's membership change may exist only in a message in flight. Its receiver will adopt it, and may
+    /// then need the vote of a node that the committed configuration does not need.
     /// </summary>
     private IEnumerable<ClusterConfiguration> OnTheirWay(long after) => cluster.OnTheirWay
         .OfType<AppendRequestEnvelope>()
@@ -81,7 +84,7 @@ internal sealed class Liveness(SimulatedCluster cluster)
 
     private bool HasMajority(ClusterConfiguration configuration, IReadOnlyCollection<SimulatedNode> dead)
     {
-        // A non-voter that dies may yet be made a voter: what it said last is still on its way.
+        // A dead non-voter may still be promoted, because its last acknowledgement may be in flight.
         int late = configuration.Members.Count(m => !m.IsVoter && dead.Contains(cluster.Find(m.Id)!));
         return Majorities.Of(configuration).All(voters =>
             voters.Length - voters.Count(IsLost) > (voters.Length + late) / 2
@@ -91,9 +94,8 @@ internal sealed class Liveness(SimulatedCluster cluster)
     }
 
     /// <summary>
-    /// A witness does not campaign, nor does who does not know yet that it votes. When it has, or will get, entries of a
-    /// leader that is gone, and none of the voters that are left has them, it refuses all of these, and nobody who has
-    /// those entries asks for a vote.
+    /// A witness does not campaign, nor does a member that does not yet know that it is a voter. If such a member has
+    /// or will receive entries of a dead leader that no remaining voter has, it rejects every candidate.
     /// </summary>
     private bool SupportsNobody(Member member, IReadOnlyCollection<SimulatedNode> dead)
     {
@@ -106,7 +108,7 @@ internal sealed class Liveness(SimulatedCluster cluster)
     private static bool MayLead(SimulatedNode node) => !node.IsWitness
         && node.History.Configuration.Find(node.Id) is { IsVoter: true } self && self.StoreId == node.Disk.StoreId;
 
-    /// <summary>The last entry of its log, or of what is on its way to it.</summary>
+    /// <summary>The last entry in the node's log or in flight to it.</summary>
     private EntryId LastToCome(SimulatedNode node) => cluster.OnTheirWay
         .OfType<AppendRequestEnvelope>()
         .Where(e => e.To == node.Id)
@@ -141,7 +143,7 @@ internal sealed class Liveness(SimulatedCluster cluster)
             long answered = -1;
             Within($"answer a read on n{node.Id}", () =>
             {
-                // What was asked before the faults ended is answered, or fails, first.
+                // First, reads begun before the faults ended must complete or fail.
                 if (!cluster.Clients.HasReads(node) && !(answered >= 0 && cluster.Checks.Reads.Answered > answered))
                 {
                     answered = cluster.Checks.Reads.Answered;
@@ -172,7 +174,7 @@ internal sealed class Liveness(SimulatedCluster cluster)
 
         if (before.Members.Count(m => m.IsVoter) > 3)
         {
-            // The last one with data has to stay.
+            // The last voter with data cannot be removed.
             Member[] removable = [.. before.Members.Where(
                 m => before.Members.Any(o => o.Id != m.Id && o.IsVoter && o.Role == MemberRole.Voter && !IsWiped(o)))];
             int last = (removable.FirstOrDefault(m => !cluster.Find(m.Id)!.IsUp) ?? removable[^1]).Id;
@@ -213,7 +215,7 @@ internal sealed class Liveness(SimulatedCluster cluster)
     }
 
     /// <summary>
-    /// Without faults nothing deposes a leader, neither followers nor nodes that were removed (thesis, 4.2.3).
+    /// Without faults, neither followers nor removed nodes may depose a leader (thesis, section 4.2.3).
     /// </summary>
     private void StayCalm()
     {
@@ -246,7 +248,7 @@ internal sealed class Liveness(SimulatedCluster cluster)
 
     private void Within(string goal, Func<bool> reached, long lacking = 0)
     {
-        // A slow link is a fault until it is empty: a voter that hears a dead leader through it elects no other.
+        // A slow link is a fault until it drains: a voter still receiving a dead leader's messages elects no other.
         long end = Math.Max(cluster.Now, cluster.Network.EmptyAt) + (Bound * cluster.Settings.ElectionTimeout) +
             (BoundAnEntry * Math.Max(lacking, Backlog()));
         while (!reached())

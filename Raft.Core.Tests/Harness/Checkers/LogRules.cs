@@ -1,8 +1,8 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Log Matching (Raft paper, figure 3), by induction: an entry's id names its content and the entry before it, in every
-/// log at every time. Also what may be taken out of a log, and what a leader may put in.
+/// Checks Log Matching (Raft paper, figure 3) by induction: in every log at all times, an entry's id determines its
+/// content and its predecessor. Also checks what may be removed from a log and what a leader may append.
 /// </summary>
 internal sealed class LogRules(CommitLedger ledger)
 {
@@ -59,12 +59,12 @@ internal sealed class LogRules(CommitLedger ledger)
         }
     }
 
-    /// <summary>A witness has the members, and nothing else.</summary>
+    /// <summary>A witness stores configurations but no other payloads.</summary>
     public static bool HasPayloadOf(SimulatedNode node, in LogEntry entry, in LogEntry original) =>
         node.IsWitness && entry.Type != EntryType.Configuration
             ? entry.Payload.IsEmpty : entry.Payload.Span.SequenceEqual(original.Payload.Span);
 
-    /// <summary>The founder of a cluster writes its first entry before there is anything to vote about.</summary>
+    /// <summary>A bootstrapping node writes its first entry before any election.</summary>
     private static bool IsBootstrap(in LogEntry entry) => entry is { Index: 1, Type: EntryType.Configuration };
 
     public void Truncating(SimulatedNode node, long index)

@@ -1,9 +1,9 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>Who has to agree by a configuration: while voters are being replaced, two groups (thesis, section 4.3).</summary>
+/// <summary>The quorums of a configuration; a joint configuration has two (thesis, section 4.3).</summary>
 internal static class Majorities
 {
-    /// <summary>The groups of voters of which a majority is needed each.</summary>
+    /// <summary>The sets of voters that must each reach a majority.</summary>
     public static IReadOnlyList<Member[]> Of(ClusterConfiguration configuration)
     {
         Member[] voters = [.. configuration.Members.Where(m => m.IsVoter)];

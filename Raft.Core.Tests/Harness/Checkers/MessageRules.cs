@@ -1,6 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>No message may claim what its sender's disk would not confirm after losing power.</summary>
+/// <summary>Checks that a message claims only state that is durable on its sender.</summary>
 internal sealed class MessageRules(SimulatedCluster cluster, CommitLedger ledger, OfficeRules office,
     AnswerRules answers)
 {
@@ -56,7 +56,7 @@ internal sealed class MessageRules(SimulatedCluster cluster, CommitLedger ledger
             count <= cluster.Options.MaxAppendEntries && (count == 1 || bytes <= cluster.Options.MaxAppendBytes),
             $"n{node.Id} sends {count} entries of {bytes} bytes in one message");
 
-        // What is announced is committed, even if the process dies before the end of this step.
+        // An announced commit index counts as committed, even if the process crashes before this step ends.
         long committed = message.Committed;
         long own = node.Server!.Cursors.Committed;
         if (committed > ledger.Last)

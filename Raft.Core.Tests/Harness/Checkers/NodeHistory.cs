@@ -16,24 +16,24 @@ internal sealed class NodeHistory
     /// <summary>The last term in which this incarnation led.</summary>
     public long LedTerm { get; set; }
 
-    /// <summary>The members that the log says after the last step.</summary>
+    /// <summary>The configuration in the log after the last step.</summary>
     public ClusterConfiguration SettledConfiguration { get; private set; } = ClusterConfiguration.Empty;
 
-    /// <summary>The members that the log says now: the latest configuration in it, committed or not.</summary>
+    /// <summary>The latest configuration in the log, committed or not.</summary>
     public ClusterConfiguration Configuration =>
         _configurations.Count == 0 ? ClusterConfiguration.Empty : _configurations[^1].Configuration;
 
-    /// <summary>The members before those, as far as they are known.</summary>
+    /// <summary>The previous configuration, if known.</summary>
     public ClusterConfiguration PreviousConfiguration =>
         _configurations.Count < 2 ? Configuration : _configurations[^2].Configuration;
 
-    /// <summary>Where the latest configuration stands, or 0.</summary>
+    /// <summary>The index of the latest configuration, or 0.</summary>
     public long ConfigurationIndex => _configurations.Count == 0 ? 0 : _configurations[^1].Index;
 
-    /// <summary>Where the configurations known begin to name a member.</summary>
+    /// <summary>The index of the first known configuration that contains a member.</summary>
     public long FirstIndexWith(int id) => _configurations.Find(c => c.Configuration.Find(id) is not null).Index;
 
-    /// <summary>Whom this node asked in this step to campaign in its place, and where its own log ended.</summary>
+    /// <summary>The target of a TimeoutNow sent in this step, and the sender's last entry at that time.</summary>
     public (int Target, EntryId Last)? Asked { get; set; }
 
     public bool ConfigurationMoved => !ReferenceEquals(SettledConfiguration, Configuration);

@@ -1,23 +1,26 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Who may seek, give and keep office: voters are loyal to a leader they hear, who campaigns asked before, and who
-/// leads is a member, hears a majority and has a disk that keeps up (thesis, sections 4.2.2, 4.2.3, 6.2 and 9.6).
+/// Checks who may gain and keep leadership. Voters in contact with a leader reject other candidates, a campaign follows
+/// a pre-vote, and a leader is a member, hears from a majority and has a disk that is not stalled (thesis, sections
+/// 4.2.2, 4.2.3, 6.2 and 9.6).
 /// </summary>
 internal sealed class OfficeRules(SimulatedCluster cluster)
 {
     private readonly Dictionary<(long Term, int Candidate), HashSet<long>> _preVotes = [];
 
-    /// <summary>In microseconds, as clocks count here.</summary>
+    /// <summary>In microseconds, the unit of the simulated clocks.</summary>
     private long ElectionTimeout => cluster.Settings.ElectionTimeout * 1000L;
 
-    /// <summary>An idle leader asks seldom, and misses who does not answer an election timeout later.</summary>
+    /// <summary>
+    /// An idle leader sends heartbeats rarely, and detects a missing reply one election timeout later.
+    /// </summary>
     private long Patience => cluster.Settings.IdleHeartbeat == 0
         ? ElectionTimeout : ElectionTimeout + ((cluster.Settings.IdleHeartbeat + cluster.Settings.Tick) * 1000L);
 
     private bool HasLeases => cluster.Settings.LeaseReads != 0;
 
-    /// <summary>A vote or pre-vote is given.</summary>
+    /// <summary>Checks a granted vote or pre-vote.</summary>
     public void Granting(SimulatedNode node, int candidate, in VoteReply reply)
     {
         if (node.Delivering is not VoteRequestEnvelope { Message: VoteRequest request })
@@ -48,7 +51,7 @@ internal sealed class OfficeRules(SimulatedCluster cluster)
                     || IsLoyal(node)), $"n{node.Id} supports n{candidate} for term {request.Term} although its leader may be well");
     }
 
-    /// <summary>Votes or pre-votes are asked for.</summary>
+    /// <summary>Checks a request for votes or pre-votes.</summary>
     public void Campaigning(SimulatedNode node, in VoteRequest request)
     {
         NodeHistory history = node.History;
@@ -71,7 +74,7 @@ internal sealed class OfficeRules(SimulatedCluster cluster)
         }
     }
 
-    /// <summary>After every step of a leader.</summary>
+    /// <summary>Checks a leader after each of its steps.</summary>
     public void Leading(SimulatedNode node)
     {
         ClusterConfiguration members = node.History.Configuration;
@@ -86,8 +89,8 @@ internal sealed class OfficeRules(SimulatedCluster cluster)
     }
 
     /// <summary>
-    /// After every step of a leader: who stays until another one is elected asks only one that can win, for its disk
-    /// holds the whole log (thesis, section 3.10).
+    /// Runs after each step of a leader. A leader that stays until its successor is elected may send TimeoutNow only to
+    /// a voter that can win, because it has the whole log on disk (thesis, section 3.10).
     /// </summary>
     public void HandingOver(SimulatedNode node)
     {
@@ -104,10 +107,10 @@ internal sealed class OfficeRules(SimulatedCluster cluster)
     }
 
     /// <summary>
-    /// A leader whose disk stalls does not stay when another voter, with the disk that counts, could lead.
+    /// A leader with a stalled disk must step down if another voter with its registered disk could lead.
     /// </summary>
-    /// <param name="node">It was told.</param>
-    /// <param name="told">The members by then: whoever gets a vote in the same step is asked the next time.</param>
+    /// <param name="node">The node to which the stall was reported.</param>
+    /// <param name="told">The configuration at that time. A member promoted in the same step counts next time.</param>
     public void Stalled(SimulatedNode node, ClusterConfiguration told)
     {
         bool hasSuccessor = told.Members.Any(m => m.IsVoter && m.Role != MemberRole.Witness && m.Id != node.Id
@@ -118,8 +121,8 @@ internal sealed class OfficeRules(SimulatedCluster cluster)
     }
 
     /// <summary>
-    /// A read was answered without asking anyone: no majority may be free to elect another leader, by what they know of
-    /// their clocks (thesis, section 6.4.1).
+    /// Checks a lease read: by their own clocks, no majority may be free to elect another leader (thesis, section
+    /// 6.4.1).
     /// </summary>
     public void AnsweredByLease(SimulatedNode node)
     {
@@ -137,7 +140,7 @@ internal sealed class OfficeRules(SimulatedCluster cluster)
             || (voter.History.Contacts.Now >= ElectionTimeout
                 && !voter.History.Contacts.IsLoyal(term, ElectionTimeout)));
 
-    /// <summary>With leases a promise outlives a change of role, and a restart.</summary>
+    /// <summary>With leases, the promise to a leader survives a role change and a restart.</summary>
     private bool IsLoyal(SimulatedNode node)
     {
         NodeHistory history = node.History;

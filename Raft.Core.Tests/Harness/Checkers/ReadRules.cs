@@ -13,7 +13,7 @@ internal sealed class ReadRules
 
     public void Acknowledge(long index) => Acknowledged = Math.Max(Acknowledged, index);
 
-    /// <summary>A server that still leads releases a read before entries that were proposed after it.</summary>
+    /// <summary>A server that is still leader must release a read before entries proposed after it.</summary>
     public static void Releasing(SimulatedNode node, PendingRead read)
     {
         RaftServer server = node.Server!;

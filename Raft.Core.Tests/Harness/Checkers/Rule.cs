@@ -2,7 +2,7 @@ using System.Runtime.CompilerServices;
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>States what must hold; the text is put together only when it does not.</summary>
+/// <summary>Assertions whose message is formatted only on failure.</summary>
 internal static class Rule
 {
     public static void Holds(bool holds, string rule)

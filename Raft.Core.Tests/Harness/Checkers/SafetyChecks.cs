@@ -1,6 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>All safety checkers of one run, and what they look at after every step.</summary>
+/// <summary>All safety checkers of one run, and the checks made after every step.</summary>
 internal sealed class SafetyChecks
 {
     public SafetyChecks(SimulatedCluster cluster)
@@ -26,7 +26,7 @@ internal sealed class SafetyChecks
 
     public ReadRules Reads { get; } = new();
 
-    /// <summary>The entry that every founding member starts with.</summary>
+    /// <summary>Records the first entry of every initial member.</summary>
     public void Found(in LogEntry first)
     {
         Log.Preset(EntryId.None, first);

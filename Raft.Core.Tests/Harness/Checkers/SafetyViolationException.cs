@@ -1,4 +1,4 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>A checker saw something that must never happen.</summary>
+/// <summary>A safety invariant was violated.</summary>
 internal sealed class SafetyViolationException(string rule) : Exception(rule);

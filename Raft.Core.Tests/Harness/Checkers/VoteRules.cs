@@ -1,8 +1,8 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Election Safety (Raft paper, figure 3): at most one leader a term, elected by a majority of the voters of which each
-/// had written its vote down, and no voter gives two votes in a term, whatever happened to it between them.
+/// Checks Election Safety (Raft paper, figure 3): each term has at most one leader, elected by a majority of persisted
+/// votes, and no voter votes twice in a term, even across crashes.
 /// </summary>
 internal sealed class VoteRules
 {

@@ -3,19 +3,19 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>Runs a workload, cuts the power at a step, and judges what the next start finds.</summary>
+/// <summary>Runs a workload, cuts the power at a step, and checks the state after recovery.</summary>
 internal sealed class CrashExplorer(IReadOnlyList<Operation> workload, CrashKind kind, int seed, bool fillsFiles = true)
 {
-    /// <summary>What a node does after it came back: enough to bring leftovers of the first life to light.</summary>
+    /// <summary>Operations run after recovery, to expose stale data from before the crash.</summary>
     private static readonly Operation[] Aftermath =
     [
         new(Verb.Append, 2), new(Verb.Sync), new(Verb.Vote, 2), new(Verb.Append, 1),
     ];
 
-    /// <summary>Number of starts that were judged.</summary>
+    /// <summary>The number of recoveries checked.</summary>
     public int Starts { get; private set; }
 
-    /// <summary>Steps of the whole workload when nothing happens.</summary>
+    /// <summary>Counts the steps of the workload without faults.</summary>
     public int CountSteps()
     {
         FaultyDisk disk = new();
@@ -41,7 +41,7 @@ internal sealed class CrashExplorer(IReadOnlyList<Operation> workload, CrashKind
         }
         catch (PowerCutException)
         {
-            // The node is gone; what it may rely on is still known.
+            // The node has crashed; its record of durable state remains.
         }
 
         Random random = new(seed + step);

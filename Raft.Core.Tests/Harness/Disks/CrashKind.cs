@@ -3,19 +3,19 @@ namespace Raft.Core.Tests.Harness;
 /// <summary>What a power cut leaves of the writes and directory changes that were not synced.</summary>
 internal enum CrashKind
 {
-    /// <summary>Nothing of them.</summary>
+    /// <summary>None of them survive.</summary>
     Lost,
 
-    /// <summary>All of them: only the process died.</summary>
+    /// <summary>All of them survive, as if only the process had died.</summary>
     Kept,
 
-    /// <summary>Any sectors of any of them, in no order; directory changes up to some point.</summary>
+    /// <summary>Arbitrary sectors survive, and a prefix of the directory changes.</summary>
     Torn,
 
-    /// <summary>All directory changes, none of the data: what a journal replays.</summary>
+    /// <summary>All directory changes survive but no data, as after a journal replay.</summary>
     NamesOnly,
 
-    /// <summary>No power cut: the process alone is killed. What it wrote is seen, and still not on disk.</summary>
+    /// <summary>Only the process is killed. Its writes are visible but still not durable.</summary>
     Killed,
 
     /// <summary>All data of files that keep their name, no directory change.</summary>

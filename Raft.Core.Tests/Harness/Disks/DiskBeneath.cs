@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>Passes everything on to another disk, for one that differs in a single point.</summary>
+/// <summary>Delegates to another disk. A base class for disks that override a single behaviour.</summary>
 internal abstract class DiskBeneath(IDisk disk) : IDisk
 {
     public bool Exists(string path) => disk.Exists(path);

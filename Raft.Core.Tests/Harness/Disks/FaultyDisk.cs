@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// A disk in memory that can lose its power before any change, tear what was not synced, and fail. Every change (write,
-/// sync, create, rename, delete) is one step.
+/// An in-memory disk that can lose power before any change, tear unsynced writes, and fail. Every change (write, sync,
+/// create, rename, delete) is one step.
 /// </summary>
 internal sealed class FaultyDisk : IDisk
 {
@@ -23,20 +23,20 @@ internal sealed class FaultyDisk : IDisk
     /// <summary>How much was read.</summary>
     public long BytesRead { get; private set; }
 
-    /// <summary>The power goes off instead of this step; never when it is 0.</summary>
+    /// <summary>The step before which the power is cut; 0 for never.</summary>
     public int CutAt { get; set; }
 
     /// <summary>This step fails; none when it is 0.</summary>
     public int FailAt { get; set; }
 
-    /// <summary>Length up to which all files together may grow.</summary>
+    /// <summary>The maximum total size of all files.</summary>
     public long Capacity { get; set; } = long.MaxValue;
 
     public FaultyFile this[string path] => _names[Key(path)];
 
     public IEnumerable<string> Paths => _names.Keys.Order(StringComparer.Ordinal);
 
-    /// <summary>Power comes back; open files of the former life are dead.</summary>
+    /// <summary>Restarts after a crash. Files opened before it become unusable.</summary>
     public void Crash(CrashKind kind, Random random)
     {
         if (kind == CrashKind.Killed)
@@ -60,7 +60,7 @@ internal sealed class FaultyDisk : IDisk
         Restart();
     }
 
-    /// <summary>The process ends without warning and starts again; what it wrote is seen, synced or not.</summary>
+    /// <summary>Kills and restarts the process. Its writes stay visible, synced or not.</summary>
     public void Restart()
     {
         _life++;
@@ -212,7 +212,7 @@ internal sealed class FaultyDisk : IDisk
             }
             catch (PowerCutException)
             {
-                file.Write(bytes, offset); // some of it may be on the platter
+                file.Write(bytes, offset); // part of the write may be durable
                 throw;
             }
 

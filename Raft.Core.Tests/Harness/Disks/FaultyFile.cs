@@ -1,8 +1,7 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// The content of a file on a <see cref="FaultyDisk"/>: what a reader sees, what is on the platter, and the changes on
-/// their way from one to the other.
+/// A file on a <see cref="FaultyDisk"/>: its visible content, its durable content, and the unsynced changes.
 /// </summary>
 internal sealed class FaultyFile
 {
@@ -40,12 +39,11 @@ internal sealed class FaultyFile
     }
 
     /// <summary>
-    /// What Linux does when writing back fails: the pages stay as they are and count as clean, so the next sync
-    /// succeeds without having stored them.
+    /// Models a failed writeback on Linux: the pages are marked clean, so the next sync succeeds without storing them.
     /// </summary>
     public void FailSync() => _dirty.Clear();
 
-    /// <summary>A damage that no crash explains.</summary>
+    /// <summary>Corrupts the file in a way that no crash could.</summary>
     public void Corrupt(long offset, int mask = 0x55)
     {
         _durable[offset] ^= (byte)mask;
@@ -84,7 +82,7 @@ internal sealed class FaultyFile
 
     private static void Tear(ref byte[] left, byte[] bytes, long offset, Random random)
     {
-        int keep = random.Next(4); // a quarter of the writes is lost whole, a quarter kept whole
+        int keep = random.Next(4); // a quarter of the writes are lost entirely, a quarter kept
         for (long at = offset; keep != 0 && at < offset + bytes.Length;)
         {
             long end = Math.Min((at / Sector * Sector) + Sector, offset + bytes.Length);

@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>A disk that says that it has only so many bytes, of which one directory uses some.</summary>
+/// <summary>A disk that reports a limited size, of which one directory uses a part.</summary>
 internal sealed class NarrowDisk(long size) : DiskBeneath(new PosixDisk())
 {
     private long _size = size;
@@ -20,7 +20,7 @@ internal sealed class NarrowDisk(long size) : DiskBeneath(new PosixDisk())
         }
         catch (FileNotFoundException)
         {
-            // One was just removed: as of the last look, then.
+            // A file was just deleted, so use the previous measurement.
         }
 
         return Math.Max(0, TotalBytes(directory) - Volatile.Read(ref _used));

@@ -14,10 +14,10 @@ internal enum Verb
     /// </summary>
     Snapshot,
 
-    /// <summary>Receive a snapshot <c>Count</c> entries ahead of the log, install it, and go on after it.</summary>
+    /// <summary>Install a received snapshot <c>Count</c> entries ahead of the log, and continue after it.</summary>
     Receive,
 
-    /// <summary>Let the syncer write and sync what was gathered.</summary>
+    /// <summary>Let the syncer write and sync the buffered entries.</summary>
     Sync,
 
     /// <summary>The log is idle for long enough to mark its end.</summary>

@@ -1,4 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>The power went off. Not an <see cref="IOException"/>: no code under test may handle it.</summary>
+/// <summary>
+/// Simulates a power cut. Not an <see cref="IOException"/>, so that code under test does not catch it.
+/// </summary>
 internal sealed class PowerCutException() : Exception("The power was cut.");

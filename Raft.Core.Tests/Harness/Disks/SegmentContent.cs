@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>What stands in a file of the log.</summary>
+/// <summary>The content of a log segment file.</summary>
 internal static class SegmentContent
 {
     public static SegmentHeader HeaderOf(FaultyDisk disk, string path)

@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>A disk that, while it is told to wait, does not make the new names of spare files durable.</summary>
+/// <summary>A disk that can be made to delay the durability of spare files' renames.</summary>
 internal sealed class SlowNames(IDisk disk) : DiskBeneath(disk), IDisposable
 {
     private readonly ManualResetEventSlim _mayGoOn = new(initialState: true);

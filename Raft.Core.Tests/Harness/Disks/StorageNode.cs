@@ -4,8 +4,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// A node reduced to what it does to its disk, and a record of what it may rely on: what was reported durable, and what
-/// was begun since.
+/// The storage operations of a node, with a record of what was reported durable and what was started since.
 /// </summary>
 internal sealed class StorageNode
 {
@@ -31,7 +30,7 @@ internal sealed class StorageNode
     private SnapshotStore _snapshots;
 
     /// <param name="disk">Its disk.</param>
-    /// <param name="fillsFiles">Whether log files are filled ahead, or grow as they are written.</param>
+    /// <param name="fillsFiles">Whether log files are preallocated, or grow as they are written.</param>
     public StorageNode(FaultyDisk disk, bool fillsFiles = true)
     {
         _disk = disk;
@@ -39,13 +38,13 @@ internal sealed class StorageNode
         Open();
     }
 
-    /// <summary>States of the log since the last one that was reported durable, which is the first.</summary>
+    /// <summary>The last log state reported durable, followed by all later states.</summary>
     public List<LogState> States { get; } = [LogState.Empty];
 
-    /// <summary>Terms and votes since the last one that was saved, which is the first.</summary>
+    /// <summary>The last saved term and vote, followed by all later ones.</summary>
     public List<(long Term, int Vote)> Votes { get; } = [(0, 0)];
 
-    /// <summary>Snapshots since the last one that was committed, which is the first.</summary>
+    /// <summary>The last committed snapshot, followed by all later ones.</summary>
     public List<EntryId> Snapshots { get; } = [EntryId.None];
 
     public RaftLog Log => _log;
@@ -61,7 +60,7 @@ internal sealed class StorageNode
         return new LogEntry(id, (EntryType)(id.Index % 3), (id.Term * 1_000_000) + id.Index, payload);
     }
 
-    /// <summary>Takes what is on the disk now as what was reported durable.</summary>
+    /// <summary>Treats the current disk content as reported durable.</summary>
     public void Accept()
     {
         Keep(States, LogState.Of(_log));
@@ -69,7 +68,7 @@ internal sealed class StorageNode
         Keep(Snapshots, ReadSnapshot());
     }
 
-    /// <summary>Brings the log behind the snapshot found, as a server does when it starts.</summary>
+    /// <summary>Aligns the log with the snapshot on disk, as a server does at startup.</summary>
     public void CatchUp()
     {
         EntryId snapshot = Snapshots[^1];
@@ -89,7 +88,7 @@ internal sealed class StorageNode
     }
 
     /// <summary>
-    /// What is wrong with the disk of a node that went through <paramref name="former"/>'s life, or null.
+    /// Describes how the recovered disk violates the guarantees given to <paramref name="former"/>, or returns null.
     /// </summary>
     public string? Judge(StorageNode former)
     {
@@ -188,7 +187,7 @@ internal sealed class StorageNode
 
     private void TakeSnapshot(long index)
     {
-        Sync(); // what is applied was committed, and here there is nobody else who could have it
+        Sync(); // applied entries are committed, so the only node must have them
         EntryId id = State.IdAt(index);
         if (id == State.Base)
             return;

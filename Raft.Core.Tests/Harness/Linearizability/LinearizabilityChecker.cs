@@ -2,28 +2,29 @@ namespace Raft.Core.Tests.Harness.Linearizability;
 
 /// <summary>One operation of one client on one object.</summary>
 /// <param name="Invoked">When it began, on a clock that all clients share.</param>
-/// <param name="Returned">When its answer came; null when none came: it may have taken effect at any time since, or
-/// not.</param>
-/// <param name="Call">What was asked, and what was answered if anything was.</param>
+/// <param name="Returned">
+/// When its reply arrived. Null if none did: it may have taken effect at any later time, or never.
+/// </param>
+/// <param name="Call">The request, and the reply if there was one.</param>
 internal sealed record ClientOperation<TCall>(long Invoked, long? Returned, TCall Call);
 
-/// <summary>How the object behaves when operations come one after another.</summary>
+/// <summary>The sequential specification of an object.</summary>
 internal interface ISequentialModel<TState, TCall>
     where TState : notnull
 {
     TState Initial { get; }
 
-    /// <summary>The state after the call, or null when it cannot have been answered as it was.</summary>
+    /// <summary>Returns whether the call's reply is possible in this state, and the state after the call.</summary>
     /// <param name="state">The state before; compared by value.</param>
     /// <param name="call">The call.</param>
-    /// <param name="isAnswered">False: nobody saw the answer, so any is right.</param>
+    /// <param name="isAnswered">False if the reply was lost, so that any reply is valid.</param>
     (bool Possible, TState State) Step(TState state, TCall call, bool isAnswered);
 }
 
 /// <summary>
-/// Decides whether a history is linearizable (Herlihy and Wing, 1990): whether every operation can be given one moment
-/// between its call and its answer so that the answers are those of a single object. The search is Wing and Gong's with
-/// Lowe's memory of (operations taken, state) pairs that lead nowhere.
+/// Decides whether a history is linearizable (Herlihy and Wing, 1990): whether each operation can be placed at one
+/// instant between its call and its reply so that the replies match a sequential object. Uses Wing and Gong's search
+/// with Lowe's memoization of dead-end (linearized operations, state) pairs.
 /// </summary>
 internal static class LinearizabilityChecker
 {
@@ -35,12 +36,12 @@ internal static class LinearizabilityChecker
         where TState : notnull => FindViolation(model, history) is null;
 
     /// <summary>
-    /// Null when the history is linearizable; else the answered operation before whose answer every order gets stuck:
-    /// the last of those, when there are several.
+    /// Returns null if the history is linearizable; otherwise the latest completed operation at whose reply the search
+    /// gets stuck.
     /// </summary>
     /// <remarks>
-    /// An operation that nobody saw answered can be placed late: just before an answer that shows its effect. So orders
-    /// with few of them between two answers are tried first; most histories are explained by one of those.
+    /// An operation without a reply can be linearized late, just before a reply that shows its effect. Orders with few
+    /// such operations between two replies are tried first, because they explain most histories.
     /// </remarks>
     /// <exception cref="InvalidOperationException">Too many orders would have to be tried.</exception>
     public static ClientOperation<TCall>? FindViolation<TState, TCall>(ISequentialModel<TState, TCall> model,
@@ -84,9 +85,7 @@ internal static class LinearizabilityChecker
         return head;
     }
 
-    /// <summary>
-    /// One search, with a limit of operations without an answer that are placed between two with one.
-    /// </summary>
+    /// <summary>One search, with a limit on the unanswered operations placed between two answered ones.</summary>
     private sealed class Search<TState, TCall>(ISequentialModel<TState, TCall> model,
         IReadOnlyList<ClientOperation<TCall>> history, int limit)
         where TState : notnull
@@ -120,7 +119,7 @@ internal static class LinearizabilityChecker
                 }
                 else if (!triesLost)
                 {
-                    // No answered operation fits next: one of those that nobody saw answered must have taken effect.
+                    // No answered operation fits next, so an unanswered one must have taken effect.
                     (entry, triesLost) = (_head.Next, true);
                 }
                 else if (TryUndo() is { } undone)
@@ -186,14 +185,14 @@ internal static class LinearizabilityChecker
 
         public Event? Previous { get; set; }
 
-        /// <summary>Takes this call and its return out of the line.</summary>
+        /// <summary>Unlinks this call and its return from the event list.</summary>
         public void Lift()
         {
             Out();
             end!.Out();
         }
 
-        /// <summary>Puts them back where they were.</summary>
+        /// <summary>Links the call and its return back into the list.</summary>
         public void Unlift()
         {
             end!.Back();

@@ -4,9 +4,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Harness.Linearizability;
 
-/// <summary>
-/// The checker itself: histories known to be right and wrong, and a slow, obvious search as the judge.
-/// </summary>
+/// <summary>Tests the checker with known valid and invalid histories, and against an exhaustive search.</summary>
 public sealed class LinearizabilityCheckerTests
 {
     [Test]

@@ -3,7 +3,8 @@ using System.Collections.Immutable;
 namespace Raft.Core.Tests.Harness.Linearizability;
 
 /// <summary>
-/// A call on a register. A read's <paramref name="Value"/> is its answer; a compare-and-set answers whether it did.
+/// A call on a register. For a read, <paramref name="Value"/> is the result; a compare-and-set returns whether it
+/// succeeded.
 /// </summary>
 internal sealed record RegisterCall(RegisterVerb Verb, string? Value, string? Expected = null, bool Succeeded = true);
 
@@ -33,7 +34,7 @@ internal sealed class RegisterModel : ISequentialModel<RegisterModel.State, Regi
     internal readonly record struct State(string? Value);
 }
 
-/// <summary>A call on a counter: adds, and answers the sum; a read adds 0. Redis: INCRBY, GET.</summary>
+/// <summary>A call that adds to a counter and returns the sum; a read adds 0. Redis: INCRBY, GET.</summary>
 internal sealed record CounterCall(long Add, long Answer);
 
 internal sealed class CounterModel : ISequentialModel<long, CounterCall>
@@ -51,8 +52,8 @@ internal sealed class CounterModel : ISequentialModel<long, CounterCall>
 /// A call on a list: appends a value, or reads all of them when there is none. Redis: RPUSH, LRANGE 0 -1.
 /// </summary>
 /// <param name="Append">The value to append, or null for a read.</param>
-/// <param name="Read">What a read answered.</param>
-/// <param name="Length">What an append answered.</param>
+/// <param name="Read">The result of a read.</param>
+/// <param name="Length">The result of an append.</param>
 internal sealed record ListCall(string? Append, ImmutableArray<string> Read = default, long Length = 0);
 
 internal sealed class ListModel : ISequentialModel<ListModel.State, ListCall>

@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace Raft.Core.Tests.Harness.Linearizability;
 
 /// <summary>
-/// Collects what clients on many threads did to many objects in real time, for the checker. Every operation is noted
-/// when it has ended: answered, or of unknown fate. One that certainly did nothing is not noted.
+/// Records the operations of concurrent clients in real time, for the checker. An operation is recorded when it ends,
+/// with a reply or with an unknown outcome. One that certainly had no effect is omitted.
 /// </summary>
 /// <typeparam name="TCall">A call of the model, such as <see cref="RegisterCall"/>.</typeparam>
 internal sealed class OperationHistory<TCall>
@@ -15,7 +15,7 @@ internal sealed class OperationHistory<TCall>
     /// <summary>The clock that all clients share: take it before a request is sent and after its answer came.</summary>
     public static long Now => Stopwatch.GetTimestamp();
 
-    /// <summary>Operations noted so far.</summary>
+    /// <summary>The number of operations recorded.</summary>
     public int Count
     {
         get
@@ -25,18 +25,16 @@ internal sealed class OperationHistory<TCall>
         }
     }
 
-    /// <summary>An operation was answered; the call holds what was asked and what was answered.</summary>
+    /// <summary>Records a completed operation; the call holds the request and the reply.</summary>
     public void Answered(string key, long invoked, TCall call) =>
         Add(key, new ClientOperation<TCall>(invoked, Now, call));
 
     /// <summary>
-    /// An operation timed out or lost its connection: it may have taken effect at any time since, or not.
+    /// Records an operation that timed out or lost its connection. It may take effect later, or never.
     /// </summary>
     public void Lost(string key, long invoked, TCall call) => Add(key, new ClientOperation<TCall>(invoked, null, call));
 
-    /// <summary>
-    /// Checks one object after another. Null when all are linearizable, else a text for the test's report.
-    /// </summary>
+    /// <summary>Checks each object. Returns null if all are linearizable, otherwise a failure message.</summary>
     public string? FindViolation<TState>(ISequentialModel<TState, TCall> model)
         where TState : notnull
     {

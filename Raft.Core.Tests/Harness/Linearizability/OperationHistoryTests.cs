@@ -27,7 +27,7 @@ public sealed class OperationHistoryTests
         Assert.That(violation, Does.Contain("is not linearizable").And.Contain("CounterCall"));
     }
 
-    /// <summary>Every third append loses its answer; half of those took effect. Nothing else is wrong.</summary>
+    /// <summary>Every third append loses its reply, and half of those take effect. There are no other faults.</summary>
     [Test]
     public void ManyAppendsWithUnknownOutcomeAreLinearizable()
     {

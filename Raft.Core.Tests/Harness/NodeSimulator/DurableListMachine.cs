@@ -10,7 +10,7 @@ internal sealed class DurableListMachine : ListMachine, IDurableStateMachine<lon
 
     private readonly List<(string Checkpoint, long[] Values)> _commits;
 
-    /// <param name="node">Its node.</param>
+    /// <param name="node">The id of the node.</param>
     /// <param name="ledger">Checks what is applied.</param>
     /// <param name="commits">The database: its latest commits, of which a power cut may undo any number.</param>
     public DurableListMachine(int node, EntryLedger ledger, List<(string Checkpoint, long[] Values)> commits)

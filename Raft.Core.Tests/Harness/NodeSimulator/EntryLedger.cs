@@ -1,16 +1,16 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>What was applied where, what callers were told, and whether the two agree.</summary>
+/// <summary>Checks that the applied entries agree with the results returned to callers.</summary>
 internal sealed class EntryLedger
 {
     private readonly Dictionary<long, (EntryId Id, long Value)> _applied = [];
     private readonly HashSet<long> _refused = [];
     private readonly Dictionary<long, long> _acknowledged = [];
 
-    /// <summary>The highest position that a caller was told.</summary>
+    /// <summary>The highest position returned to a caller.</summary>
     public long Acknowledged { get; private set; }
 
-    /// <summary>A node applies an entry: every node the same one at this place.</summary>
+    /// <summary>Checks that every node applies the same entry at this position.</summary>
     public void Apply(int node, in LogEntry entry, long value)
     {
         if (_applied.TryGetValue(entry.Index, out (EntryId Id, long Value) known))
@@ -24,17 +24,17 @@ internal sealed class EntryLedger
         }
     }
 
-    /// <summary>A caller was told that its value is in place.</summary>
+    /// <summary>Records that a value was acknowledged to its caller.</summary>
     public void Acknowledge(long value, long position)
     {
         _acknowledged.Add(value, position);
         Acknowledged = Math.Max(Acknowledged, position);
     }
 
-    /// <summary>A caller was told that nothing was done.</summary>
+    /// <summary>Records that a caller was told that its proposal had no effect.</summary>
     public void Refuse(long value) => _refused.Add(value);
 
-    /// <summary>All that was promised, against the state in the end.</summary>
+    /// <summary>Checks all recorded results against the final state.</summary>
     public void Judge(IReadOnlyList<long> values)
     {
         Rule.Holds(values.Distinct().Count() == values.Count, $"applied twice: {values.GroupBy(v => v).FirstOrDefault(g => g.Count() > 1)?.Key}");

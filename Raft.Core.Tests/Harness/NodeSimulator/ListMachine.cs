@@ -3,12 +3,12 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>Keeps every value that was proposed, in order; answers its place.</summary>
+/// <summary>Appends every proposed value to a list and returns its position.</summary>
 internal class ListMachine(int node, EntryLedger ledger) : IStateMachine<long>
 {
     public IReadOnlyList<long> Values => Stored;
 
-    /// <summary>How often a snapshot became the state.</summary>
+    /// <summary>The number of snapshots restored.</summary>
     public int Restores { get; private set; }
 
     protected List<long> Stored { get; } = [];

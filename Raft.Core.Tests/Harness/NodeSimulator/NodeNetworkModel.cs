@@ -3,8 +3,9 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Connections between processes: what is sent on one arrives in order or, when it breaks, up to some frame. Each node
-/// has its own to every other, and one more for long frames. A cut may break them, or only hold up what they carry.
+/// Connections between processes. Frames arrive in order; a broken connection delivers only a prefix. Each node has a
+/// connection to every other, and a second one for long frames. A partition may break connections or only delay their
+/// frames.
 /// </summary>
 internal sealed class NodeNetworkModel(NodeWorld world)
 {
@@ -13,7 +14,7 @@ internal sealed class NodeNetworkModel(NodeWorld world)
 
     public bool IsCut(int from, int to) => _cuts.Contains((from, to));
 
-    /// <summary>Nothing goes from one node to the other any more, until <see cref="Join"/>.</summary>
+    /// <summary>Blocks traffic from one node to the other until <see cref="Join"/>.</summary>
     public void Cut(int from, int to, bool breaks)
     {
         _cuts.Add((from, to));
@@ -39,7 +40,7 @@ internal sealed class NodeNetworkModel(NodeWorld world)
         }
     }
 
-    /// <summary>Something gets to the other side, unless that is cut off.</summary>
+    /// <summary>Delivers to the other node unless the link is cut.</summary>
     public void Arrive(int from, int to, Action arrive)
     {
         if (IsCut(from, to))

@@ -1,16 +1,16 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Whole nodes of Raft.Storage, with their logs, files and state machines, on one thread: disks, connections and time are
-/// simulated, and one seed decides about all of them.
+/// Simulates complete Raft.Storage nodes, with logs, files and state machines, on one thread. One seed determines the
+/// behaviour of disks, connections and time.
 /// </summary>
 internal sealed class NodeWorld : IDisposable
 {
     private readonly PriorityQueue<Action, (long When, long Sequence)> _events = new();
     private long _sequence;
 
-    /// <param name="settings">What it is like.</param>
-    /// <param name="trace">Hears what happens.</param>
+    /// <param name="settings">The parameters of the run.</param>
+    /// <param name="trace">Receives the trace of events.</param>
     public NodeWorld(NodeWorldSettings settings, TextWriter? trace = null)
     {
         Settings = settings;
@@ -43,16 +43,16 @@ internal sealed class NodeWorld : IDisposable
     /// <summary>Milliseconds since the start.</summary>
     public long Now { get; private set; }
 
-    /// <summary>The faults are over.</summary>
+    /// <summary>Whether fault injection has ended.</summary>
     public bool IsHealed { get; private set; }
 
-    /// <summary>Milliseconds that something may be on its way.</summary>
+    /// <summary>The maximum network delay in milliseconds.</summary>
     public int Latency => IsHealed ? 1 : Settings.MaxLatency;
 
     public SimulatedProcess this[int id] => Nodes[id - 1];
 
-    /// <summary>Runs a world, ends its faults, and judges it.</summary>
-    /// <returns>What was wrong, or null.</returns>
+    /// <summary>Runs a simulation, ends its faults, and checks the result.</summary>
+    /// <returns>The failure, or null.</returns>
     public static Exception? Play(NodeWorldSettings settings, TextWriter? trace = null)
     {
         Exception? first = null;
@@ -66,7 +66,7 @@ internal sealed class NodeWorld : IDisposable
             }
             catch (Exception exception)
             {
-                first = exception; // to close a world in the middle of its faults may fail, too
+                first = exception; // disposing during faults may fail too
             }
         }
         catch (Exception exception)
@@ -168,7 +168,7 @@ internal sealed class NodeWorld : IDisposable
         After(Random.Next(50, 2000), () => Network.Join(from, to));
     }
 
-    /// <summary>Ends every fault, waits, and looks whether all is as it was promised.</summary>
+    /// <summary>Ends all faults, waits, and checks every guarantee.</summary>
     public void Finish()
     {
         IsHealed = true;
@@ -195,12 +195,12 @@ internal sealed class NodeWorld : IDisposable
     }
 }
 
-/// <summary>What one run is like. Chances are in permille of the chances there are.</summary>
+/// <summary>The parameters of one run. Probabilities are in permille.</summary>
 internal sealed record NodeWorldSettings(int Seed)
 {
     public int Nodes { get; init; } = 3;
 
-    /// <summary>Milliseconds that callers are patient.</summary>
+    /// <summary>The callers' timeout in milliseconds.</summary>
     public int Timeout { get; init; } = 4000;
 
     public int ElectionTimeout { get; init; } = 300;
@@ -215,10 +215,10 @@ internal sealed record NodeWorldSettings(int Seed)
     /// <summary>Whether the state machines have databases of their own, and proposals have tokens.</summary>
     public bool IsDurable => Seed % 5 == 4;
 
-    /// <summary>By how much timers are late. In every other world so much that they hide no other delay.</summary>
+    /// <summary>The delay of timers. For odd seeds it is so long that timers cannot mask another delay.</summary>
     public int TimerDelay => Seed % 2 * 100;
 
-    /// <summary>Bytes that may wait to be committed: a leader puts off what is beyond them.</summary>
+    /// <summary>The limit on uncommitted bytes, beyond which a leader defers proposals.</summary>
     public int MaxUncommitted { get; init; } = 1_000_000;
 
     /// <summary>Milliseconds between two faults; 0: none.</summary>
@@ -227,7 +227,7 @@ internal sealed record NodeWorldSettings(int Seed)
     /// <summary>Milliseconds between two calls at a node.</summary>
     public int CallInterval { get; init; } = 15;
 
-    /// <summary>Another run for each seed.</summary>
+    /// <summary>Derives settings from a seed.</summary>
     public static NodeWorldSettings Draw(int seed)
     {
         Random random = new(seed * 31);

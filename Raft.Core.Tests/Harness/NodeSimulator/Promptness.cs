@@ -1,18 +1,18 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// What a healthy cluster owes its callers: answers without waiting for a heartbeat, and after the death of its leader
-/// without waiting until a silence is over. Nothing is wrong with an answer that comes late, so only this finds it.
+/// Checks latency. A healthy cluster must answer without waiting for a heartbeat, and must replace a crashed leader
+/// without waiting for an election timeout. Late answers violate no safety rule, so only these checks find them.
 /// </summary>
 internal sealed class Promptness(NodeWorld world)
 {
-    /// <summary>Milliseconds: half of the time between two heartbeats, and more than all ways and disks take.</summary>
+    /// <summary>Milliseconds: half a heartbeat interval, and more than all network and disk delays together.</summary>
     private const int Prompt = 30;
 
-    /// <summary>Twice what it takes until there is a connection again.</summary>
+    /// <summary>Twice the time needed to reconnect.</summary>
     private const int AfterABreak = 400;
 
-    /// <summary>Less than the shortest silence that makes a follower campaign.</summary>
+    /// <summary>Less than the minimum election timeout.</summary>
     private const int AfterADeath = 100;
 
     public void Judge()

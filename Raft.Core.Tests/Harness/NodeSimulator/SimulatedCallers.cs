@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// The program around one node: proposes and reads as <see cref="RaftNode{TResult}"/> does for it, and remembers what it
-/// was told.
+/// The application on one node. It proposes and reads as <see cref="RaftNode{TResult}"/> would, and records the
+/// results.
 /// </summary>
 internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
 {
@@ -12,13 +12,13 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     private long _numbers;
     private long _lastPosition;
 
-    /// <summary>Calls that are not answered.</summary>
+    /// <summary>The number of pending calls.</summary>
     public int Waiting => _calls.Count;
 
     /// <summary>Proposes a value that no other call has.</summary>
     public void Write() => Write(world.Chance(30) ? world.Random.Next(2000, 4900) : world.Random.Next(8, 200));
 
-    /// <summary>The same, with an entry that goes with others.</summary>
+    /// <summary>Proposes a unique value in an entry short enough to be batched.</summary>
     public void WriteShort() => Write(8);
 
     private void Write(int length)
@@ -53,7 +53,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
             _calls.Add(new Call(request, 0, world.Now, world.Ledger.Acknowledged));
     }
 
-    /// <summary>Looks what was answered.</summary>
+    /// <summary>Collects the results of completed calls.</summary>
     public void Look()
     {
         foreach (Call call in _calls.ToArray())
@@ -76,7 +76,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
         }
     }
 
-    /// <summary>The process has ended: nobody will ever know.</summary>
+    /// <summary>The process has died, so the outcomes of its pending calls stay unknown.</summary>
     public void Died()
     {
         Look();
@@ -124,9 +124,9 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
             world.Ledger.Refuse(call.Value);
     }
 
-    /// <param name="Request">What was asked.</param>
+    /// <param name="Request">The request.</param>
     /// <param name="Value">What was proposed; 0: a read.</param>
-    /// <param name="Began">When.</param>
-    /// <param name="Required">What had been acknowledged by then, anywhere.</param>
+    /// <param name="Began">When the call started.</param>
+    /// <param name="Required">The highest position acknowledged on any node by then.</param>
     private sealed record Call(Request<long> Request, long Value, long Began, long Required);
 }

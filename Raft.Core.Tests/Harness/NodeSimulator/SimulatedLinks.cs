@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>The connections that one process has made to the others, from its start to its end.</summary>
+/// <summary>The outgoing connections of one incarnation of a process.</summary>
 internal sealed class SimulatedLinks(NodeWorld world, SimulatedProcess self) : INodeNetwork
 {
     private readonly Dictionary<int, SimulatedLink> _links = [];
@@ -27,7 +27,7 @@ internal sealed class SimulatedLinks(NodeWorld world, SimulatedProcess self) : I
             link.Flush();
     }
 
-    /// <summary>The connections to a node end; what is on its way may be lost.</summary>
+    /// <summary>Closes the connections to a node. Frames in flight may be lost.</summary>
     public void Break(int nodeId) => _links.GetValueOrDefault(nodeId)?.Break();
 
     /// <summary>The process has ended, and its connections with it.</summary>
@@ -38,7 +38,7 @@ internal sealed class SimulatedLinks(NodeWorld world, SimulatedProcess self) : I
             link.Break();
     }
 
-    /// <summary>Whether frames still leave: not after the process has ended in the middle of a step.</summary>
+    /// <summary>Whether frames are still sent. False once the process has crashed, even within a step.</summary>
     public bool IsAlive => !_hasEnded && self.Links == this;
 
     public void Welcome(int nodeId, SendQueue back) => throw new NotSupportedException();
@@ -51,16 +51,16 @@ internal sealed class SimulatedLinks(NodeWorld world, SimulatedProcess self) : I
 
     public void Drop(ClusterConfiguration committed)
     {
-        // Nobody is removed.
+        // The simulation removes no members.
     }
 
     public void Dispose() => End();
 }
 
-/// <summary>The way from one process to another.</summary>
+/// <summary>The link from one process to another.</summary>
 internal sealed class SimulatedLink : IPeerLink
 {
-    // Long for entries of a simulation.
+    // The size from which a frame counts as long in the simulation.
     private const int LongFrame = 2000;
 
     private readonly NodeWorld _world;
@@ -153,7 +153,7 @@ internal sealed class SimulatedConnection(NodeWorld world, int from, int to) : I
         world.After(_arrival - world.Now, () => world.Network.Arrive(from, to, () => Receive(frames)));
     }
 
-    /// <summary>What has not arrived is lost.</summary>
+    /// <summary>Closes the connection and drops the frames in flight.</summary>
     public void End() => _hasEnded = true;
 
     private void Receive(byte[][] frames)
@@ -165,7 +165,7 @@ internal sealed class SimulatedConnection(NodeWorld world, int from, int to) : I
             {
                 if (!_hasEnded && other.Incarnation == _incarnation)
                 {
-                    // The node reads from a buffer that is used again.
+                    // The node reads from a buffer that is reused.
                     byte[] buffer = [.. frame];
                     member.Receive(from, buffer, _scratch);
                     Array.Fill(buffer, (byte)0xEE);

@@ -4,7 +4,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// One process with its disk: everything of a <see cref="RaftNode{TResult}"/> but its threads, sockets and clock.
+/// One process with its disk: a <see cref="RaftNode{TResult}"/> without its threads, sockets and clock.
 /// </summary>
 internal sealed class SimulatedProcess : IDisposable
 {
@@ -40,7 +40,7 @@ internal sealed class SimulatedProcess : IDisposable
 
     public long StoreId { get; }
 
-    /// <summary>Counts the starts: what belongs to an earlier life is ignored.</summary>
+    /// <summary>Counts the starts, so that events of an earlier incarnation can be ignored.</summary>
     public int Incarnation { get; private set; }
 
     public bool IsUp { get; private set; }
@@ -51,15 +51,17 @@ internal sealed class SimulatedProcess : IDisposable
 
     public SimulatedLinks? Links { get; private set; }
 
-    /// <summary>Whether it is up and does not stand still.</summary>
+    /// <summary>Whether the process is up and not paused.</summary>
     public bool Answers => IsUp && !_isPaused;
 
     public bool Leads => IsUp && _member.State.Role == RaftRole.Leader;
 
-    /// <summary>The last entry in its state.</summary>
+    /// <summary>The index of the last applied entry.</summary>
     public long Applied => _loop.AppliedIndex;
 
-    /// <summary>Whether a snapshot of a leader's has replaced the state in this life: it may pass over proposals.</summary>
+    /// <summary>
+    /// Whether this incarnation has installed a leader's snapshot, which may cover pending proposals.
+    /// </summary>
     public bool HasLoadedSnapshot => Machine.Restores > _restores;
 
     public void Start()
@@ -113,7 +115,9 @@ internal sealed class SimulatedProcess : IDisposable
         _world.After(1, Tick);
     }
 
-    /// <summary>Runs something in this process; later if it stands still, never if it has ended.</summary>
+    /// <summary>
+    /// Runs an action in this process. It is deferred while the process is paused, and dropped if it has ended.
+    /// </summary>
     public void Do(Action<NodeMember> action)
     {
         int incarnation = Incarnation;
@@ -133,7 +137,7 @@ internal sealed class SimulatedProcess : IDisposable
         }
     }
 
-    /// <summary>The process ends now.</summary>
+    /// <summary>Crashes the process.</summary>
     public void Crash(CrashKind kind)
     {
         if (!IsUp)
@@ -154,7 +158,7 @@ internal sealed class SimulatedProcess : IDisposable
 
         foreach (SimulatedProcess other in _world.Nodes.Where(other => other != this))
         {
-            // Nobody says that a machine has lost its power.
+            // Peers get no notification when a machine loses power.
             int notices = _world.Random.Next(kind == CrashKind.Killed ? 20 : 4 * _world.Settings.ElectionTimeout);
             _world.After(notices, () => other.Links?.Break(Id));
         }
@@ -162,13 +166,13 @@ internal sealed class SimulatedProcess : IDisposable
         _world.After(_world.Random.Next(10, 1500), Start);
     }
 
-    /// <summary>The power goes off at a change to the disk from now on, in the middle of a step.</summary>
+    /// <summary>Cuts the power at the given disk change, counted from now, in the middle of a step.</summary>
     public void CutPowerAt(int change) => _disk.CutAt = _disk.Steps + change;
 
-    /// <summary>A change to the disk from now on fails.</summary>
+    /// <summary>Fails the given disk change, counted from now.</summary>
     public void FailDiskAt(int change) => _disk.FailAt = _disk.Steps + change;
 
-    /// <summary>The process stands still.</summary>
+    /// <summary>Suspends the process.</summary>
     public void Pause(int milliseconds)
     {
         if (!IsUp || _isPaused)
@@ -185,7 +189,7 @@ internal sealed class SimulatedProcess : IDisposable
         Start();
     }
 
-    /// <summary>An orderly end.</summary>
+    /// <summary>Shuts down cleanly.</summary>
     public void Dispose()
     {
         _member.Dispose();
@@ -202,7 +206,7 @@ internal sealed class SimulatedProcess : IDisposable
             action();
     }
 
-    /// <summary>The log's thread waits for the lock of consensus, and more is appended meanwhile.</summary>
+    /// <summary>Simulates the log's thread waiting for the consensus lock while more entries are appended.</summary>
     private void ReportSyncsLate(RaftLog log)
     {
         Action report = log.Synced!;
@@ -233,7 +237,7 @@ internal sealed class SimulatedProcess : IDisposable
         }
     });
 
-    /// <summary>What only a real failure of the disk may end.</summary>
+    /// <summary>Runs an action that may fail only through an injected disk fault.</summary>
     private void Guard(Action action)
     {
         try
@@ -247,7 +251,7 @@ internal sealed class SimulatedProcess : IDisposable
         }
         catch (StorageException)
         {
-            Crash(CrashKind.Killed); // at its start
+            Crash(CrashKind.Killed); // during startup
             return;
         }
 
@@ -273,7 +277,7 @@ internal sealed class SimulatedProcess : IDisposable
         _ => CrashKind.Torn,
     });
 
-    /// <summary>What the threads of a real node would do next.</summary>
+    /// <summary>Runs the pending work of a real node's threads.</summary>
     private void Settle()
     {
         if (!IsUp)
@@ -342,7 +346,7 @@ internal sealed class SimulatedProcess : IDisposable
         }
     }
 
-    /// <summary>Rings once each time that it is set.</summary>
+    /// <summary>A one-shot timer on simulated time.</summary>
     private sealed class WorldTimer(SimulatedProcess node, int delay, Action ring) : ITimer
     {
         private int _settings;

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>What a simulated node says, with the time, where somebody wants to see it.</summary>
+/// <summary>Writes a simulated node's log lines, with the time, to the trace if there is one.</summary>
 internal sealed class WorldLogger(NodeWorld world, int node) : ILogger
 {
     public IDisposable? BeginScope<TState>(TState state)

@@ -5,8 +5,8 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// The driver of node 1 in a cluster of three, with a test as its program and as node 2. A waiter is a word, which is
-/// also its payload; one of <see cref="Long"/> letters or more is a long proposal.
+/// The driver of node 1 in a cluster of three. The test acts as its application and as node 2. A waiter is a word,
+/// which is also its payload; a word of <see cref="Long"/> letters or more is a long proposal.
 /// </summary>
 internal sealed class LoneDriver
     : IReplicaHost<string>, IDriverOwner, IProposalAdmission<string>, IPeerLinks, IPeerLink, IDisposable
@@ -40,16 +40,16 @@ internal sealed class LoneDriver
 
     public RaftDriver<string> Driver { get; }
 
-    /// <summary>The connection to node 2. Null: there is none.</summary>
+    /// <summary>The connection to node 2, or null if disconnected.</summary>
     public Wire? Connection { get; set; } = new();
 
-    /// <summary>That for long proposals.</summary>
+    /// <summary>The connection for long proposals.</summary>
     public Wire Lane { get; } = new();
 
-    /// <summary>What became of waiters, in order.</summary>
+    /// <summary>The outcomes of the waiters, in order.</summary>
     public List<string> Told { get; } = [];
 
-    /// <summary>What this node decides as the leader, where it does not take a proposal.</summary>
+    /// <summary>The proposals that this node refuses as leader, with the reasons.</summary>
     public Dictionary<string, ProposalRefusal> Verdicts { get; } = [];
 
     /// <summary>Payloads for which this node has no disk space as the leader.</summary>
@@ -58,10 +58,10 @@ internal sealed class LoneDriver
     /// <summary>Proposals that are no longer wanted.</summary>
     public HashSet<string> Withdrawn { get; } = [];
 
-    /// <summary>Whether waiters go on with the next leader.</summary>
+    /// <summary>Whether waiters are retried with the next leader.</summary>
     public bool Outlives { get; set; } = true;
 
-    /// <summary>How far the state machine has come.</summary>
+    /// <summary>The state machine's applied index.</summary>
     public long Applied { get; set; }
 
     /// <summary>Whether the state machine finishes each entry as it is handed over.</summary>
@@ -71,7 +71,7 @@ internal sealed class LoneDriver
 
     public long Last => _log.Last.Index;
 
-    /// <summary>The program's entries in the log, each as its number and its word.</summary>
+    /// <summary>The application's entries in the log, each as its sequence number and word.</summary>
     public IEnumerable<string> Appended => Enumerable.Range(1, (int)Last)
         .Select(index => _log.Slice(index, 1, long.MaxValue).Span[0])
         .Where(entry => entry.Type == EntryType.Application).Select(entry => Show(entry.Payload));
@@ -94,7 +94,7 @@ internal sealed class LoneDriver
             Driver.Forward(Encoding.ASCII.GetBytes(word), word, needsLeader: false);
     }
 
-    /// <summary>Node 2 leads a term, and has committed all that is here and these payloads.</summary>
+    /// <summary>Makes node 2 the leader of a term, which commits this node's log and these payloads.</summary>
     public void Follow(long term, params byte[][] payloads)
     {
         LogEntry[] entries = [.. payloads.Select(
@@ -103,7 +103,9 @@ internal sealed class LoneDriver
         _log.Syncer.SyncOnce();
     }
 
-    /// <summary>Node 2 leads a term whose first entry takes the place of all that is here behind the first.</summary>
+    /// <summary>
+    /// Makes node 2 the leader of a term whose first entry overwrites all but this node's first entry.
+    /// </summary>
     public void BeOverwritten(long term)
     {
         LogEntry[] entries = [new LogEntry(new EntryId(term, 2), EntryType.Application, 0, default)];
@@ -111,7 +113,7 @@ internal sealed class LoneDriver
         _log.Syncer.SyncOnce();
     }
 
-    /// <summary>A proposal of this node as the leader appends it.</summary>
+    /// <summary>Encodes a proposal of this node as the leader would append it.</summary>
     public byte[] Named(long number, string word)
     {
         byte[] payload = Driver.Named(Encoding.ASCII.GetBytes(word));
@@ -129,14 +131,14 @@ internal sealed class LoneDriver
         Driver.Steps.Step(static server => server.Receive(2, new VoteReply(server.Term, false, Granted: true, 2)));
     }
 
-    /// <summary>This leader and node 2 have all of its log.</summary>
+    /// <summary>Makes the whole log durable on this leader and on node 2.</summary>
     public void Commit()
     {
         _log.Syncer.SyncOnce();
         Driver.Steps.Step(server => server.Receive(2, new AppendReply(Term, true, Last, default, 0, 2)));
     }
 
-    /// <summary>A frame comes from node 2.</summary>
+    /// <summary>Delivers a frame from node 2.</summary>
     public void Receive(Action<IFrameQueue> write)
     {
         Wire wire = new();
@@ -147,10 +149,10 @@ internal sealed class LoneDriver
     public void Refuse(long number, ProposalRefusal reason) =>
         Receive(queue => ForwardingCodec.WriteRefusal(queue, Driver.Forwarding.Session, number, reason));
 
-    /// <summary>Time passes for timers, but Raft hears nothing of it: there is no heartbeat.</summary>
+    /// <summary>Advances timers without ticking Raft, so no heartbeat is sent.</summary>
     public void Wait(TimeSpan time) => _time.Advance(time);
 
-    /// <summary>What the appends to node 2 since the last look say is committed.</summary>
+    /// <summary>The commit indexes in the appends sent to node 2 since the last call.</summary>
     public List<long> TakeCommits()
     {
         List<long> commits = [];
@@ -165,7 +167,7 @@ internal sealed class LoneDriver
         return commits;
     }
 
-    /// <summary>Time passes in short steps, before each of which something may happen.</summary>
+    /// <summary>Advances time in short steps, optionally running an action before each.</summary>
     public void Pass(TimeSpan time, Action? each = null)
     {
         TimeSpan step = TimeSpan.FromMilliseconds(50);
@@ -177,7 +179,7 @@ internal sealed class LoneDriver
         }
     }
 
-    /// <summary>The frames of proposals since the last look; one that says it is the first begins with an arrow.</summary>
+    /// <summary>The proposal frames sent since the last call. A frame marked as first begins with an arrow.</summary>
     public string[] TakeSent(Wire? wire = null)
     {
         wire ??= Connection!;
@@ -244,7 +246,7 @@ internal sealed class LoneDriver
     private string Show(ReadOnlyMemory<byte> payload) =>
         $"{_names.Remove(ref payload).Sequence}{Encoding.Latin1.GetString(payload.Span)}";
 
-    /// <summary>Keeps what is sent on it.</summary>
+    /// <summary>A connection that records the frames sent on it.</summary>
     internal sealed class Wire : IFrameQueue, IFrameLane
     {
         public List<byte[]> Frames { get; } = [];

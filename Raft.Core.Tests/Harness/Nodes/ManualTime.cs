@@ -1,6 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>Time that passes only when told.</summary>
+/// <summary>A clock that advances only when the test advances it.</summary>
 internal sealed class ManualTime : TimeProvider
 {
     private readonly Lock _lock = new();

@@ -15,7 +15,7 @@ internal sealed class TestCluster : IAsyncDisposable
 
     public string[] Addresses { get; }
 
-    /// <summary>What the nodes are started with, but for directory, address and members.</summary>
+    /// <summary>The options of all nodes, except for directory, address and members.</summary>
     public RaftNodeOptions Options { get; set; } = new()
     {
         Directory = "",
@@ -59,8 +59,8 @@ internal sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// For the calls around the one that a test has shortened the timeout for: a busy machine needs longer to elect. A
-    /// call is made again only when it has done nothing.
+    /// Retries a call while it fails without effect. For tests that shorten the timeout for one call: on a busy
+    /// machine, their other calls may time out before an election completes.
     /// </summary>
     public static async Task<T> OnceAvailableAsync<T>(Func<Task<T>> call)
     {

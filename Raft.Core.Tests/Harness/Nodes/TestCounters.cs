@@ -4,7 +4,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Many counters, for tests: an entry names one and what to add, and answers its value. Where that is too large it fails.
+/// A set of counters. An entry adds to one and returns its value, and fails if the amount is too large.
 /// </summary>
 internal sealed class TestCounters : IStateMachine<long>, IResultFormat<long>
 {
@@ -18,7 +18,7 @@ internal sealed class TestCounters : IStateMachine<long>, IResultFormat<long>
         return entry;
     }
 
-    /// <summary>The last entry's.</summary>
+    /// <summary>The timestamp of the last entry.</summary>
     public long LastTime { get; private set; }
 
     public long this[int counter] => _values.GetValueOrDefault(counter);

@@ -1,12 +1,12 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// A whole run written down: the settings, then what is done to the cluster and when. Running it twice does the same
-/// twice. After the last step all faults end and the cluster has to become useful again.
+/// A complete, deterministic run: the settings, then the timed steps applied to the cluster. After the last step all
+/// faults end and the cluster must become available again.
 /// </summary>
 internal sealed record Schedule(SimulationSettings Settings, IReadOnlyList<ScheduleStep> Steps)
 {
-    /// <summary>Reads a schedule; of a scenario, its settings and steps.</summary>
+    /// <summary>Parses a schedule, or the settings and steps of a scenario.</summary>
     public static Schedule Parse(string text)
     {
         List<string> lines = [.. text.Split('\n')
@@ -20,7 +20,7 @@ internal sealed record Schedule(SimulationSettings Settings, IReadOnlyList<Sched
             [.. lines.Skip(1).Select(ScheduleStep.Parse)]);
     }
 
-    /// <summary>Runs to the end or to the first thing that must not happen.</summary>
+    /// <summary>Runs to the end or to the first violation.</summary>
     public ScheduleOutcome Run(ITrace? trace = null)
     {
         SimulatedCluster cluster = new(Settings, trace);
@@ -46,7 +46,7 @@ internal sealed record Schedule(SimulationSettings Settings, IReadOnlyList<Sched
     }
 
     /// <summary>
-    /// Smaller schedules, the boldest cuts first: FsCheck keeps the first that still fails and asks again.
+    /// Smaller schedules, largest cuts first. FsCheck keeps the first that still fails and shrinks it again.
     /// </summary>
     public IEnumerable<Schedule> Shrink()
     {
@@ -69,7 +69,7 @@ internal sealed record Schedule(SimulationSettings Settings, IReadOnlyList<Sched
         }
     }
 
-    /// <summary>The same as a file for the folder of scenarios.</summary>
+    /// <summary>Formats the schedule as a scenario file.</summary>
     public string ToScenario() => string.Join(
         '\n', Steps.Select(s => s.ToString()).Prepend("start").Prepend($"cluster {Settings}").Append("settle"));
 
@@ -77,5 +77,5 @@ internal sealed record Schedule(SimulationSettings Settings, IReadOnlyList<Sched
         string.Join('\n', Steps.Select(s => s.ToString()).Prepend($"cluster {Settings}"));
 }
 
-/// <summary>What a run did, and what it failed on.</summary>
+/// <summary>The statistics of a run, and its failure if any.</summary>
 internal sealed record ScheduleOutcome(long Steps, long Committed, long Reads, Exception? Failure);

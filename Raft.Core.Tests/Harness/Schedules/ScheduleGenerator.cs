@@ -1,38 +1,35 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Makes a schedule from a number. Every schedule has its own mixture: each kind of fault is either left out or given a
-/// strength of its own, because a run in which everything goes wrong at once reaches fewer corners than many that
-/// differ.
+/// Generates a schedule from a seed. Each kind of fault is either omitted or given a random intensity, because many
+/// different mixes reach more corner cases than runs in which every fault occurs at once.
 /// </summary>
 internal sealed class ScheduleGenerator
 {
-    /// <summary>Permille by which clocks may differ from true time under leases with a margin of a quarter.</summary>
+    /// <summary>The clock drift, in permille, that a lease margin of a quarter tolerates.</summary>
     private const int LeaseDrift = 140;
 
-    /// <summary>Permille of the schedules that end with a member which does not know the others any more.</summary>
+    /// <summary>Permille of the schedules that end with a member that has missed membership changes.</summary>
     private const int MissedChanges = 200;
 
-    /// <summary>Permille of the schedules in which a follower that went with an old leader is asked at last.</summary>
+    /// <summary>Permille of the schedules that end with a read at a follower of a stale leader.</summary>
     private const int StaleSides = 300;
 
-    /// <summary>
-    /// Permille of the schedules with leases that end with answers which come when they count no more.
-    /// </summary>
+    /// <summary>Permille of the schedules with leases that end with replies arriving too late to count.</summary>
     private const int LateAnswers = 800;
 
-    /// <summary>Permille of the orders to add a member, or take its vote, that are for good.</summary>
+    /// <summary>Permille of the additions and demotions that create a permanent learner.</summary>
     private const int Learners = 200;
 
-    /// <summary>Permille of the other schedules in which voters are replaced at last.</summary>
+    /// <summary>Permille of the other schedules that end by replacing voters.</summary>
     private const int Replacements = 500;
 
     private readonly SimulationRandom _random;
 
-    /// <summary>What ends a schedule draws from a stream of its own: so it leaves the rest as it was.</summary>
+    /// <summary>A separate random stream for a schedule's ending, so that it does not change the other steps.</summary>
     private readonly SimulationRandom _end;
 
-    /// <summary>So does what makes learners of some that are added, or lose their vote.</summary>
+    /// <summary>A separate random stream that decides which added or demoted members become learners.</summary>
     private readonly SimulationRandom _roles;
     private readonly SimulationSettings _settings;
     private readonly List<ScheduleStep> _steps = [];
@@ -48,7 +45,7 @@ internal sealed class ScheduleGenerator
         ChooseActions();
     }
 
-    /// <param name="seed">Decides everything.</param>
+    /// <param name="seed">Determines the whole schedule.</param>
     /// <param name="voters">How many voters, or 0 to let the seed decide.</param>
     public static Schedule Generate(int seed, int voters = 0)
     {
@@ -69,7 +66,7 @@ internal sealed class ScheduleGenerator
             Witnesses = voters < 3 ? 0 : new SimulationRandom(seed, 'W').Pick(0, 0, 0, 1, (voters - 1) / 2),
         };
 
-        // Lease reads are only promised while clocks keep step: a margin of a quarter allows a seventh either way.
+        // Lease reads are safe only with bounded drift: a margin of a quarter allows a seventh either way.
         return settings.LeaseReads == 0
             ? settings : settings with { ClockDrift = Math.Min(settings.ClockDrift, LeaseDrift) };
     }
@@ -262,7 +259,7 @@ internal sealed class ScheduleGenerator
 
     private void Snapshot() => Add("snapshot", _random.Pick("leader", "all", Any()));
 
-    /// <summary>A leader that is cut off keeps being asked, while the others may go on without it.</summary>
+    /// <summary>A partitioned leader keeps getting requests while the others may elect a new one.</summary>
     private void StaleLeader()
     {
         bool paused = _random.Chance(400);
@@ -280,7 +277,7 @@ internal sealed class ScheduleGenerator
         Later(Heal);
     }
 
-    /// <summary>A leader hands over, does not hear that it is replaced, and is asked on.</summary>
+    /// <summary>A leader transfers leadership, does not learn of its successor, and keeps getting requests.</summary>
     private void DeafTransfer()
     {
         Add("run", _random.Between(20, 200));
@@ -306,8 +303,8 @@ internal sealed class ScheduleGenerator
     private void Disconnect() => Add("disconnect", "all", "leader");
 
     /// <summary>
-    /// A leader that hears nobody, or sleeps, while the others, perhaps restarted, are made to elect another one as
-    /// soon as they may; then it is asked.
+    /// A leader is isolated or paused while the others, possibly restarted, elect a new one as early as allowed. Then
+    /// the old leader gets requests.
     /// </summary>
     private void Usurp()
     {
@@ -342,7 +339,7 @@ internal sealed class ScheduleGenerator
         Later(Heal);
     }
 
-    /// <summary>A follower's question is lost, or answered only after the follower has restarted.</summary>
+    /// <summary>A follower's read index request is lost, or answered only after the follower has restarted.</summary>
     private void LostQuestion()
     {
         string node = Any();
@@ -365,7 +362,7 @@ internal sealed class ScheduleGenerator
         Add("read", node);
     }
 
-    /// <summary>A non-voter comes in and is wiped, or lost, before it is a voter.</summary>
+    /// <summary>A non-voter joins and is wiped or lost before its promotion.</summary>
     private void Newcomer()
     {
         if (_settings.Spares == 0)
@@ -397,7 +394,7 @@ internal sealed class ScheduleGenerator
         Add("propose", "leader", 1);
     }
 
-    /// <summary>Members are changed by a leader that only some still hear, and that then is lost for a while.</summary>
+    /// <summary>A partly partitioned leader changes the membership and then is unavailable for a while.</summary>
     private void LostChange()
     {
         Add("cut", "leader", Any());
@@ -413,8 +410,8 @@ internal sealed class ScheduleGenerator
     }
 
     /// <summary>
-    /// A follower is cut off together with its leader, the others elect another one and write, and then the follower is
-    /// asked, whose leader does not know better (thesis, section 6.4).
+    /// A follower is partitioned together with its leader, and the others elect a new leader and write. Then the
+    /// follower of the stale leader gets a read (thesis, section 6.4).
     /// </summary>
     private void AskStaleSide()
     {
@@ -437,8 +434,8 @@ internal sealed class ScheduleGenerator
     }
 
     /// <summary>
-    /// Two voters give up a leader that still leads, for its clock is slow and theirs are fast. One campaigns; the
-    /// other hears the leader again, which so has a lease, before it hears from the one that campaigns.
+    /// Two voters with fast clocks time out on a leader with a slow clock. One campaigns. The other hears from the
+    /// leader again, which renews the lease, before it hears from the candidate.
     /// </summary>
     private void AnswerLate()
     {
@@ -467,8 +464,8 @@ internal sealed class ScheduleGenerator
     }
 
     /// <summary>
-    /// Last of all, a voter misses that a new one came and an old one left, and whoever told it may stay dead: those
-    /// who are left have to agree although it does not know them (thesis, section 4.2.2).
+    /// At the end, a voter misses the addition of one voter and the removal of another, and the leader may stay down.
+    /// The rest must elect a leader despite that voter's outdated configuration (thesis, section 4.2.2).
     /// </summary>
     private void MissChanges()
     {
@@ -487,8 +484,8 @@ internal sealed class ScheduleGenerator
     }
 
     /// <summary>
-    /// All spares take the places of as many voters, or of more or fewer, while the leader or one of them is lost for a
-    /// moment (thesis, section 4.3).
+    /// All spare nodes replace some number of voters while the leader or one of the spares is briefly unavailable
+    /// (thesis, section 4.3).
     /// </summary>
     private void ReplaceVoters()
     {
@@ -524,7 +521,7 @@ internal sealed class ScheduleGenerator
         }
     }
 
-    /// <summary>An operator takes a vote, and may give it back.</summary>
+    /// <summary>An operator demotes a voter, and may promote it again.</summary>
     private void TakeVote()
     {
         string voter = _random.Pick("leader", Any(), Any());

@@ -1,8 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>
-/// Finds a short schedule that still fails, the way FsCheck does, for programs that run without FsCheck.
-/// </summary>
+/// <summary>Shrinks a failing schedule as FsCheck does, for programs that run without FsCheck.</summary>
 internal static class ScheduleShrinker
 {
     /// <param name="failing">A schedule that fails.</param>

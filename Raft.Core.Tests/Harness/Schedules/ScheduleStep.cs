@@ -3,9 +3,9 @@ using System.Globalization;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// One line of a schedule or scenario: a verb and its words. Nodes are named by number, or as <c>leader</c> (of the
-/// highest term), <c>stale</c> (of the lowest term that has one) or <c>follower</c>; a step whose node does not exist
-/// does nothing.
+/// One line of a schedule or scenario: a verb and its arguments. A node is named by number, or as <c>leader</c> (the
+/// leader with the highest term), <c>stale</c> (the leader with the lowest term) or <c>follower</c>. A step whose node
+/// does not exist does nothing.
 /// </summary>
 internal sealed record ScheduleStep(string Verb, params string[] Words)
 {

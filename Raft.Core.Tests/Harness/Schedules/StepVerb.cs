@@ -1,7 +1,7 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// A verb of schedules: how many words follow, which of them is an amount (the others name nodes), what it does.
+/// A schedule verb: its argument count, which argument is an amount (the others are nodes), and its action.
 /// </summary>
 internal sealed record StepVerb(int Words, int Amount, Action<SimulatedCluster, string[]> Execute)
 {

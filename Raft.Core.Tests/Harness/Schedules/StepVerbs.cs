@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>All verbs of schedules and scenarios, one row a verb.</summary>
+/// <summary>The table of all verbs of schedules and scenarios.</summary>
 internal static class StepVerbs
 {
     private const int None = -1;
@@ -123,7 +123,7 @@ internal static class StepVerbs
             cluster.Clients.ChangeRole(leader, id, MemberRole.Learner);
     }
 
-    /// <summary>Tells a node that it begins a cluster with some others.</summary>
+    /// <summary>Makes a node bootstrap a cluster with other initial members.</summary>
     private static void Found(SimulatedCluster cluster, SimulatedNode node, string founders)
     {
         Member[] members =
@@ -137,14 +137,14 @@ internal static class StepVerbs
             cluster.Find(id)!.IsWitness = true;
     }
 
-    /// <summary>The node is heard, and hears nobody.</summary>
+    /// <summary>Cuts the node's incoming links only.</summary>
     private static void Deafen(SimulatedCluster cluster, SimulatedNode deaf)
     {
         foreach (SimulatedNode from in cluster.Nodes.Where(n => n != deaf))
             cluster.Network.Cut(from.Id, deaf.Id);
     }
 
-    /// <summary>What servers that do not lead send to the node gets stuck on its way.</summary>
+    /// <summary>Holds back the messages that non-leaders send to the node.</summary>
     private static void Clog(SimulatedCluster cluster, SimulatedNode receiver)
     {
         foreach (SimulatedNode from in cluster.Nodes.Where(

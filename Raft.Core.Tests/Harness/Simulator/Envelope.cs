@@ -1,6 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>A message on its way.</summary>
+/// <summary>A message in flight.</summary>
 internal abstract class Envelope(int from, int to)
 {
     public int From => from;

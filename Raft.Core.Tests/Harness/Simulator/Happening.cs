@@ -1,6 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>Something that happens at a known moment of simulated time: one step of the simulation.</summary>
+/// <summary>An event at a known simulated time: one step of the simulation.</summary>
 internal abstract class Happening
 {
     public abstract void Happen();

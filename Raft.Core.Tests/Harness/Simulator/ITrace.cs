@@ -1,6 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>Who wants to read along.</summary>
+/// <summary>Receives the events of a simulation.</summary>
 internal interface ITrace
 {
     void Begin(SimulatedCluster cluster);

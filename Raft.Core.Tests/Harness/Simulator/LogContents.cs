@@ -1,8 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>
-/// A log as a plain array: once as the server sees it, once as the disk would give it back after a crash.
-/// </summary>
+/// <summary>A log as a plain array. Used both for the server's view and for the durable content of the disk.</summary>
 internal sealed class LogContents
 {
     private LogEntry[] _entries = new LogEntry[64];
@@ -14,7 +12,7 @@ internal sealed class LogContents
 
     public bool Holds(long index) => index > Base.Index && index <= Base.Index + _count;
 
-    /// <summary>Whether this log holds the entry, or ends at it with its base.</summary>
+    /// <summary>Whether the entry is in this log or is its base.</summary>
     public bool Contains(EntryId id) => id == Base || (Holds(id.Index) && At(id.Index).Term == id.Term);
 
     public ref readonly LogEntry At(long index) => ref _entries[(int)(index - Base.Index - 1)];

@@ -1,8 +1,7 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// One server of a cluster of three whose messages a test writes and reads itself. Its disk is instant unless told
-/// otherwise.
+/// One server of a cluster of three, whose messages the test sends and inspects. Its disk syncs instantly by default.
 /// </summary>
 internal sealed class LoneServer : IRaftCallbacks, IRaftLog
 {
@@ -33,7 +32,7 @@ internal sealed class LoneServer : IRaftCallbacks, IRaftLog
     /// <summary>The newest read that was released.</summary>
     public long ReadsReady { get; private set; }
 
-    /// <summary>The last node that was asked to campaign.</summary>
+    /// <summary>The last node that was sent TimeoutNow.</summary>
     public int HandedOverTo { get; private set; }
 
     /// <summary>What the host does inside a callback.</summary>
@@ -52,7 +51,7 @@ internal sealed class LoneServer : IRaftCallbacks, IRaftLog
     public static LogEntry Entry(long term, long index) =>
         new(new EntryId(term, index), EntryType.Application, 0, default);
 
-    /// <summary>The only message sent since the last look.</summary>
+    /// <summary>The only message sent since the last call.</summary>
     public T TakeReply<T>()
     {
         T reply = (T)Sent.Single();
@@ -67,7 +66,7 @@ internal sealed class LoneServer : IRaftCallbacks, IRaftLog
         return taken;
     }
 
-    /// <summary>A message of the leader, node 2, and the sync that follows it.</summary>
+    /// <summary>Delivers an append from the leader, node 2, and then syncs.</summary>
     public void Append(long term, EntryId previous, long committed, params LogEntry[] entries)
     {
         Server.Receive(2, new AppendRequest(term, 2, previous, committed, 0, entries));

@@ -1,8 +1,8 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// What the server says to its host. Messages are checked against the disk before they leave; every call is a moment at
-/// which the process may die.
+/// The server's callbacks to its host. Messages are checked against the disk before they are sent, and every callback
+/// is a possible crash point.
 /// </summary>
 internal sealed class NodeCallbacks(SimulatedNode node, SimulatedCluster cluster) : IRaftCallbacks
 {

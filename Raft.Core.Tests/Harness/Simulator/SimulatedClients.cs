@@ -3,20 +3,16 @@ using System.Buffers.Binary;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>A read that a server accepted and has not released.</summary>
-/// <param name="ReadId">Its number at the server.</param>
+/// <param name="ReadId">The id that the server assigned.</param>
 /// <param name="Required">Index that the answer must include: everything acknowledged before the read began.</param>
 /// <param name="Begun">When it began.</param>
 /// <param name="LastEntry">The server's last entry when it began.</param>
 internal sealed record PendingRead(long ReadId, long Required, long Begun, EntryId LastEntry);
 
-/// <summary>
-/// Writes, reads and orders given to the nodes, and the memory of what each was promised.
-/// </summary>
+/// <summary>Issues writes, reads and operator commands to the nodes, and records the guarantees of each.</summary>
 internal sealed class SimulatedClients(SimulatedCluster cluster)
 {
-    /// <summary>
-    /// Clients wait for answers: they do not pile up more than the cluster can work off soon after the faults end.
-    /// </summary>
+    /// <summary>Limits pending writes to what the cluster can commit soon after the faults end.</summary>
     private const int MostUncommitted = 50;
 
     private readonly SimulationRandom _random = new(cluster.Settings.Seed, 'C');
@@ -74,7 +70,7 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
         bool accepted = false;
         if (cluster.Settings.LeaseReads != 0)
         {
-            // What RaftOptions.LeaseReads asks of a host: the clock is looked at after the client's request came.
+            // RaftOptions.LeaseReads requires the host to read the clock after the request has arrived.
             node.PassTime();
         }
 
@@ -134,7 +130,7 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
             Reads.Acknowledge(entry.Index);
     }
 
-    /// <summary>A snapshot replaced the state: what was proposed here and not applied has an unknown fate.</summary>
+    /// <summary>A snapshot was installed, so this node's unapplied proposals have an unknown outcome.</summary>
     public void Installed(SimulatedNode node) => Of(node).Proposals.Clear();
 
     public void StateChanged(SimulatedNode node, in RaftChange change)
@@ -145,14 +141,14 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
 
     public void NodeDied(SimulatedNode node) => _pending.Remove(node);
 
-    /// <summary>The longest that an accepted read waits now, in milliseconds.</summary>
+    /// <summary>The age of the oldest pending read, in milliseconds.</summary>
     public long LongestWait(SimulatedNode node) =>
         Of(node).Reads.TryPeek(out PendingRead? read) ? cluster.Now - read.Begun : 0;
 
-    /// <summary>Whether reads that the node accepted are not answered.</summary>
+    /// <summary>Whether the node has pending reads.</summary>
     public bool HasReads(SimulatedNode node) => Of(node).Reads.Count > 0;
 
-    /// <summary>Whether the node still waits for the fate of something it accepted.</summary>
+    /// <summary>Whether the node has proposals whose outcome is pending.</summary>
     public bool HasProposals(SimulatedNode node) => Of(node).Proposals.Count > 0;
 
     private ProposeResult Change(SimulatedNode node, ChangeCall call)

@@ -1,8 +1,8 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// The whole world on one thread: nodes, network, disks, clients and simulated time, all decided by one seed. One step
-/// is one thing that happens to one node; the checkers look after each.
+/// Simulates nodes, network, disks, clients and time on one thread, determined by one seed. A step is one event at one
+/// node, and the checkers run after each step.
 /// </summary>
 internal sealed class SimulatedCluster
 {
@@ -51,9 +51,7 @@ internal sealed class SimulatedCluster
     public SimulatedNode? Leader => _nodes.Values
         .Where(n => n.Server is { Role: RaftRole.Leader }).MaxBy(n => n.Server!.Term);
 
-    /// <summary>
-    /// Messages that were sent and are not handled yet; those that a sleeping node has received, too.
-    /// </summary>
+    /// <summary>Messages that were sent but not yet handled, including those queued at a paused node.</summary>
     public IEnumerable<Envelope> OnTheirWay => _happenings.UnorderedItems
         .Select(h => SimulatedNetwork.CarriedBy(h.Element)).OfType<Envelope>().Concat(Nodes.SelectMany(n => n.Inbox));
 
@@ -82,9 +80,7 @@ internal sealed class SimulatedCluster
         Now = end;
     }
 
-    /// <summary>
-    /// Ends every fault, except that some nodes may be dead: healthy network, disks and processes remain.
-    /// </summary>
+    /// <summary>Ends all network, disk and process faults, except that the given nodes stay down.</summary>
     public void Heal(IReadOnlyCollection<SimulatedNode> dead)
     {
         Settings = Settings with { MinSync = 0, MaxSync = 1, SlowSyncChance = 0, ApplyLag = 0, Writes = 0, Reads = 0 };
@@ -95,7 +91,7 @@ internal sealed class SimulatedCluster
             node.Heal();
     }
 
-    /// <summary>Lays down the first entry, the configuration, on the disk of every founding member.</summary>
+    /// <summary>Writes the first entry, the configuration, to the disk of every initial member.</summary>
     private void Found(int voters)
     {
         ClusterConfiguration configuration = ClusterConfiguration.Empty;

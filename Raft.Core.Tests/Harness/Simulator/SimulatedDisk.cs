@@ -1,6 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>A snapshot file: its bytes, and beside them what Raft must know of it.</summary>
+/// <summary>A snapshot file: its bytes and its Raft metadata.</summary>
 internal sealed record SnapshotFile(RaftSnapshot About, byte[] Bytes)
 {
     public static SnapshotFile None { get; } = new(new RaftSnapshot(default, 0, ClusterConfiguration.Empty), []);
@@ -9,9 +9,9 @@ internal sealed record SnapshotFile(RaftSnapshot About, byte[] Bytes)
 }
 
 /// <summary>
-/// What one node's disk holds. Changes to the log gather in a journal and become durable in order when a sync ends; a
-/// crash keeps some prefix of the journal, as a log of checksummed records does. Term and vote and snapshots are
-/// durable when the call that writes them returns.
+/// One node's disk. Log changes collect in a journal and become durable in order when a sync completes. A crash keeps a
+/// prefix of the journal, as a log of checksummed records does. Term, vote and snapshots are durable when the call that
+/// writes them returns.
 /// </summary>
 internal sealed class SimulatedDisk(long storeId)
 {
@@ -19,7 +19,7 @@ internal sealed class SimulatedDisk(long storeId)
     private long _written;
     private long _durable;
 
-    /// <summary>Drawn when the disk was made; a wiped disk is another disk.</summary>
+    /// <summary>A random id assigned at creation. A wiped disk gets a new one.</summary>
     public long StoreId => storeId;
 
     public long Term { get; private set; }
@@ -31,14 +31,14 @@ internal sealed class SimulatedDisk(long storeId)
     /// <summary>The log that would be found after a crash that loses all unsynced writes.</summary>
     public LogContents DurableLog { get; private init; } = new();
 
-    /// <summary>How many changes were written so far: what a sync that begins now will make durable.</summary>
+    /// <summary>The number of changes written so far, all of which a sync starting now makes durable.</summary>
     public long Written => _written;
 
     public bool HasUnsynced => _journal.Count > 0;
 
     public int Unsynced => _journal.Count;
 
-    /// <summary>A backup: what a crash would leave now.</summary>
+    /// <summary>A backup of the currently durable content.</summary>
     public SimulatedDisk Copy() =>
         new(storeId) { Term = Term, VotedFor = VotedFor, Snapshot = Snapshot, DurableLog = DurableLog.Copy() };
 

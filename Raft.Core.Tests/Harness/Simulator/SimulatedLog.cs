@@ -1,8 +1,8 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// The log as the server sees it: every change is visible at once, goes to the disk's journal, and is shown to the
-/// checkers before it happens. Each change is also a moment at which the process may die.
+/// The log as the server sees it. Each change is shown to the checkers first, is visible at once, and goes to the
+/// disk's journal. Each change is also a possible crash point.
 /// </summary>
 internal sealed class SimulatedLog(SimulatedNode node, LogContents contents) : IRaftLog
 {
@@ -15,16 +15,16 @@ internal sealed class SimulatedLog(SimulatedNode node, LogContents contents) : I
     public LogContents Contents => contents;
 
     /// <summary>
-    /// What the host may report when the running sync ends: the last entry of when it began, or what was left of that
-    /// when the log was truncated since; null after a reset, when only the next sync says anything.
+    /// The entry that the host may report when the running sync completes: the last entry at its start, lowered by
+    /// later truncations. Null after a reset, when only the next sync counts.
     /// </summary>
     public EntryId? Syncing { get; private set; }
 
     public void SyncBegins() => (Syncing, _cutOff) = (Last, null);
 
     /// <summary>
-    /// An entry that the running sync made durable and that was truncated meanwhile: a host that reports it, too, must
-    /// not be believed. Not when the entry stands there again, which no host may report.
+    /// An entry that the running sync made durable but that was truncated meanwhile. The server must ignore a report of
+    /// it. None if the entry was appended again, because a host must not report it then.
     /// </summary>
     public EntryId? TakeLateReport()
     {

@@ -1,9 +1,9 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Carries messages between the nodes: some are lost, late, doubled, and therefore out of order. A cut works in one
-/// direction and also swallows what is already on its way; a clogged link keeps it until it is free again. Old messages
-/// come again, or at last: some that both sides have long forgotten, from terms that are over.
+/// Carries messages between nodes, and loses, delays, duplicates and reorders some. A cut is one-directional and also
+/// drops messages in flight; a clogged link holds them until it is released. Old messages, even from past terms, may be
+/// delivered again or very late.
 /// </summary>
 internal sealed class SimulatedNetwork
 {
@@ -35,18 +35,16 @@ internal sealed class SimulatedNetwork
 
     public void Clog(int from, int to) => _clogs.Add((from, to));
 
-    /// <summary>
-    /// All links of a node carry so many bytes a millisecond, one message after another; 0 for any number.
-    /// </summary>
+    /// <summary>Limits all links of a node to this many bytes per millisecond; 0 for unlimited.</summary>
     public void Limit(int node, int rate) => _rates[node] = rate;
 
     /// <summary>Bytes that were sent on a link.</summary>
     public long SentOn(int from, int to) => _sent.GetValueOrDefault((from, to));
 
-    /// <summary>When the last message that waits in front of a slow link will have passed it.</summary>
+    /// <summary>The time at which all rate-limited links will have drained.</summary>
     public long EmptyAt => _freeAt.Values.DefaultIfEmpty().Max() / 1000;
 
-    /// <summary>Nothing is cut or slow any more, and what was stuck arrives now.</summary>
+    /// <summary>Ends all cuts and rate limits, and delivers the messages of clogged links.</summary>
     public void JoinAll()
     {
         _cuts.Clear();
@@ -64,7 +62,7 @@ internal sealed class SimulatedNetwork
     /// <summary>Loses the oldest message held on a link; false when there is none.</summary>
     public bool LoseHeld(int from, int to) => TakeHeld(from, to) is not null;
 
-    /// <summary>Lets go of what is held and holds nothing more.</summary>
+    /// <summary>Releases the held messages and stops holding new ones.</summary>
     public void Flow()
     {
         IsManual = false;
@@ -107,7 +105,7 @@ internal sealed class SimulatedNetwork
             _cluster.After(Delay(random, settings), new Delivery(this, envelope));
     }
 
-    /// <summary>The message that is about to arrive when this happens, if it is an arrival.</summary>
+    /// <summary>The message that this event delivers, or null for other events.</summary>
     public static Envelope? CarriedBy(Happening happening) => (happening as Delivery)?.Envelope;
 
     public void Deliver(Envelope envelope)
@@ -124,7 +122,7 @@ internal sealed class SimulatedNetwork
         node.Receive(envelope);
     }
 
-    /// <summary>How long a message waits, and takes, on a link of limited rate.</summary>
+    /// <summary>The queueing and transmission delay of a message on a rate-limited link.</summary>
     private long Queue(Envelope envelope)
     {
         (int, int) link = (envelope.From, envelope.To);
@@ -143,7 +141,7 @@ internal sealed class SimulatedNetwork
     private int Rate(int node) =>
         _rates.GetValueOrDefault(node, _cluster.Settings.Rate) is > 0 and int rate ? rate : int.MaxValue;
 
-    /// <summary>Now and then an old message of the link follows, whether or not it had arrived.</summary>
+    /// <summary>Occasionally replays an old message of the link, whether or not it was delivered before.</summary>
     private void Echo(Envelope envelope)
     {
         SimulationSettings settings = _cluster.Settings;
@@ -191,7 +189,7 @@ internal sealed class SimulatedNetwork
 
     private static long LinkNumber(int from, int to) => ((long)from << 32) | (uint)to;
 
-    /// <summary>A sample of all that was sent on a link: each message is as likely in it as any other.</summary>
+    /// <summary>A uniform random sample of the messages sent on a link.</summary>
     private sealed class Past(SimulationRandom random)
     {
         private readonly List<Envelope> _sample = [];

@@ -1,8 +1,8 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// One process with its disk. Plays the host: hands inputs to the server one at a time, syncs what was written, runs
-/// the state machine behind, and dies, sleeps and comes back as it is told.
+/// One process with its disk. Acts as the host: passes inputs to the server one at a time, syncs writes, runs the state
+/// machine asynchronously, and crashes, pauses and restarts on command.
 /// </summary>
 internal sealed class SimulatedNode
 {
@@ -35,12 +35,12 @@ internal sealed class SimulatedNode
     /// <summary>The disks this node had before it was wiped.</summary>
     public List<SimulatedDisk> FormerDisks { get; } = [];
 
-    /// <summary>Whether its disk holds all that it ever held: it was neither wiped nor put back.</summary>
+    /// <summary>Whether the disk was never wiped or restored from an older copy.</summary>
     public bool HasWholeDisk { get; private set; } = true;
 
     public SafetyChecks Checks => _cluster.Checks;
 
-    /// <summary>Counts the starts; what belongs to an earlier life is ignored.</summary>
+    /// <summary>Counts the starts, so that events of an earlier incarnation can be ignored.</summary>
     public int Incarnation { get; private set; }
 
     /// <summary>The server, or null while the process is down.</summary>
@@ -50,7 +50,7 @@ internal sealed class SimulatedNode
 
     public SimulatedStateMachine Machine { get; private set; }
 
-    /// <summary>A voter that gets no data, from its beginning.</summary>
+    /// <summary>Whether the node is a witness: a voter that never gets data.</summary>
     public bool IsWitness { get; set; }
 
     public bool IsPaused { get; private set; }
@@ -58,25 +58,25 @@ internal sealed class SimulatedNode
     /// <summary>Milliseconds that this node's clock counts in a second.</summary>
     public int ClockRate { get; set; }
 
-    /// <summary>How far the node's calendar is off.</summary>
+    /// <summary>The offset of the node's wall clock.</summary>
     public long ClockOffset { get; set; }
 
     /// <summary>What the checkers remember of this incarnation.</summary>
     public NodeHistory History { get; private set; } = new();
 
-    /// <summary>The server's own invariants, which know its insides.</summary>
+    /// <summary>The server's own checks of its internal invariants.</summary>
     public RaftInvariants Invariants { get; private set; } = null!;
 
-    /// <summary>An operator just told the server to campaign, whoever leads.</summary>
+    /// <summary>Whether an operator has just forced a campaign, regardless of the current leader.</summary>
     public bool IsToldToCampaign { get; private set; }
 
     /// <summary>The message that the server is handling.</summary>
     public Envelope? Delivering { get; private set; }
 
-    /// <summary>Whether it was the only voter when it started, and never had company.</summary>
+    /// <summary>Whether the node has been the only voter ever since it started.</summary>
     public bool StartedAlone { get; private set; }
 
-    /// <summary>What came while it slept.</summary>
+    /// <summary>The messages received while paused.</summary>
     public IEnumerable<Envelope> Inbox => _inbox;
 
     public bool IsUp => Server is not null;
@@ -130,7 +130,7 @@ internal sealed class SimulatedNode
         _cluster.Clients.NodeDied(this);
     }
 
-    /// <summary>Dies at the given call to disk or network from now on, in the middle of an input.</summary>
+    /// <summary>Crashes at the given disk or network call, counted from now, in the middle of an input.</summary>
     public void CrashAtCall(int call) => _callsUntilCrash = call;
 
     public void Wipe()
@@ -141,7 +141,7 @@ internal sealed class SimulatedNode
         HasWholeDisk = false;
     }
 
-    /// <summary>An older copy of its data takes the place of what the disk holds.</summary>
+    /// <summary>Replaces the disk's content with an older copy.</summary>
     public void PutBack(SimulatedDisk copy)
     {
         Crash(0);
@@ -151,9 +151,7 @@ internal sealed class SimulatedNode
 
     public void Pause() => IsPaused = IsUp;
 
-    /// <summary>
-    /// Goes on after a pause: what came meanwhile is handled before or after the clock is seen to have moved.
-    /// </summary>
+    /// <summary>Resumes after a pause. Queued messages are handled either before or after the next tick.</summary>
     public void Resume()
     {
         if (!IsPaused)
@@ -165,7 +163,7 @@ internal sealed class SimulatedNode
 
         if (_cluster.Settings.EagerReads != 0)
         {
-            // A client's request may be first in line, before the answers of peers that came during the pause.
+            // A client's request may be handled before the peers' replies that arrived during the pause.
             _cluster.Clients.Read(this);
         }
 
@@ -185,9 +183,7 @@ internal sealed class SimulatedNode
         IsToldToCampaign = false;
     }
 
-    /// <summary>
-    /// The host tells the server that its disk does not keep up, and after a while that it does again.
-    /// </summary>
+    /// <summary>Reports a stalled disk to the server, and its recovery after a while.</summary>
     public void ReportStall()
     {
         ReportStall("the disk is slow");
@@ -305,7 +301,7 @@ internal sealed class SimulatedNode
         Give(input, argument);
     }
 
-    /// <summary>Hosts that seldom let time pass do it before whatever else they have to say.</summary>
+    /// <summary>A host that ticks lazily must tick before any other input.</summary>
     private void LookAtClock()
     {
         if (_cluster.Settings.LazyTicks != 0)
@@ -404,13 +400,13 @@ internal sealed class SimulatedNode
         BeginSync();
     }
 
-    /// <summary>How often this node looked at the clock.</summary>
+    /// <summary>The number of ticks so far.</summary>
     public int Ticks { get; private set; }
 
     private bool IsTimeDue => _cluster.Settings.LazyTicks == 0
         || _cluster.Now + _cluster.Settings.Tick - _lastTick > Server!.UntilDue.TotalMilliseconds;
 
-    /// <summary>Looks at the clock.</summary>
+    /// <summary>Reports the elapsed time to the server.</summary>
     public void PassTime()
     {
         if (!Answers)

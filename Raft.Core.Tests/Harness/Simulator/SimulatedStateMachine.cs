@@ -1,8 +1,8 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// A state machine that runs behind: what the server hands over (entries, released reads, a snapshot to install) waits
-/// in one ordered queue. Its state is a digest of everything applied, so any difference shows at once.
+/// An asynchronous state machine. Entries, released reads and snapshots to install wait in one ordered queue. Its state
+/// is a digest of all applied entries, so any divergence shows at once.
 /// </summary>
 internal sealed class SimulatedStateMachine(SimulatedNode node, SimulatedCluster cluster)
 {
@@ -74,7 +74,7 @@ internal sealed class SimulatedStateMachine(SimulatedNode node, SimulatedCluster
     }
 
     /// <summary>
-    /// Handles up to <paramref name="items"/> of what was handed over and tells the server how far it is.
+    /// Handles up to <paramref name="items"/> queued items and reports the applied index to the server.
     /// </summary>
     public void Work(int items)
     {
@@ -122,7 +122,7 @@ internal sealed class SimulatedStateMachine(SimulatedNode node, SimulatedCluster
         cluster.After(cluster.Settings.SnapshotTime, new SnapshotEnd(node, cluster, file));
     }
 
-    /// <summary>Where the same state may become other bytes, it is also saved again, as operators ask for.</summary>
+    /// <summary>If the same state can produce different bytes, save it again, as an operator's request would.</summary>
     private bool IsWorthSaving(EntryId last) => last.Index > node.Disk.Snapshot.Last.Index
         || (last.Index > 0 && last == node.Disk.Snapshot.Last && cluster.Settings.SnapshotsDiffer != 0);
 

@@ -1,8 +1,8 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// A stream of random numbers (SplitMix64). Each link, disk and node draws from a stream of its own, so that taking one
-/// event out of a schedule disturbs the rest of the run as little as possible: that is what makes shrinking work.
+/// A stream of random numbers (SplitMix64). Each link, disk and node has its own stream, so that removing one event
+/// from a schedule disturbs the rest of the run as little as possible. Shrinking depends on this.
 /// </summary>
 internal sealed class SimulationRandom
 {
@@ -21,7 +21,9 @@ internal sealed class SimulationRandom
     public int Between(int from, int to) =>
         to <= from ? from : from + (int)(NextBits() % (ulong)(to - from + 1));
 
-    /// <summary>True in <paramref name="permille"/> of a thousand draws; draws nothing when that is never.</summary>
+    /// <summary>
+    /// True with a probability of <paramref name="permille"/>. Consumes no random number if that is 0.
+    /// </summary>
     public bool Chance(int permille) => permille > 0 && Between(0, 999) < permille;
 
     public T Pick<T>(params ReadOnlySpan<T> choices) => choices[Between(0, choices.Length - 1)];

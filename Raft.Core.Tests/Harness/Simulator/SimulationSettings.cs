@@ -4,8 +4,8 @@ using System.Reflection;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// What holds for a whole run. Every setting is a number, in milliseconds, permille or pieces, so that a schedule can
-/// be written down, read back and shrunk without a line of code a setting.
+/// The settings of a run. Each is an integer (milliseconds, permille or a count), so that schedules can be written,
+/// parsed and shrunk without code for each setting.
 /// </summary>
 internal sealed record SimulationSettings
 {
@@ -20,7 +20,7 @@ internal sealed record SimulationSettings
     /// <summary>Voting members at the start, ids from 1.</summary>
     public int Voters { get; init; } = 3;
 
-    /// <summary>How many of these get no data, the last ones.</summary>
+    /// <summary>How many of the voters, counted from the last, are witnesses.</summary>
     public int Witnesses { get; init; }
 
     /// <summary>Empty processes that wait to be added, with the ids that follow.</summary>
@@ -30,12 +30,12 @@ internal sealed record SimulationSettings
 
     public int Heartbeat { get; init; } = 20;
 
-    /// <summary>Heartbeat interval of an idle leader; 0 for that of others.</summary>
+    /// <summary>Heartbeat interval of an idle leader; 0 for the normal interval.</summary>
     public int IdleHeartbeat { get; init; }
 
     public int Tick { get; init; } = 10;
 
-    /// <summary>1: hosts let time pass only when it is due, and before other inputs.</summary>
+    /// <summary>1: hosts tick only when a deadline is due, and before other inputs.</summary>
     public int LazyTicks { get; init; }
 
     // Network.
@@ -53,11 +53,11 @@ internal sealed record SimulationSettings
     public int Duplicate { get; init; }
 
     /// <summary>
-    /// Permille of messages behind which an old one of the same link comes again, or at last if it was lost.
+    /// Permille of messages that are followed by a replay of an old or lost message of the same link.
     /// </summary>
     public int Echo { get; init; }
 
-    /// <summary>Bytes that a link carries in a millisecond, one message after another; 0 for any number.</summary>
+    /// <summary>The bandwidth of a link in bytes per millisecond; 0 for unlimited.</summary>
     public int Rate { get; init; }
 
     // Disk.
@@ -72,12 +72,12 @@ internal sealed record SimulationSettings
     // State machine.
     public int ApplyLag { get; init; }
 
-    /// <summary>Applied entries after which a node takes a snapshot; 0 for only when told.</summary>
+    /// <summary>Applied entries after which a node takes a snapshot; 0 for only on command.</summary>
     public int SnapshotEvery { get; init; }
 
     public int SnapshotTime { get; init; } = 5;
 
-    /// <summary>Bytes of a snapshot beyond the few hundred that it has anyway.</summary>
+    /// <summary>Padding bytes added to a snapshot's few hundred.</summary>
     public int SnapshotBytes { get; init; }
 
     /// <summary>1: two nodes write the same state as different bytes.</summary>
@@ -88,7 +88,7 @@ internal sealed record SimulationSettings
     /// <summary>Permille of the milliseconds in which a client writes to every node that believes it leads.</summary>
     public int Writes { get; init; }
 
-    /// <summary>Bytes of each write beyond the few that it has anyway.</summary>
+    /// <summary>Padding bytes added to each write.</summary>
     public int WriteBytes { get; init; }
 
     /// <summary>Permille of the milliseconds in which a client reads from a node.</summary>
@@ -118,7 +118,7 @@ internal sealed record SimulationSettings
     public int ChunksInFlight { get; init; }
 
     /// <summary>
-    /// How many nodes stay dead when the other faults end; fewer when the rest could not go on without them.
+    /// How many nodes stay down after the other faults end; fewer if the rest could not make progress.
     /// </summary>
     public int StayDown { get; init; }
 
@@ -153,7 +153,7 @@ internal sealed record SimulationSettings
     }
 
     /// <summary>
-    /// This run with one setting after another put back to its default, except those that say how large it is.
+    /// Variants with one setting each reset to its default, except for the settings that size the run.
     /// </summary>
     public IEnumerable<SimulationSettings> Simpler()
     {

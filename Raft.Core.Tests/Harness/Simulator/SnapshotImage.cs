@@ -3,15 +3,15 @@ using System.Buffers.Binary;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// The bytes of a snapshot: the state as of an entry, and filling that differs at every place of every snapshot, so
-/// that two snapshots mixed are noticed.
+/// The bytes of a snapshot: the state as of an entry, plus padding that differs by offset and by snapshot, so that
+/// mixed chunks of two snapshots are detected.
 /// </summary>
 internal static class SnapshotImage
 {
     /// <param name="id">The last entry covered.</param>
     /// <param name="digest">The state.</param>
     /// <param name="variant">Two nodes may write the same state as different bytes.</param>
-    /// <param name="more">Bytes beyond a few hundred.</param>
+    /// <param name="more">Additional bytes of padding.</param>
     public static byte[] Encode(EntryId id, ulong digest, int variant, int more)
     {
         byte[] bytes = new byte[200 + (int)(((id.Index * 37) + (variant * 11)) % 300) + more];

@@ -1,6 +1,6 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>The seeds of the test suite. A planted bug has to be found with these, and no more.</summary>
+/// <summary>The seeds of the test suite. These alone must find each planted bug.</summary>
 internal static class SuiteSeeds
 {
     /// <summary>How many parts of the suite run side by side.</summary>
@@ -10,6 +10,6 @@ internal static class SuiteSeeds
 
     public const int Count = Parts * PerPart;
 
-    /// <summary>Seeds of whole nodes.</summary>
+    /// <summary>The number of seeds for the simulation of complete nodes.</summary>
     public const int OfNodes = 150;
 }

@@ -2,7 +2,9 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Hosting;
 
-/// <summary>A node as the tests of a program write one: each entry is a byte, and answers its double.</summary>
+/// <summary>
+/// A test double as an application would write it: each entry is a byte, and the result is twice that.
+/// </summary>
 internal sealed class FakeNode : IRaftNode<long>
 {
     public Task Completion { get; init; } = new TaskCompletionSource().Task;
@@ -22,7 +24,7 @@ internal sealed class FakeNode : IRaftNode<long>
     public Task<long> ProposeAsync(ReadOnlyMemory<byte> payload, Guid token, CancellationToken cancellationToken) =>
         throw new NotSupportedException();
 
-    /// <summary>Nobody ever confirms a read.</summary>
+    /// <summary>Reads are never confirmed.</summary>
     public Task<T> ReadAsync<T>(Func<T> read, CancellationToken cancellationToken = default) =>
         new TaskCompletionSource<T>().Task.WaitAsync(cancellationToken);
 

@@ -5,7 +5,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Hosting;
 
-/// <summary>Whether a node is ready, and whether it is alive, as a host asks.</summary>
+/// <summary>The readiness and liveness checks of a hosted node.</summary>
 [Category("Long")]
 public sealed class HealthCheckTests
 {
@@ -27,7 +27,7 @@ public sealed class HealthCheckTests
         Assert.That(await HealthOf(cluster[2]), Is.EqualTo((HealthStatus.Unhealthy, HealthStatus.Unhealthy)));
     }
 
-    /// <summary>What is asked whether it is ready, and what is asked whether it is alive.</summary>
+    /// <summary>Runs the readiness check and the liveness check.</summary>
     private static async Task<(HealthStatus Ready, HealthStatus Alive)> HealthOf(IRaftNode<long> node)
     {
         ServiceCollection services = new();

@@ -9,7 +9,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Hosting;
 
-/// <summary>A node's settings as they stand in a host's configuration: all of them are text.</summary>
+/// <summary>Binding a node's options from the strings of a host's configuration.</summary>
 public sealed class HostOptionsTests
 {
     private static readonly string[] Needed = ["Directory=data", "Address=a.example:7000", "Members:0=a.example:7000"];
@@ -39,7 +39,7 @@ public sealed class HostOptionsTests
         Assert.That($"{Read(Needed)}", Is.EqualTo($"{plain}"));
     }
 
-    /// <summary>Each of these would otherwise be taken for something that nobody meant.</summary>
+    /// <summary>Each of these values would otherwise be silently misinterpreted.</summary>
     [TestCase("Directory=", "Directory")]
     [TestCase("Address=a.example", "host:port")]
     [TestCase("Members:0=a.example", "host:port")]
@@ -51,7 +51,7 @@ public sealed class HostOptionsTests
     public void Invalid_values_are_refused(string setting, string message) => Assert.That(
         () => Read([.. Needed, setting]), Throws.InstanceOf<ArgumentException>().With.Message.Contains(message));
 
-    /// <summary>Without members a node would begin a cluster of its own.</summary>
+    /// <summary>Without members a node would bootstrap its own cluster.</summary>
     [TestCase("Members=a.example:7000,b.example:7000")]
     [TestCase("Member:0=a.example:7000")]
     public void Members_that_are_not_a_list_are_refused(string setting) => Assert.That(

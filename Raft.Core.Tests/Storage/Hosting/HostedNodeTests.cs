@@ -6,7 +6,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Hosting;
 
-/// <summary>Nodes that start and stop with a host, as a program has one.</summary>
+/// <summary>Nodes that start and stop with an application's host.</summary>
 public sealed class HostedNodeTests
 {
     [Test]

@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Hosting;
 
-/// <summary>Many small proposals by one call.</summary>
+/// <summary>Many small proposals in one call.</summary>
 public sealed class ProposeEachTests
 {
     /// <summary>Each node proposes; the leader stops in the middle of the second batch.</summary>
@@ -28,7 +28,7 @@ public sealed class ProposeEachTests
         }
     }
 
-    /// <summary>Nothing takes them yet; then there is less room than they need.</summary>
+    /// <summary>At first there is no leader; then the proposals exceed the capacity.</summary>
     [Test]
     public async Task Results_stay_in_order_during_bootstrap_and_under_backpressure()
     {

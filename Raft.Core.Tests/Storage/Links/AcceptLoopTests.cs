@@ -6,7 +6,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Links;
 
-/// <summary>A door stays open, whatever happens to those who come.</summary>
+/// <summary>The listener keeps accepting, whatever happens to individual connections.</summary>
 [TestFixture]
 internal sealed class AcceptLoopTests
 {

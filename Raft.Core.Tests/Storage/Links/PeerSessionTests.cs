@@ -12,7 +12,7 @@ internal sealed class PeerSessionTests
 {
     private const int Megabyte = 1024 * 1024;
 
-    /// <summary>Else a few connections that announce long frames and send nothing take all memory.</summary>
+    /// <summary>Otherwise a few connections that announce long frames and send nothing could exhaust memory.</summary>
     [Test]
     public async Task ALongFrame_TakesMemoryAsItArrives_NotWhenItIsAnnounced()
     {
@@ -57,7 +57,7 @@ internal sealed class PeerSessionTests
         }
     }
 
-    /// <summary>Sends equal frames, whose bytes say where in the frame they stand, until it has sent enough.</summary>
+    /// <summary>Sends identical frames, whose bytes encode their offset, up to a limit.</summary>
     private sealed class FrameSource(int announced, int sent) : Transport
     {
         private const int LargestPiece = 100_000;

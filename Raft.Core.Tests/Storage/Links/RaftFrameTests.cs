@@ -4,7 +4,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Links;
 
-/// <summary>Raft's messages as bytes. Nodes of other releases read them, so what is written never changes.</summary>
+/// <summary>The wire format of Raft messages. Nodes of other releases read it, so it must never change.</summary>
 public sealed class RaftFrameTests
 {
     private static readonly EntryId Some = new(2, 9);

@@ -119,8 +119,8 @@ internal sealed class SocketLoopTests
         Socket[] clients = [.. Enumerable.Range(0, 4).Select(_ => new Socket(SocketType.Stream, ProtocolType.Tcp))];
         Action<Transport>[] begins =
         [
-            _ => allCame.Wait(Patience), // the others are named together
-            _ => clients[3].Send([3]), // later than the one before it, and before the loop has begun with that
+            _ => allCame.Wait(Patience), // the others are reported in one batch
+            _ => clients[3].Send([3]), // after the previous connection, but before the loop starts serving that one
             transport => _ = TakeAsync(transport),
             transport => _ = TakeAsync(transport),
         ];
@@ -161,7 +161,10 @@ internal sealed class SocketLoopTests
         Assert.That(() => turn.Ends, Is.EqualTo(1).After(5000, 1));
     }
 
-    /// <summary>What waits goes on in the loop's turn. A turn that takes long, as on a busy machine, is refused.</summary>
+    /// <summary>
+    /// The continuation runs within the loop's iteration. A long iteration, as on a busy machine, refuses to defer
+    /// work.
+    /// </summary>
     private async Task<int> PutOffTwiceWhenReceivedAsync(Turn turn)
     {
         await _transport.ReceiveAsync(new byte[100]).ConfigureAwait(false);

@@ -16,7 +16,9 @@ internal sealed class SeedNameTests
         Assert.That(nodes.Round("a:abc", "b:abc", "c:abc"), Is.EqualTo("a"));
     }
 
-    /// <summary>An engine enters nodes one after the other, and each of them may be told at another time.</summary>
+    /// <summary>
+    /// A container engine registers nodes one by one, and each node may see the updates at a different time.
+    /// </summary>
     [Test]
     public void NodesWithDifferentViews_DoNotBootstrap()
     {
@@ -41,7 +43,7 @@ internal sealed class SeedNameTests
         Assert.That(With(new("2", own with { Phase = BootstrapState.Joining }, "")), Is.EqualTo("2 is joining"));
     }
 
-    /// <summary>Who answers at the A and at the AAAA records; "-" is silent.</summary>
+    /// <summary>The nodes that answer at the A and AAAA records; "-" does not answer.</summary>
     [TestCase("abc", "---", true)]
     [TestCase("abc", "a--", true)]
     [TestCase("abc", "abc", true)]
@@ -98,13 +100,15 @@ internal sealed class SeedNameTests
     private static SeedNamePolicy Policy(string instance) =>
         new("tasks.server:6379", 3, instance, new MembershipTerms());
 
-    /// <summary>Nodes by letters, which are their addresses, too.</summary>
+    /// <summary>Nodes named by letters, which also serve as their addresses.</summary>
     private sealed class Nodes(string letters)
     {
         private readonly Dictionary<char, SeedNamePolicy> _plans = letters.ToDictionary(letter => letter,
             letter => Policy($"{letter}"));
 
-        /// <summary>Each asks whom it sees, as in "a:abc"; who then begins a cluster.</summary>
+        /// <summary>
+        /// Each node queries the nodes in its view, written as "a:abc". Returns the nodes that bootstrap.
+        /// </summary>
         public string Round(params string[] views)
         {
             Dictionary<char, string> said = _plans.ToDictionary(plan => plan.Key, plan => plan.Value.Seeds);

@@ -78,7 +78,7 @@ public sealed class CallOutcomeTests
             3, _ => new ScriptedMachine(), options => options with { TimeProvider = time });
         int leader = await cluster.LeaderAsync();
         int removed = cluster[(leader + 1) % 3].NodeId;
-        await cluster[leader].ProposeAsync(new byte[1]); // so the last change of the members is committed
+        await cluster[leader].ProposeAsync(new byte[1]); // so the last membership change is committed
         await cluster.StopAsync((leader + 2) % 3);
         Task removal = cluster[leader].RemoveAsync(removed);
         await TestCluster.UntilAsync(() => cluster[leader].Members.Count == 2);

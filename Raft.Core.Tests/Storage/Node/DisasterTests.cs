@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Node;
 
-/// <summary>What an operator has when machines are lost or move.</summary>
+/// <summary>Recovery when machines are lost or change their address.</summary>
 [Category("Long")]
 public sealed class DisasterTests
 {
@@ -13,7 +13,7 @@ public sealed class DisasterTests
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
         await cluster[0].ProposeAsync(TestCounters.Add(1, 7));
-        await cluster[2].ReadAsync(() => 0); // it has it
+        await cluster[2].ReadAsync(() => 0); // the node has the entry
         await cluster.StopAsync(0);
         await cluster.StopAsync(1);
 
@@ -58,7 +58,7 @@ public sealed class DisasterTests
         Assert.That(() => RaftNode.RestoreAsync(options, text), Throws.InstanceOf<SnapshotDamagedException>());
     }
 
-    /// <summary>As a container that comes back: the others find it, and the members' list says where it is.</summary>
+    /// <summary>Like a restarted container: the others reach it, and the member list shows its new address.</summary>
     [Test]
     public async Task A_member_moves_to_another_address()
     {

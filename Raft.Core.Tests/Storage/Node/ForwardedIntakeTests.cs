@@ -4,8 +4,8 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>
-/// What a leader does with proposals of another member that it refuses or puts off. Whole nodes seldom come there, and
-/// more seldom lose the answer as well.
+/// How a leader handles forwarded proposals that it refuses or defers. Tests of complete nodes rarely reach these
+/// cases, and even more rarely lose the reply too.
 /// </summary>
 internal sealed class ForwardedIntakeTests
 {
@@ -59,7 +59,9 @@ internal sealed class ForwardedIntakeTests
         Assert.That(taken.Begin(term: 4, session: 7, oldest: 1, isFirst: true)!.IsNew(1, out _));
     }
 
-    /// <summary>Node 1, whose rules the test makes, and its way back to node 2. A proposal is its number.</summary>
+    /// <summary>
+    /// Node 1, with admission rules set by the test, and its connection to node 2. A proposal is its sequence number.
+    /// </summary>
     private sealed class Leader : IProposalAdmission<int>, IPeerLinks, IPeerLink, IFrameQueue
     {
         private const long Run = 7;

@@ -4,14 +4,14 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Node;
 
-/// <summary>A node with an empty directory, and what the others tell it.</summary>
+/// <summary>Whether a node with an empty directory bootstraps or joins, given the replies of the others.</summary>
 public sealed class FoundingTests
 {
     private static readonly TimeSpan Short = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
-    /// The leader lost its disk and came back before the others noticed: they send it to itself. It must not take that
-    /// for a sign that there is no cluster.
+    /// The leader lost its disk and restarted before the others noticed, so they redirect it to itself. It must not
+    /// conclude that there is no cluster.
     /// </summary>
     [Test]
     public async Task A_leader_that_restarts_empty_does_not_bootstrap_a_second_cluster()
@@ -108,7 +108,7 @@ public sealed class FoundingTests
         Assert.That(seen, Does.Contain(message));
     }
 
-    /// <summary>A node that gives the answer it was told to give.</summary>
+    /// <summary>A fake node that sends a preset reply.</summary>
     private sealed class Other : INodeHost, IDisposable
     {
         private readonly NodeReception _reception;
@@ -145,7 +145,7 @@ public sealed class FoundingTests
 
         void INodeHost.Removed()
         {
-            // Nobody greets it.
+            // No handshake is expected.
         }
 
         void IPeerReceiver.Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>

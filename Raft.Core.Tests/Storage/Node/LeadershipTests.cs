@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Node;
 
-/// <summary>What a program does on the one node that leads.</summary>
+/// <summary>The leadership API of a node.</summary>
 [Category("Long")]
 public sealed class LeadershipTests
 {

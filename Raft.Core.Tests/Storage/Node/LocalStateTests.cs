@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Node;
 
-/// <summary>What a node tells of its own state: it may be behind the others, and needs none of them.</summary>
+/// <summary>Local reads and watches, which may lag and need no other node.</summary>
 public sealed class LocalStateTests
 {
     [Test]
@@ -17,7 +17,7 @@ public sealed class LocalStateTests
         Assert.That(await cluster[0].ReadLocalAsync(() => cluster.CountersOf(0)[1]), Is.EqualTo(7));
     }
 
-    /// <summary>Watching begins exactly where the reading ended, whatever is applied at the same time.</summary>
+    /// <summary>The watch starts exactly where the read ended, even while entries are being applied.</summary>
     [Test]
     public async Task Local_state_can_be_watched_without_a_gap()
     {

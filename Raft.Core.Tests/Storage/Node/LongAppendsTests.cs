@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Node;
 
-/// <summary>A long append goes on a connection of its own, and must not keep later ones back for ever.</summary>
+/// <summary>A long append uses a separate connection, and must not block later appends forever.</summary>
 public sealed class LongAppendsTests
 {
     private const int Long = 1000;
@@ -41,8 +41,8 @@ public sealed class LongAppendsTests
     }
 
     /// <summary>
-    /// The node has it, and its answer was lost with its own connection. It sees heartbeats that name the entry before the
-    /// long one, and Raft sends that again: this was held back for ever.
+    /// The follower has the entry, but its reply was lost with its connection. Heartbeats name the entry before the
+    /// long one, so Raft resends the append, which must not be held back forever.
     /// </summary>
     [Test]
     public void A_lost_acknowledgement_is_requested_again()

@@ -6,7 +6,7 @@ namespace Raft.Core.Tests.Storage.Node;
 
 internal sealed class MemberFilesTests
 {
-    /// <summary>A server that has forgotten its vote gives a second one in the same term.</summary>
+    /// <summary>A server that forgot its vote could vote twice in one term.</summary>
     [Test]
     public void A_server_is_restarted_with_its_term_and_its_vote()
     {

@@ -4,9 +4,9 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>
-/// Three members propose through whoever leads, while connections break, leaders change and lose entries, and some
-/// proposals are refused or put off: each takes effect once, in order, and its proposer knows, unless a snapshot has passed
-/// over the answer.
+/// Three members propose through the leader while connections break, leaders change and lose entries, and some
+/// proposals are refused or deferred. Each proposal takes effect once and in order, and its proposer learns the outcome
+/// unless a snapshot covers the entry.
 /// </summary>
 internal sealed class NamedProposalTests
 {
@@ -28,7 +28,9 @@ internal sealed class NamedProposalTests
         }
     }
 
-    /// <summary>A leader passes over a number below one that it has taken, and its proposer would wait for ever.</summary>
+    /// <summary>
+    /// A leader skips a sequence number below one that it has accepted, so its proposer would wait forever.
+    /// </summary>
     [Test]
     public void SequenceNumbersIncrease_AfterATermAsLeaderWithCapacityForOne()
     {
@@ -87,7 +89,7 @@ internal sealed class NamedProposalTests
 
         public HashSet<int> Refused { get; } = [];
 
-        /// <summary>A snapshot may hold them.</summary>
+        /// <summary>Proposals with an unknown outcome, which a snapshot may cover.</summary>
         public HashSet<int> Lost { get; } = [];
 
         public bool IsNewConnection { get; set; } = true;
@@ -149,14 +151,14 @@ internal sealed class NamedProposalTests
             }
         }
 
-        /// <summary>All works again: everything gets its answer.</summary>
+        /// <summary>Ends all faults; every proposal must then complete.</summary>
         public void Finish()
         {
             for (int round = 0; round < 1000 && _members.Any(member => member.Answered.Count < member.Proposed.Count); round++)
             {
                 for (int member = 0; member < 3; member++)
                 {
-                    _members[member].IsNewConnection = true; // it has heard nothing for long
+                    _members[member].IsNewConnection = true; // its retransmission timeout has expired
                     Forward(member);
                     while (_members[member].ToLeader.Count > 0)
                         Deliver(member);
@@ -304,18 +306,18 @@ internal sealed class NamedProposalTests
             }
         }
 
-        /// <summary>The connections of a member end, and what is on its way is lost.</summary>
+        /// <summary>Closes a member's connections and drops the frames in flight.</summary>
         private void Break(int number)
         {
             _members[number].FromLeader.Clear();
             if (_random.Next(2) == 0)
-                return; // it notices when it has heard nothing for long
+                return; // detected by the retransmission timeout
 
             _members[number].ToLeader.Clear();
             _members[number].IsNewConnection = true;
         }
 
-        /// <summary>Entries that are not committed may be lost, and may not.</summary>
+        /// <summary>Elects a leader. Uncommitted entries may or may not survive.</summary>
         private void Elect(int leader)
         {
             Member old = _members[_leader];
@@ -337,7 +339,7 @@ internal sealed class NamedProposalTests
             return id;
         }
 
-        /// <summary>A member gets a snapshot in the place of entries.</summary>
+        /// <summary>A member receives a snapshot instead of entries.</summary>
         private void Install(int number)
         {
             Member member = _members[number];

@@ -4,13 +4,13 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>
-/// What a node promises while others fail or it lags behind: proposals count once, votes are on disk before they count,
-/// and a snapshot is of one moment.
+/// Guarantees of a node while others fail or it lags: proposals apply once, votes are durable before they count, and a
+/// snapshot is consistent as of one entry.
 /// </summary>
 [Category("Long")]
 public sealed class NodeFailureTests
 {
-    /// <summary>Callers at a node that lives notice no more than a pause, and nothing is done twice or lost.</summary>
+    /// <summary>Callers at a surviving node see only a pause; no proposal is duplicated or lost.</summary>
     [Test]
     public async Task Proposals_at_a_surviving_node_complete_after_a_leader_failure()
     {
@@ -30,7 +30,7 @@ public sealed class NodeFailureTests
         Assert.That(await Task.WhenAll(proposals), Is.EqualTo(Enumerable.Range(1, 300)), "once each, in order");
     }
 
-    /// <summary>Its majority is away for a good part of the time that a caller waits, and comes back.</summary>
+    /// <summary>The majority is unavailable for much of the caller's timeout, and then returns.</summary>
     [Test]
     public async Task A_slow_proposal_is_not_duplicated()
     {
@@ -50,7 +50,7 @@ public sealed class NodeFailureTests
             | ConfigureAwaitOptions.ContinueOnCapturedContext);
         await cluster.LeaderAsync();
 
-        // One of the others may lead by now without the entry: then nothing was done, and the caller is told so.
+        // Another node may now lead without the entry. Then the proposal had no effect, and the caller is told so.
         Assert.That(await TestCluster.OnceAvailableAsync(() => cluster[first].ReadAsync(() => cluster.CountersOf(first)[1])),
             proposal.IsCompletedSuccessfully ? Is.EqualTo(2) : Is.InRange(1, 2));
     }
@@ -68,7 +68,7 @@ public sealed class NodeFailureTests
         Assert.That((files.Identity.Term, files.Identity.VotedFor), Is.EqualTo((term, id)));
     }
 
-    /// <summary>What a voter cannot write down it would have forgotten after a restart, and vote again.</summary>
+    /// <summary>A voter would forget an unpersisted vote at a restart, and could vote again.</summary>
     [Test]
     public async Task A_vote_that_cannot_be_written_does_not_count()
     {
@@ -90,8 +90,8 @@ public sealed class NodeFailureTests
     }
 
     /// <summary>
-    /// The state machine is behind the log. Who was added since is not a member as of the snapshot's last entry, and
-    /// the entry that adds it is still to be applied by who loads the snapshot.
+    /// The state machine lags the log. A member added after the snapshot's last entry must not be in the snapshot,
+    /// because a node that loads it still has to apply the entry that adds the member.
     /// </summary>
     [Test]
     public async Task A_snapshot_names_the_members_as_of_its_last_entry()
@@ -129,7 +129,7 @@ public sealed class NodeFailureTests
             new RaftNodeOptions { Directory = directory["node"], Address = TestCluster.FreeAddresses(1)[0] }, machine);
         Task<long> index = node.ProposeAsync(new byte[1]);
         await TestCluster.UntilAsync(() => machine.IsAsked);
-        node.Member.Step(static _ => { }); // Raft hears how far it is
+        node.Member.Step(static _ => { }); // Raft learns the applied index
         long applied = node.Status!.Cursors.Applied;
         machine.GoOn();
         long entry = await index;
@@ -139,7 +139,7 @@ public sealed class NodeFailureTests
         Assert.That(node.Status!.Cursors.Applied, Is.EqualTo(entry));
     }
 
-    /// <summary>Applies nothing before it is told to.</summary>
+    /// <summary>Applies nothing until the test releases it.</summary>
     private sealed class HeldMachine : IStateMachine<long>, IDisposable
     {
         private readonly ManualResetEventSlim _mayGoOn = new();

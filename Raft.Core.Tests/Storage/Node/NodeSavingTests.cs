@@ -4,7 +4,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Node;
 
-/// <summary>When nodes save their state machines, and what goes on meanwhile; also on disks that are nearly full.</summary>
+/// <summary>When nodes take snapshots and what continues meanwhile, including on nearly full disks.</summary>
 [Category("Long")]
 public sealed class NodeSavingTests
 {
@@ -62,7 +62,7 @@ public sealed class NodeSavingTests
     public void An_explicit_snapshot_interval_applies_to_any_state_size() =>
         Assert.That((Alone() with { SnapshotInterval = 1000 }).IntervalAfter(100 * Megabyte), Is.EqualTo(1000));
 
-    /// <summary>A node that saves may answer nothing, but the others do.</summary>
+    /// <summary>A node may not answer while it saves a snapshot, but the others do.</summary>
     [Test]
     public async Task Nodes_take_snapshots_one_at_a_time()
     {
@@ -76,7 +76,7 @@ public sealed class NodeSavingTests
             foreach (Archive archive in archives)
                 archive.IsHeld = true;
 
-            Task<long> proposal = nodes[0].ProposeAsync(_forgotten); // who saves may answer later
+            Task<long> proposal = nodes[0].ProposeAsync(_forgotten); // a node that is saving may answer late
             for (int saved = 0; saved < archives.Length; saved++)
             {
                 await TestCluster.UntilAsync(() => archives.Any(archive => archive.Saving > archive.Saved));
@@ -139,7 +139,7 @@ public sealed class NodeSavingTests
         Assert.That(await again.ProposeAsync(_kept), Is.EqualTo(length + _kept.Length));
     }
 
-    /// <summary>More than an array holds is saved, sent to a new node, and loaded.</summary>
+    /// <summary>A snapshot larger than the maximum array is saved, sent to a new node, and loaded.</summary>
     [Test]
     [Explicit("Writes seven gigabytes.")]
     public async Task A_snapshot_of_gigabytes_is_streamed()
@@ -179,7 +179,7 @@ public sealed class NodeSavingTests
         },
     };
 
-    /// <summary>So many bytes, which nobody holds.</summary>
+    /// <summary>A state of many zero bytes that are never held in memory.</summary>
     private sealed class Zeros : IStateMachine<long>
     {
         private readonly byte[] _some = new byte[1 << 16];
@@ -206,7 +206,7 @@ public sealed class NodeSavingTests
         }
     }
 
-    /// <summary>Keeps the entries that begin with a 1, and answers how many bytes it has.</summary>
+    /// <summary>Stores the entries that begin with a 1, and returns its size in bytes.</summary>
     private sealed class Archive : IStateMachine<long>, IDisposable
     {
         private readonly ManualResetEventSlim _mayGoOn = new(initialState: true);

@@ -4,9 +4,9 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>
-/// Nodes of Raft.Storage under faults of processes, disks and connections: all apply the same, each proposal takes effect
-/// once or its caller is not told that it did, reads see what was acknowledged, and callers at a node that lives are
-/// answered. The Soak target looks at new seeds.
+/// Raft.Storage nodes under process, disk and connection faults. All apply the same entries, an acknowledged proposal
+/// takes effect exactly once, reads see acknowledged writes, and calls at a running node complete. The Soak target
+/// tries new seeds.
 /// </summary>
 [Parallelizable(ParallelScope.All)]
 public sealed class NodeSimulationTests
@@ -48,7 +48,9 @@ public sealed class NodeSimulationTests
         Assert.That(request.Verdict, Is.EqualTo(Verdict.Done));
     }
 
-    /// <summary>Connections that end again and again, as behind a device that drops them, cost leaders but not service.</summary>
+    /// <summary>
+    /// Repeated connection resets, as by a middlebox, may change the leader but must not stop service.
+    /// </summary>
     [Test]
     [Category("Long")]
     public void ResetsOfConnections_DoNotStopTheCluster([Range(1, 5)] int seed)

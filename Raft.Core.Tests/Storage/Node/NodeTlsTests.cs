@@ -5,7 +5,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Node;
 
-/// <summary>Nodes with certificates talk to each other, and to nobody else.</summary>
+/// <summary>Nodes with certificates accept each other and reject all other peers.</summary>
 public sealed class NodeTlsTests
 {
     [Test]

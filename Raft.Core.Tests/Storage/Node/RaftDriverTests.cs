@@ -4,8 +4,8 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>
-/// Everybody who waits at a node is told once, in order and without needless delay. With whole nodes a timeout or the
-/// next heartbeat covers most faults in this.
+/// Every waiter is completed once, in order and without needless delay. In tests of complete nodes, a timeout or the
+/// next heartbeat would mask most such bugs.
 /// </summary>
 internal sealed class RaftDriverTests
 {
@@ -139,7 +139,9 @@ internal sealed class RaftDriverTests
         Assert.That(node.Told, Is.EqualTo(new[] { "a applied", "b applied" }));
     }
 
-    /// <summary>With its old number the entry would count as the answer to whatever has that number later.</summary>
+    /// <summary>
+    /// With its old sequence number, the entry would complete a later proposal that has the same number.
+    /// </summary>
     [Test]
     public void A_new_leader_appends_its_forwarded_proposals_without_a_sequence_number()
     {

@@ -8,7 +8,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Node;
 
-/// <summary>What a program sees of a node: its cluster is in this process, and talks over loopback.</summary>
+/// <summary>The public API of a node, in an in-process cluster on loopback.</summary>
 public sealed class RaftNodeTests
 {
     [Test]
@@ -27,7 +27,7 @@ public sealed class RaftNodeTests
     }
 
     /// <summary>
-    /// A follower answers when it has applied the entry, and must not wait for the next heartbeat to hear that it may.
+    /// A follower answers after applying the entry, so it must learn of the commit before the next heartbeat.
     /// </summary>
     [Test]
     [Category("Long")]
@@ -65,7 +65,7 @@ public sealed class RaftNodeTests
             Is.EqualTo(300));
     }
 
-    /// <summary>The one that founds could answer alone. What it did would be lost with its disk.</summary>
+    /// <summary>The bootstrap node could commit alone, but those entries would be lost with its disk.</summary>
     [Test]
     [Category("Long")]
     public async Task Nothing_is_proposed_before_all_initial_members_have_joined()
@@ -152,7 +152,9 @@ public sealed class RaftNodeTests
         () => RaftNode.StartAsync(new RaftNodeOptions { Directory = "never", Address = address }, new TestCounters()),
         Throws.ArgumentException.With.Message.Contains(message));
 
-    /// <summary>It is too short for the state machine, on every node alike, now and when the log is read again.</summary>
+    /// <summary>
+    /// The entry is too short for the state machine, on every node and again when the log is replayed.
+    /// </summary>
     [Test]
     public async Task An_unreadable_entry_is_refused_and_stops_no_node()
     {
@@ -170,7 +172,7 @@ public sealed class RaftNodeTests
             Assert.That(await cluster[node].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(node + 2));
     }
 
-    /// <summary>Nothing that it would answer from then on could be trusted.</summary>
+    /// <summary>After the failure, no result of the state machine could be trusted.</summary>
     [Test]
     public async Task A_failing_state_machine_stops_its_node_until_the_entry_is_skipped()
     {
@@ -239,7 +241,7 @@ public sealed class RaftNodeTests
     }
 
     /// <summary>
-    /// The node that founded has lost its disk. It must not begin a second cluster, nor vote as if it remembered.
+    /// The bootstrap node has lost its disk. It must not bootstrap a second cluster or vote under its old identity.
     /// </summary>
     [Test]
     [Category("Long")]

@@ -6,7 +6,7 @@ namespace Raft.Core.Tests.Storage.Node;
 
 internal sealed class RaftStepsTests
 {
-    /// <summary>A host may take a while to end its process, and what Raft says meanwhile could not be trusted.</summary>
+    /// <summary>A host may take a while to exit, and Raft's output in the meantime could not be trusted.</summary>
     [Test]
     public void Input_after_a_failed_input_is_refused()
     {

@@ -4,7 +4,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Node;
 
-/// <summary>What runs so that it is compiled has to run to its end, and shows nowhere.</summary>
+/// <summary>The JIT warm-up must run to completion and have no visible effects.</summary>
 [TestFixture]
 internal sealed class RehearsalTests
 {

@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Node;
 
-/// <summary>The cluster that programs get for their own tests.</summary>
+/// <summary>The test cluster that the library offers to applications.</summary>
 public sealed class TestClusterTests
 {
     [Test]
@@ -41,12 +41,12 @@ public sealed class TestClusterTests
         Assert.That(await cluster[lost].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(3));
     }
 
-    /// <summary>A node that gets it in place of entries has to know which of its own took effect.</summary>
+    /// <summary>A node that installs the snapshot must know which of its own proposals took effect.</summary>
     [Test]
     public async Task A_snapshot_records_the_last_applied_proposal_of_each_node()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
-            3, _ => new TestCounters(), // a busy machine changes no leader
+            3, _ => new TestCounters(), // so that a busy machine causes no election
             options => options with { Raft = options.Raft with { ElectionTimeout = TimeSpan.FromSeconds(10) } });
         int leader = await cluster.LeaderAsync();
         RaftNode<long> follower = cluster[(leader + 1) % 3];
@@ -57,7 +57,7 @@ public sealed class TestClusterTests
         await cluster[(leader + 2) % 3].BackupAsync(snapshot);
         NodeSnapshot.Read(snapshot, "", clusterId: null, out Stream state, out NodeSnapshotContent content);
         Assert.That(content, Is.EqualTo(NodeSnapshotContent.ProposalsResultsAndState));
-        byte[] latest = new byte[sizeof(int) + (2 * sizeof(long))]; // length, run and number
+        byte[] latest = new byte[sizeof(int) + (2 * sizeof(long))]; // length, session id and sequence number
         state.ReadExactly(latest);
         Assert.That(ProposalHeader.NodeOf(BitConverter.ToInt64(latest, sizeof(int))), Is.EqualTo(follower.NodeId));
         Assert.That(BitConverter.ToInt64(latest, sizeof(int) + sizeof(long)), Is.EqualTo(3));
@@ -99,7 +99,7 @@ public sealed class TestClusterTests
         }
     }
 
-    /// <summary>Nothing happens by itself: an hour passes in a moment, and no moment passes unasked.</summary>
+    /// <summary>Time passes only when the test advances it, and then an hour takes only a moment.</summary>
     [Test]
     [Category("Long")]
     public async Task A_test_controls_the_clock()

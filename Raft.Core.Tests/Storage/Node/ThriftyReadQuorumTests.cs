@@ -70,7 +70,7 @@ public sealed class ThriftyReadQuorumTests
 
     private static AppendRequest Heartbeat(long round) => new(1, 1, new EntryId(1, 5), 4, round, default);
 
-    /// <summary>Who gets the next round at once.</summary>
+    /// <summary>Returns the nodes that are sent the round immediately.</summary>
     private string Ask(long round)
     {
         _time.Advance(Soon);
