@@ -18,7 +18,11 @@ internal sealed class PlainCommandTests
     }
 
     [TearDown]
-    public void Stop() => _cluster.Dispose();
+    public void Stop()
+    {
+        _client.Dispose();
+        _cluster.Dispose();
+    }
 
     [TestCase("AUTH ann pw", "-NOPERM")]
     [TestCase("MULTI", "QUEUED")]
