@@ -6,7 +6,10 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server;
 
-/// <summary>One node, put together from its parts.</summary>
+/// <summary>
+/// The composition root of a node: creates the engine's state, the Raft host, the listener and the modules, and starts
+/// and stops them in order.
+/// </summary>
 internal sealed class Node : INode
 {
     /// <summary>The levels of redis.log: debug, verbose, notice, warning.</summary>
@@ -122,8 +125,8 @@ internal sealed class Node : INode
     ];
 
     /// <summary>
-    /// Ends the connections of subscribers whose user may no longer use their channels: messages are not checked one by
-    /// one. Likewise of subscribers and monitors that were let in without a password after it had been set.
+    /// Disconnects a user's subscribers whose channels are no longer permitted, because messages are not checked
+    /// individually. Also disconnects subscribers and monitors that a lagging node admitted without the new password.
     /// </summary>
     private static void EndSubscribersOf(AclUser user, ClientServices services)
     {
@@ -138,14 +141,16 @@ internal sealed class Node : INode
         }
     }
 
-    /// <summary>After the reply, because users can delete themselves.</summary>
+    /// <summary>
+    /// Disconnects the clients of a deleted user, each after its reply, because a user can delete itself.
+    /// </summary>
     private static void EndClientsOf(AclUser user, ClientServices services)
     {
         foreach (ClientConnection client in services.Clients.All.Where(client => client.Session.User == user))
             client.LoseUser();
     }
 
-    /// <summary>Checks the options as a node does before it touches its directory.</summary>
+    /// <summary>Validates the options without touching the data directory.</summary>
     /// <exception cref="ConfigurationException">A node would not start with them.</exception>
     public static void Check(ServerOptions options)
     {
@@ -163,7 +168,7 @@ internal sealed class Node : INode
         refusals.ThrowIfAny();
     }
 
-    /// <summary>A node's state without any connection to other nodes or clients (recover).</summary>
+    /// <summary>Creates a node that has no connections to peers or clients, for offline tools.</summary>
     public static (RaftHost Host, CommandContext State) CreateIsolated(ServerOptions options, ILoggerFactory loggers)
     {
         State state = State.New(options);
@@ -216,8 +221,7 @@ internal sealed class Node : INode
     }
 
     /// <summary>
-    /// Turns keyspace notifications on only if notify-keyspace-events asks for some, so that they cost nothing
-    /// otherwise.
+    /// Observes the keyspace only while notify-keyspace-events is set, so that it costs nothing otherwise.
     /// </summary>
     private static void NotifyAsConfigured(CommandContext context, ServerOptions options)
     {
@@ -238,8 +242,9 @@ internal sealed class Node : INode
     }
 
     /// <summary>
-    /// Who leads has changed. Without a leader this node may miss what others commit, and what clients cache grows stale
-    /// unnoticed. Under the consensus lock: before anything that another leader has committed is applied here.
+    /// Disconnects clients that were told a role which no longer holds, and invalidates client-side caches when the
+    /// leader is lost, because this node may then miss writes. Runs under the consensus lock, so this work is queued
+    /// before any entry of the next leader.
     /// </summary>
     private void LeaderChanged(ClientServices services, in RaftChange change)
     {

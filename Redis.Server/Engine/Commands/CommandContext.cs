@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>What a data command may use besides its arguments: everything here is the same on every replica.</summary>
+/// <summary>
+/// The replicated state, and the environment of the command that is running. Whatever a command can observe here while
+/// an entry is applied is the same on every replica.
+/// </summary>
 internal sealed class CommandContext
 {
     private readonly DeterministicRandom _random = new();
@@ -8,7 +11,6 @@ internal sealed class CommandContext
     private bool _isSeeded;
     private long _reads;
 
-    /// <summary>The data.</summary>
     public required Databases Databases
     {
         get;
@@ -19,34 +21,32 @@ internal sealed class CommandContext
         }
     }
 
-    /// <summary>The database that commands are about; each entry and read begins with its own.</summary>
+    /// <summary>The selected database. Each entry and read selects its own first.</summary>
     public Keyspace Keyspace { get; private set; } = null!;
 
-    /// <summary>All commands.</summary>
     public required CommandTable Table { get; init; }
 
     /// <summary>Limits and thresholds of the data types.</summary>
     public DataOptions Options { get; set; } = new();
 
     /// <summary>
-    /// Whether the command comes from the Redis that is followed, which has accepted it in the form that only a master
-    /// may use.
+    /// Whether the command was replicated from an upstream Redis, which may use forms that are reserved for a master.
     /// </summary>
     public bool IsFromSource { get; set; }
 
     /// <summary>
-    /// What all members understand (<see cref="GroupVersion"/>); a new group begins with the oldest and rises by an
-    /// entry.
+    /// The <see cref="GroupVersion"/>: the feature level of all members. A new group starts at the oldest, and a log
+    /// entry raises it.
     /// </summary>
     public int Version { get; set; } = GroupVersion.Newest;
 
     /// <summary>
-    /// Whether replies are those of Redis 8.8 where they differ from earlier ones. Scripts may keep what they are told,
-    /// so all members have to tell them the same.
+    /// Whether replies follow Redis 8.8 where it differs from 7.0. Scripts can store replies, so all members must
+    /// switch at the same entry.
     /// </summary>
     public bool Speaks88 => Version >= GroupVersion.Redis88 && !Reply.Speaks70;
 
-    /// <summary>What the folders above keep for this state.</summary>
+    /// <summary>State that other parts and modules attach to this context.</summary>
     public PartsOf<CommandContext> Parts => field ??= new PartsOf<CommandContext>(this);
 
     /// <summary>The replicated users.</summary>
@@ -61,19 +61,23 @@ internal sealed class CommandContext
     /// <summary>Called while an entry that raises <see cref="Version"/> is applied.</summary>
     public Action? VersionRaised { get; set; }
 
-    /// <summary>What snapshots hold besides the keys. Complete before the first entry.</summary>
+    /// <summary>What snapshots contain besides the keys. Must be complete before the first entry.</summary>
     public IList<ISnapshotPart> SnapshotParts { get; set; } = [];
 
-    /// <summary>Says what commands do; null while nobody wants to know.</summary>
+    /// <summary>
+    /// Records what commands change, for Redis replicas and slot migration; null if neither needs it.
+    /// </summary>
     public IEffects? Effects { get; set; }
 
-    /// <summary>Whether the data are another server's, which also says when keys expire.</summary>
+    /// <summary>
+    /// Whether the data are replicated from an upstream Redis, which then also decides when keys expire.
+    /// </summary>
     public bool IsCopy { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>Set by a module that can make the data read-only; null without one.</summary>
     public IWriteGuard? WriteGuard { get; set; }
 
-    /// <summary>Whether due keys are removed by and by.</summary>
+    /// <summary>Whether entries delete expired keys that no command touches.</summary>
     public bool ExpiresActively => Options.ExpiresActively && !IsCopy;
 
     /// <summary>
@@ -83,32 +87,30 @@ internal sealed class CommandContext
     public long NextDueTime =>
         Math.Min(Databases.Blocked.NextDueTime, ExpiresActively ? Databases.EarliestExpiry : long.MaxValue);
 
-    /// <summary>What scripts of this entry or read may use.</summary>
+    /// <summary>The instruction and memory limits for scripts of this entry or read.</summary>
     public ScriptLimits ScriptLimits { get; set; } = ScriptLimits.Default;
 
-    /// <summary>Decides which requests run in this group; null: all do, as there is no other.</summary>
+    /// <summary>Decides which keys this group serves; null without sharding.</summary>
     public ISlotRules? Slots { get; set; }
 
-    /// <summary>What all groups have, if there may be others.</summary>
+    /// <summary>Observes changes of users and scripts, which all shard groups share; null without sharding.</summary>
     public ICommonItems? Common { get; set; }
 
-    /// <summary>Whether the client said ASKING before the request.</summary>
+    /// <summary>Whether the client sent ASKING before the request.</summary>
     public bool IsAsking { get; set; }
 
-    /// <summary>
-    /// Whether an entry is applied, not a read answered: only entries may change state, scripts included.
-    /// </summary>
+    /// <summary>True while an entry is applied, false during a read. Only entries may change state.</summary>
     public bool IsApplying { get; private set; }
 
-    /// <summary>So many nodes have on disk what is applied, by the members as of the last entry.</summary>
+    /// <summary>
+    /// The size of a quorum as of the last entry. At least this many nodes have synced what is applied.
+    /// </summary>
     public int Majority { get; private set; } = 1;
 
-    /// <summary>Where the reply goes.</summary>
+    /// <summary>The writer for the reply of the running command.</summary>
     public RespWriter Reply { get; set; } = new() { IsInBlocks = true };
 
-    /// <summary>
-    /// A flush that the client waits for is done: who caches keys is to hear of it before the reply.
-    /// </summary>
+    /// <summary>Called after a synchronous flush, so that invalidation messages precede its reply.</summary>
     public Action Flushed { get; set; } = static () => { };
 
     /// <summary>
@@ -117,65 +119,70 @@ internal sealed class CommandContext
     /// </summary>
     public long Now => Databases.Now;
 
-    /// <summary>What was to expire by then is gone (<see cref="Databases.Horizon"/>).</summary>
+    /// <summary>Keys whose expiry time is at most this count as expired (<see cref="Databases.Horizon"/>).</summary>
     public long Horizon => Databases.Horizon;
 
     /// <summary>
-    /// What <see cref="Now"/> would be for an entry: reads know, even when no entry has come for long.
+    /// For an entry, <see cref="Now"/>. For a read, the leader's clock, which advances even while the log is idle.
     /// </summary>
     public long TimeOfDay => Math.Max(Now, Databases.Clock);
 
-    /// <summary>The entry that is applied; for a read the last applied one.</summary>
+    /// <summary>The entry being applied; for a read, the last applied one.</summary>
     public EntryPosition Entry { get; private set; }
 
     /// <summary>Whether the command runs inside MULTI or a script, where nothing blocks.</summary>
     public bool IsInTransaction { get; set; }
 
     /// <summary>
-    /// Whether a read found what an entry with the same command would keep (<see cref="MayHaveFindings"/>).
+    /// Set by a read that computed something worth storing, such as the estimate of PFCOUNT. The command is then
+    /// proposed as an entry, if <see cref="MayHaveFindings"/> allows it.
     /// </summary>
     public bool HasFindings { get; set; }
 
-    /// <summary>Whether the read that runs can be proposed as an entry: on the leader, in its first run.</summary>
+    /// <summary>Whether the running read may be proposed as an entry: on the leader, in its first run.</summary>
     public bool MayHaveFindings => Databases.LeaderClock > 0 && !IgnoresFindings;
 
     /// <summary>Set for reads at a follower, which wait for a tick but are never proposed as an entry.</summary>
     public bool IgnoresFindings { get; set; }
 
     /// <summary>
-    /// Whether the read that runs, or was run, is going to be run again: behind an entry, or where its long reply delays
-    /// nobody.
+    /// Whether the read will be repeated: after an entry that it needs, or on the dedicated thread because its reply is
+    /// long.
     /// </summary>
     public bool IsRunAgain => Reply.IsPutOff || (Databases.LeaderClock > 0 && (Databases.MetDueKey || HasFindings));
 
-    /// <summary>During a read the keys that its client watches; null where nobody could end the watch.</summary>
+    /// <summary>The keys that the client of a read watches; null if the client cannot watch keys.</summary>
     public WatchSet? Watches { get; set; }
 
     /// <summary>
-    /// Whoever called, or null where its rights are not restricted. Known to commands that run others or look at keys which
-    /// their arguments do not name (<see cref="Command.AsksForRights"/>).
+    /// The calling user, or null if that user is unrestricted. Set only for commands that check permissions while they
+    /// run (<see cref="Command.AsksForRights"/>).
     /// </summary>
     public ICaller? Caller { get; set; }
 
-    /// <summary>Hears what is refused to <see cref="Caller"/>: the node that owes the reply has a log for it.</summary>
+    /// <summary>
+    /// Records denials of <see cref="Caller"/> in the ACL log of the client's node; null on other nodes.
+    /// </summary>
     public IRefusalWitness? Witness { get; set; }
 
-    /// <summary>Hears which commands the running script reads with; null where nobody caches what it reads.</summary>
+    /// <summary>
+    /// Called for each read command of the running script, for client tracking; null if tracking is off.
+    /// </summary>
     public Action<Command, CommandArgs>? ScriptReads { get; set; }
 
-    /// <summary>Counts what scripts call; null where nobody does.</summary>
+    /// <summary>Counts the commands that scripts call; null without statistics.</summary>
     public ICallMeter? CallMeter { get; set; }
 
-    /// <summary>Sees what the script calls that runs; null while nobody wants to.</summary>
+    /// <summary>Shows the running script's calls to MONITOR clients; null if there are none.</summary>
     public ICallWitness? CallWitness { get; set; }
 
-    /// <summary>Lets commands wait for keys, and ends their waits.</summary>
+    /// <summary>The blocking commands that are waiting for keys.</summary>
     public Waiting Waiting => _waiting ??= new Waiting(this);
 
     /// <summary>Decides whether transactions that depend on WATCH run.</summary>
     public ReplicatedWatches ReplicatedWatches => field ??= new ReplicatedWatches(this);
 
-    /// <summary>Runs requests with a token, and keeps their answers.</summary>
+    /// <summary>Runs requests that have an idempotency token, and stores their replies.</summary>
     public OnceRuns Once => field ??= new OnceRuns(this);
 
     /// <summary>Random numbers, the same for this entry on every replica.</summary>
@@ -191,17 +198,16 @@ internal sealed class CommandContext
     }
 
     /// <summary>
-    /// Whether the reply in the making is for a script, which every node makes, and not only who owes it to a client.
+    /// Whether the reply being written goes to a script. Every node builds such a reply, not only the client's node.
     /// </summary>
     public bool RepliesToScript { get; set; }
 
     /// <summary>
-    /// Random numbers for as much of a reply as is made: nothing is drawn where nobody will read it, so what is drawn
-    /// here must not change what the commands behind it in the same entry find.
+    /// Random numbers that only affect the reply. Nodes skip replies that nobody reads, so unless a script reads this
+    /// one, the numbers come from a copy and later commands of the entry are unaffected.
     /// </summary>
     public DeterministicRandom RandomOfReply => RepliesToScript && !Once.MayCutOff(Reply) ? Random : Random.Copy();
 
-    /// <summary>Makes a database the one that commands are about.</summary>
     public void Select(int number)
     {
         if (Keyspace.Number != number)
@@ -226,8 +232,8 @@ internal sealed class CommandContext
     }
 
     /// <summary>
-    /// Ends an entry: serves those who waited for what it made, and removes at most <paramref name="expiries"/> due
-    /// keys.
+    /// Ends an entry: serves the blocked commands whose keys are ready, and deletes at most <paramref name="expiries"/>
+    /// expired keys.
     /// </summary>
     public void EndEntry(int expiries)
     {
@@ -240,7 +246,7 @@ internal sealed class CommandContext
         Effects?.EndEntry();
     }
 
-    /// <summary>Runs a command on the data.</summary>
+    /// <summary>Runs a data command, and records its effects if those are needed.</summary>
     public void Run(Command command, CommandArgs args)
     {
         if (Effects is { } effects && IsApplying)

@@ -1,38 +1,36 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Says what commands do, for those who repeat it elsewhere. Commands tell what their arguments and the changed keys do not
-/// show.
+/// Records the changes of commands, so that another server can repeat them. Commands report here what cannot be derived
+/// from their arguments and the changed keys.
 /// </summary>
 internal interface IEffects
 {
-    /// <summary>An entry begins.</summary>
     void BeginEntry();
 
-    /// <summary>It ends.</summary>
     void EndEntry();
 
-    /// <summary>Runs a command, and says what it has changed.</summary>
+    /// <summary>Runs a command, and records what it changed.</summary>
     void Run(Command command, CommandArgs args);
 
-    /// <summary>SPOP has drawn this member.</summary>
+    /// <summary>SPOP has removed this member.</summary>
     void Picked(PackedElement member);
 
-    /// <summary>A consumer has got a pending entry, or has got it once more.</summary>
+    /// <summary>An entry was delivered to a consumer, for the first time or again.</summary>
     void Delivered(ReadOnlySpan<byte> key, StreamGroup group, StreamId id);
 
-    /// <summary>A consumer has given an entry back.</summary>
+    /// <summary>A consumer has released a pending entry.</summary>
     void GivenBack(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer, long deliveries);
 
-    /// <summary>An entry was deleted, and there may be others before it.</summary>
+    /// <summary>A stream entry was deleted that may not have been the oldest.</summary>
     void Removed(StreamId id);
 
-    /// <summary>An entry that is no more is pending no longer.</summary>
+    /// <summary>A deleted stream entry was removed from the pending list.</summary>
     void Dropped(ReadOnlySpan<byte> key, StreamGroup group, StreamId id);
 
-    /// <summary>The group has read further.</summary>
+    /// <summary>The last delivered id of the consumer group has advanced.</summary>
     void HasRead(ReadOnlySpan<byte> key, StreamGroup group);
 
-    /// <summary>A consumer was made by the command that named it first.</summary>
+    /// <summary>A consumer was created implicitly, by the first command that named it.</summary>
     void Appeared(ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<byte> consumer);
 }

@@ -3,14 +3,14 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// What the folders above keep for an object, such as a <see cref="CommandContext"/>: one part of each type. Each folder
-/// gives its own a name by an extension property.
+/// State that other code attaches to an object such as a <see cref="CommandContext"/>, one instance per type. The owner
+/// need not know these types; their users declare extension properties for them.
 /// </summary>
 internal sealed class PartsOf<TOwner>(TOwner owner)
 {
     private object?[] _parts = new object?[16];
 
-    /// <summary>The part of a type; made when it is first asked for.</summary>
+    /// <summary>Returns the instance of a type, and creates it on first use.</summary>
     public T Get<T>(Func<TOwner, T> create)
         where T : class
     {
@@ -34,7 +34,7 @@ internal sealed class PartsOf<TOwner>(TOwner owner)
     }
 }
 
-/// <summary>Numbers the types of parts.</summary>
+/// <summary>Assigns each type an index into the array of parts.</summary>
 internal static class PartTypes
 {
     private static int _types;

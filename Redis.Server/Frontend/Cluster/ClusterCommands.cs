@@ -5,8 +5,8 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// CLUSTER: each group is a shard whose master is its leader, so that cluster clients find the leaders. One group alone
-/// has all slots.
+/// The CLUSTER command. Each Raft group is presented as a shard whose master is its leader, so that cluster clients
+/// find the leaders. Without sharding, the one group has all slots.
 /// </summary>
 internal static class ClusterCommands
 {
@@ -48,28 +48,30 @@ internal static class ClusterCommands
         reply.Ok();
     }
 
-    /// <summary>READONLY, READWRITE: whether this client takes reads from a follower.</summary>
+    /// <summary>READONLY and READWRITE: whether a follower may answer this client's reads.</summary>
     private static void SwitchReads(ClientConnection client, bool takesFollowerReads, RespWriter reply)
     {
         client.Requests.TakesFollowerReads = takesFollowerReads;
         reply.Ok();
     }
 
-    /// <summary>For subcommands that need a cluster.</summary>
+    /// <summary>Wraps a subcommand that fails unless the node is in a cluster.</summary>
     private static LocalReplyHandler Member(GroupHandler handler) => (client, args, reply) =>
     {
         if (!IsRefused(client.Services, reply))
             handler(client, client.Services.Host.Group, args, reply);
     };
 
-    /// <summary>For those that tell all clients the same, and scripts too.</summary>
+    /// <summary>
+    /// Wraps a subcommand whose reply does not depend on the client, so that scripts can call it too.
+    /// </summary>
     private static NodeReplyHandler Alike(AlikeHandler handler) => (services, args, reply) =>
     {
         if (!IsRefused(services, reply))
             handler(services, services.Host.Group, args, reply);
     };
 
-    /// <summary>For those from which cluster clients learn the nodes and their roles.</summary>
+    /// <summary>Wraps a subcommand from which cluster clients learn the nodes and their roles.</summary>
     private static GroupHandler Topology(GroupHandler handler) => (client, group, args, reply) =>
     {
         if (client.Services.Role.HidesTopology(client.Session))
@@ -82,7 +84,7 @@ internal static class ClusterCommands
         handler(client, group, args, reply);
     };
 
-    /// <summary>For those that tell, without arguments, who has which slots.</summary>
+    /// <summary>Creates a subcommand without arguments that reports slot ownership.</summary>
     private static LocalCommand AboutSlots(string name, GroupHandler handler)
     {
         return new LocalCommand(name, 2, Flags, AclCategories.None, Ask)
@@ -100,7 +102,8 @@ internal static class ClusterCommands
     }
 
     /// <summary>
-    /// For those about the keys of a slot. The index of them may have to be made first, which lets others in between.
+    /// Creates a subcommand about the keys of a slot. The slot index may have to be built first, in slices between
+    /// other work.
     /// </summary>
     private static LocalCommand AboutKeys(string name, int arity, CommandFlags flags, GroupHandler handler)
     {
@@ -132,7 +135,7 @@ internal static class ClusterCommands
             return false;
         }
 
-        // from another thread each time, as the network's has no time for all of it
+        // Each slice is posted from the thread pool, so that a network thread never runs them all inline.
         static void Extend(ClientConnection client, Action<RespWriter> answer) => ThreadPool.UnsafeQueueUserWorkItem(_ =>
         {
             IApplyLoop application = client.Services.Host.Application;
@@ -253,7 +256,7 @@ internal static class ClusterCommands
                 if (node.Leads)
                     AppendSlots(text, shard, IsSelf(node, group) ? client.Services.Topology : null);
 
-                text.Append('\n'); // no CR, which clients would take for a part of the slots
+                text.Append('\n'); // no CR, which clients would read as part of the slot list
             }
         }
 
@@ -282,7 +285,7 @@ internal static class ClusterCommands
             reply.BulkString(Describe(client, node, shard, group));
     }
 
-    /// <summary>A node's line in NODES, up to its slots.</summary>
+    /// <summary>Formats a node's line of CLUSTER NODES, without the slots.</summary>
     private static string Describe(ClientConnection client, in NodeView node, ShardView shard, GroupView group)
     {
         (string host, int port) = ClientPorts.PlaceOf(node.Address, client);
@@ -296,7 +299,7 @@ internal static class ClusterCommands
 
     private static bool IsSelf(in NodeView node, GroupView group) => node.Id == group.NameOf(group.Self);
 
-    /// <summary>The slots of a leader. The node that is asked also tells which ones are moving, and where.</summary>
+    /// <summary>Appends a leader's slots. The node that answers also lists its migrating and importing slots.</summary>
     private static void AppendSlots(StringBuilder text, ShardView shard, ITopology? moves)
     {
         foreach (SlotRange range in shard.Shown)
@@ -333,7 +336,7 @@ internal static class ClusterCommands
     private static void MyId(ClientServices services, GroupView group, CommandArgs args, RespWriter reply) =>
         reply.BulkString(group.NameOf(group.Self));
 
-    /// <summary>All members are one shard. Its number is 0, which no member has.</summary>
+    /// <summary>CLUSTER MYSHARDID: the cluster id followed by node id 0, which no member has.</summary>
     private static void MyShardId(ClientServices services, GroupView group, CommandArgs args, RespWriter reply) =>
         reply.BulkString(group.NameOf(0));
 

@@ -1,8 +1,8 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// CLUSTER SLOT-STATS of Redis 8.2: how many keys the slots of this group have. What else a slot costs Redis tells only
-/// where that is measured, and here it is not.
+/// CLUSTER SLOT-STATS of Redis 8.2. It reports key counts only, as Redis does when the other per-slot statistics are
+/// disabled.
 /// </summary>
 internal static class SlotStatistics
 {
@@ -69,7 +69,7 @@ internal static class SlotStatistics
         Write([.. slots.Take(limit > 0 ? (int)limit : KeySlot.Count)], reply);
     }
 
-    /// <summary>The slots of the group in their order.</summary>
+    /// <summary>Counts the keys of each slot of this group, in slot order.</summary>
     private static IEnumerable<(int Number, int Keys)> Count(IEnumerable<SlotRange> own, SlotIndex keys) =>
         own.SelectMany(static range => Enumerable.Range(range.First, range.Last - range.First + 1))
             .Select(slot => (slot, keys.CountOf(slot)));

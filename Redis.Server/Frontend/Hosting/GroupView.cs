@@ -1,15 +1,15 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>The group as this node sees it at one moment.</summary>
-/// <param name="ClusterId">32 characters.</param>
-/// <param name="Self">Own node id.</param>
+/// <summary>The members and the leader of this node's Raft group, at one moment.</summary>
+/// <param name="ClusterId">The cluster id, 32 characters.</param>
+/// <param name="Self">This node's id.</param>
 /// <param name="Term">Current term.</param>
 /// <param name="Leader">The leader, or null.</param>
 /// <param name="LeaderFirst">All members, the leader first.</param>
 internal sealed record GroupView(string ClusterId, int Self, long Term, Raft.Core.Member? Leader,
     IReadOnlyList<Raft.Core.Member> LeaderFirst)
 {
-    /// <summary>The same as other groups know them.</summary>
+    /// <summary>The members as other shard groups identify them.</summary>
     public List<ShardNode> Nodes => [.. LeaderFirst.Select(member => new ShardNode(NameOf(member.Id), member.Address))];
 
     public static GroupView Of(IConsensus consensus, NodeIdentity self) => consensus.Read(

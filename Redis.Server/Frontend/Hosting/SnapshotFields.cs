@@ -5,11 +5,11 @@ using Raft.Core;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// What a snapshot file contains for Raft besides the data, in auxiliary fields of the RDB file, which Redis ignores.
+/// Raft's metadata in a snapshot. It is stored in auxiliary fields of the RDB file, which Redis ignores.
 /// </summary>
 /// <param name="Last">The last entry that the snapshot covers.</param>
-/// <param name="Time">Its time: cluster time as of the snapshot.</param>
-/// <param name="ClusterId">The cluster's 32 characters.</param>
+/// <param name="Time">The cluster time of that entry.</param>
+/// <param name="ClusterId">The cluster id, 32 characters.</param>
 /// <param name="Configuration">The members as of the snapshot, and all node ids ever used.</param>
 internal sealed record SnapshotFields(EntryId Last, long Time, string ClusterId, ClusterConfiguration Configuration)
 {
@@ -28,8 +28,8 @@ internal sealed record SnapshotFields(EntryId Last, long Time, string ClusterId,
         extras.Add(Members, Configuration.Encode());
     }
 
-    /// <summary>The fields of a file, or null when it is not one of ours (then it is a plain Redis file).</summary>
-    /// <exception cref="FormatException">The fields contradict their format, or one is missing.</exception>
+    /// <summary>Reads the metadata; null if the file is a plain RDB file of Redis.</summary>
+    /// <exception cref="FormatException">A field is malformed or missing.</exception>
     public static SnapshotFields? Read(RdbExtras extras) => extras.Find(LastIndex) is null ? null : new SnapshotFields(
         new EntryId(Number(extras, LastTerm), Number(extras, LastIndex)),
         Number(extras, LastTime),
