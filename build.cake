@@ -8,7 +8,7 @@ var solution = "RedisOnRaft.slnx";
 var artifacts = Directory("artifacts");
 var platforms = Argument("platforms", "linux-x64,linux-arm64,osx-arm64,win-x64").Split(',');
 
-// Hands the rest of the command line (--rounds=5 --quick) on to a program of ours.
+// Forwards the remaining options (--rounds=5 --quick) to one of this repository's programs.
 string PassedOn(params string[] names) => string.Join(' ', names.Where(HasArgument).Select(
     name => Argument(name, "") is { Length: > 0 } value ? $"--{name} {value}" : $"--{name}"));
 
@@ -38,7 +38,7 @@ Task("Clean")
 });
 
 Task("Build")
-    .Description("Builds all projects with the analyzers; warnings are errors. With --built it counts as done.")
+    .Description("Builds all projects with the analyzers; warnings are errors. --built skips this step.")
     .WithCriteria(() => !HasArgument("built"))
     .Does(() => DotNetBuild(solution, new DotNetBuildSettings
     {
@@ -52,7 +52,7 @@ Task("Format")
     .Does(() => DotNetFormat(solution));
 
 Task("Test")
-    .Description("Runs all tests, also the long ones; with --filter=EXPRESSION some of them.")
+    .Description("Runs all tests, including the long ones; --filter=EXPRESSION selects some.")
     .IsDependentOn("Build")
     .Does(() => DotNetTest(solution, new DotNetTestSettings
     {
@@ -64,7 +64,7 @@ Task("Test")
     }));
 
 Task("Benchmark")
-    .Description("Measures single parts with BenchmarkDotNet; --filter=*Name* chooses.")
+    .Description("Runs the microbenchmarks with BenchmarkDotNet; --filter=*Name* selects some.")
     .IsDependentOn("Build")
     .Does(() => Benchmarks($"--filter {Argument("filter", "*")} --artifacts {artifacts}/benchmarks"));
 
@@ -89,7 +89,7 @@ Task("SocketBenchmark")
     .Does(() => Benchmarks($"sockets {PassedOn("only", "quick", "rounds", "baseline")}"));
 
 Task("Endurance")
-    .Description("Watches the memory of three nodes and the pauses of their collections under a mixed load; --minutes=N (60), --rate=N, --output=FILE.")
+    .Description("Measures the memory and GC pauses of three nodes under a mixed load; --minutes=N (60), --rate=N, --output=FILE.")
     .IsDependentOn("Build")
     .Does(() => Benchmarks($"endurance {PassedOn("minutes", "rate", "output")}"));
 
@@ -115,7 +115,7 @@ Task("StorageBenchmark")
     .Does(() => Benchmarks($"storage {PassedOn("keys", "rounds")}"));
 
 Task("MemoryBenchmark")
-    .Description("Measures what a million small values take in one node and in redis-server; --only=NAME, --keys=N, --wait=SECONDS.")
+    .Description("Measures the memory used by a million small values in one node and in redis-server; --only=NAME, --keys=N, --wait=SECONDS.")
     .IsDependentOn("Build")
     .Does(() => Benchmarks($"memory {PassedOn("only", "keys", "wait")}"));
 
@@ -125,7 +125,7 @@ Task("StreamBenchmark")
     .Does(() => Benchmarks($"streams {PassedOn("rounds", "requests", "entries")}"));
 
 Task("KillLoop")
-    .Description("Kills one node after the other with -9 under load with snapshots, --rounds=N (100) times; --replica: every half a minute the leader of a cluster that feeds a redis-server, for --minutes=N (60).")
+    .Description("Kills one node after the other with -9 under load with snapshots, --rounds=N (100) times; --replica: kills, every 30 seconds, the leader of a cluster that feeds a redis-server, for --minutes=N (60).")
     .IsDependentOn("Build")
     .Does(() => DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
     {
@@ -142,7 +142,7 @@ Task("KillLoop")
     }));
 
 Task("Failovers")
-    .Description("Lets applications and client libraries work while --kills=N (10) leaders die, and prints the gaps; --only=kue,Celery chooses.")
+    .Description("Runs applications and client libraries while --kills=N (10) leaders are killed, and prints the pauses; --only=kue,Celery selects some.")
     .IsDependentOn("Build")
     .Does(() => DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
     {
@@ -158,7 +158,7 @@ Task("Failovers")
     }));
 
 Task("Chaos")
-    .Description("Lets everything go wrong on real processes for --minutes=N (60), and checks what clients saw; --groups=3 also moves slots between groups, empties and restores them; --seed=N, --options=\"--raft...\".")
+    .Description("Injects faults into real processes for --minutes=N (60), and checks what clients saw; --groups=3 also moves slots between groups, empties and restores them; --seed=N, --options=\"--raft...\".")
     .IsDependentOn("Build")
     .Does(() => DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
     {
@@ -208,17 +208,17 @@ Task("Differential")
 });
 
 Task("PlantedBugs")
-    .Description("Plants known bugs one at a time and lets the tests look for them; --bugs=6,13 chooses.")
+    .Description("Plants known bugs one at a time and checks that the tests catch them; --bugs=6,13 selects some.")
     .IsDependentOn("Build")
     .Does(() => Simulator($"planted {Argument("bugs", "").Replace(',', ' ')}"));
 
 Task("PlantedBugList")
-    .Description("Checks that every bug of the list can still be planted: it quotes the source.")
+    .Description("Checks that every bug of the list can still be planted, by matching its quoted passage against the source.")
     .IsDependentOn("Build")
     .Does(() => Simulator("planted-list"));
 
 Task("Mutation")
-    .Description("Mutates Raft.Core with Stryker and runs its tests against every mutant; --files=Election,Peer chooses; report in artifacts/mutation.")
+    .Description("Mutates Raft.Core with Stryker and runs its tests against every mutant; --files=Election,Peer selects files; report in artifacts/mutation.")
     .IsDependentOn("Build")
     .Does(() => DotNetTool("stryker", new DotNetToolSettings
     {
@@ -232,7 +232,7 @@ Task("Pack")
     .IsDependentOn("Build")
     .Does(() =>
 {
-    CleanDirectory(artifacts + Directory("packages")); // a package that is there is not always noticed to be stale
+    CleanDirectory(artifacts + Directory("packages")); // a stale package is not always rebuilt
     foreach (var project in new[] { "Raft.Core", "Raft.Storage", "Redis.Server" })
     {
         DotNetPack($"{project}/{project}.csproj", new DotNetPackSettings
@@ -290,7 +290,7 @@ string PlatformOf(byte[] program) => BitConverter.ToUInt32(program) switch
     _ => "no program",
 };
 
-// The script engine's native library has to be a part of the file, and the one of that platform, as its package has it.
+// Checks that the program embeds the script engine's native library for this platform, exactly as packaged.
 void CheckProgram(string platform, byte[] program)
 {
     if (PlatformOf(program) is var built && built != platform) throw new CakeException($"This is a program for {built}, not for {platform}.");
@@ -305,8 +305,8 @@ string NuGetPackages() => EnvironmentVariable("NUGET_PACKAGES")
 
 string Checksum(string file) => $"{Convert.ToHexStringLower(SHA256.HashData(System.IO.File.ReadAllBytes(file)))}  {System.IO.Path.GetFileName(file)}\n";
 
-// linux-x64: one file with the runtime's compiler in it. linux-x64-native: compiled to machine code ahead, which only a machine of that platform
-// with a C linker can do.
+// linux-x64 is a single file that includes the JIT. linux-x64-native is compiled ahead of time, which needs a machine
+// of that platform with a C linker.
 const string NativeSuffix = "-native";
 
 bool IsNative(string platform) => platform.EndsWith(NativeSuffix);
@@ -317,7 +317,8 @@ void PublishServers(IEnumerable<string> names)
 {
     foreach (var platform in names)
     {
-        // Apart from the build, which stays as it is, and anew: code that was compiled ahead in another way is not noticed to be stale.
+        // Use a separate, clean directory: the regular build must stay unchanged, and code precompiled with other
+        // settings is not detected as stale.
         var build = MakeAbsolute(artifacts + Directory("published-build"));
         CleanDirectory(build);
         var output = artifacts + Directory("publish") + Directory(platform);
@@ -344,7 +345,7 @@ void PublishServers(IEnumerable<string> names)
     }
 }
 
-// An archive a platform, with what a machine needs besides the program, and the checksums of all that is handed out.
+// Creates one archive per platform, with the program and its supporting files, and checksums of all release files.
 void MakeRelease(IEnumerable<string> names)
 {
     PublishServers(names);
@@ -377,7 +378,7 @@ void MakeRelease(IEnumerable<string> names)
     foreach (var file in files) Information($"{file}: {new System.IO.FileInfo(file).Length / (1 << 20)} MiB");
 }
 
-// As somebody does who got a release.
+// Unpacks the release as a user would.
 void Unpack(string directory)
 {
     MakeRelease(["linux-x64"]);
@@ -392,7 +393,7 @@ Task("Publish")
     .Does(() => PublishServers(platforms));
 
 Task("Release")
-    .Description("What is handed out, in artifacts/release: an archive a platform with the sample files, the packages, SHA256SUMS; --platforms=linux-x64,...")
+    .Description("Builds the release in artifacts/release: one archive per platform with the sample files, the packages, SHA256SUMS; --platforms=linux-x64,...")
     .IsDependentOn("Pack")
     .Does(() => MakeRelease(platforms));
 
@@ -451,11 +452,11 @@ Task("Wine")
 });
 
 Task("FormatCheck")
-    .Description("Says what is not formatted.")
+    .Description("Reports files that are not formatted.")
     .Does(() => DotNetFormat(solution, new DotNetFormatSettings { VerifyNoChanges = true }));
 
 Task("Ci")
-    .Description("What a change has to pass: FormatCheck, Test, ApiCompatibility, PublishCheck. .ci/run does it on a fresh machine.")
+    .Description("Runs the checks that every change must pass: FormatCheck, Test, ApiCompatibility, PublishCheck. .ci/run runs them on a fresh machine.")
     .IsDependentOn("FormatCheck")
     .IsDependentOn("Test")
     .IsDependentOn("ApiCompatibility")

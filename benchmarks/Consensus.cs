@@ -4,8 +4,8 @@ using Raft.Core.Tests.Performance;
 namespace Benchmarks;
 
 /// <summary>
-/// Raft without I/O: all servers of a cluster on one thread, messages and disks instant. One operation is one entry, or
-/// one read, of a batch; what it costs is shared by all servers, because one thread plays them all.
+/// Raft without I/O: all servers on one thread, with instant messages and disks. An operation is one entry or read of a
+/// batch, and its cost is the sum over all servers.
 /// </summary>
 [MemoryDiagnoser]
 [ShortRunJob]

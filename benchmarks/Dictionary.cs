@@ -19,7 +19,7 @@ public class Dictionary
     private Dict<long> _dict = new();
     private int _next;
 
-    /// <summary>Keys in the table: in the processor's cache, and far beyond it.</summary>
+    /// <summary>The number of keys: few enough for the processor's cache, or far too many.</summary>
     [Params(10_000, 1_000_000)]
     public int Keys { get; set; }
 
@@ -43,7 +43,7 @@ public class Dictionary
     }
 
     /// <summary>
-    /// As a pipeline's batch does: first all buckets are asked for, then all entries, then the lookups come.
+    /// As for a pipelined batch: prefetches all buckets, then all entries, and then looks the keys up.
     /// </summary>
     [Benchmark(Description = "prefetched find", OperationsPerInvoke = Lookups)]
     public long FindPrefetched()

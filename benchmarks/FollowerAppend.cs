@@ -3,7 +3,7 @@ using Raft.Core;
 
 namespace Benchmarks;
 
-/// <summary>A follower's side alone: an AppendEntries message, its sync, the answer, and the entries applied.</summary>
+/// <summary>Measures a follower alone: receiving AppendEntries, syncing, replying and applying the entries.</summary>
 [MemoryDiagnoser]
 [ShortRunJob]
 public class FollowerAppend : IRaftCallbacks

@@ -5,8 +5,8 @@ using Raft.Storage;
 namespace Benchmarks;
 
 /// <summary>
-/// Appending to the log until it is durable, against a bare loop of one write and one fdatasync for the same bytes:
-/// what encoding, checksums, the cache and the hand-over to the syncer's thread cost.
+/// Compares a durable log append with a bare write and fdatasync of the same bytes. The difference is the cost of
+/// encoding, checksums, the cache and the handoff to the syncer thread.
 /// </summary>
 [MemoryDiagnoser]
 [ShortRunJob]
@@ -36,7 +36,7 @@ public class LogFile
     [GlobalSetup]
     public void Open()
     {
-        // a temporary directory may be memory
+        // The temporary directory may be in memory.
         _path = Path.Combine(AppContext.BaseDirectory, $"log-benchmark-{Environment.ProcessId}");
         Directory.CreateDirectory(_path);
         PosixDisk disk = new();

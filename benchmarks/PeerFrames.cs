@@ -4,9 +4,7 @@ using Raft.Storage;
 
 namespace Benchmarks;
 
-/// <summary>
-/// Messages between nodes: entries written into the bytes to send, and read from the bytes received, payloads in place.
-/// </summary>
+/// <summary>Measures encoding entries into peer frames, and decoding them without copying payloads.</summary>
 [MemoryDiagnoser]
 [ShortRunJob]
 public class PeerFrames

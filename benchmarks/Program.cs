@@ -9,12 +9,11 @@ using Benchmarks.MemoryBenchmark;
 using Benchmarks.StorageBenchmark;
 using Benchmarks.StreamBenchmark;
 
-// "cluster ..." measures a cluster beside redis-server, "budget ..." what a request costs, "growth ..." how cost grows,
-// "embedded ..." RaftNode in programs, "storage ..." snapshots and restarts, "memory ..." small values, "streams ..."
-// streams, "tokens ..." RAFT.ONCE, "endurance ..." memory over an hour. "bare-loop ..." is a node of what the first
-// compares with, and "embedded-node ..." one of those programs.
-// "sockets ..." compares the epoll loop with System.IO.Pipelines.
-// Anything else goes to BenchmarkDotNet (--filter '*Name*', --list flat).
+// The first argument selects a benchmark: "cluster" (against redis-server), "budget" (cost per request), "growth"
+// (scaling), "embedded" (RaftNode), "storage" (snapshots and restarts), "memory" (small values), "streams", "tokens"
+// (RAFT.ONCE), "endurance" (memory over an hour) or "sockets" (epoll against System.IO.Pipelines). "bare-loop" and
+// "embedded-node" are child processes of "cluster" and "embedded". Anything else goes to BenchmarkDotNet (--filter
+// '*Name*', --list flat).
 try
 {
     if (args is ["cluster", .. string[] rest])

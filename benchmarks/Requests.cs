@@ -4,7 +4,7 @@ using Redis.Server.Protocol;
 
 namespace Benchmarks;
 
-/// <summary>A client's batch on its way in: requests found in the bytes received, none of them copied.</summary>
+/// <summary>Measures parsing a client's batch of requests without copying them.</summary>
 [MemoryDiagnoser]
 [ShortRunJob]
 public class Requests

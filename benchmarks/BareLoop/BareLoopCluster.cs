@@ -3,14 +3,14 @@ using System.Globalization;
 
 namespace Benchmarks.BareLoop;
 
-/// <summary>Two followers and a leader of the bare loop, for as long as they are measured.</summary>
+/// <summary>Runs the bare loop's leader and two followers for the duration of a measurement.</summary>
 internal sealed class BareLoopCluster : IDisposable
 {
     private readonly List<Process> _nodes = [];
 
     private BareLoopCluster(int port) => Port = port;
 
-    /// <summary>Where the leader takes SET and GET.</summary>
+    /// <summary>The leader's port for SET and GET.</summary>
     public int Port { get; }
 
     /// <exception cref="IOException">A node did not start.</exception>

@@ -5,9 +5,9 @@ using System.Net.Sockets;
 namespace Benchmarks.BareLoop;
 
 /// <summary>
-/// The least that a replicated, synced Redis can do, to see what the machine allows: SET and GET on three nodes,
-/// without elections, errors or recovery. <c>bare-loop PORT LOG</c> is a follower; with the ports of two followers, the
-/// leader.
+/// A minimal replicated, durable Redis that shows the machine's upper bound: SET and GET on three nodes, without
+/// elections, error handling or recovery. <c>bare-loop PORT LOG</c> starts a follower; adding the ports of two
+/// followers starts the leader.
 /// </summary>
 internal static class BareLoopNode
 {

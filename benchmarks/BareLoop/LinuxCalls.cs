@@ -3,8 +3,7 @@ using System.Runtime.InteropServices;
 namespace Benchmarks.BareLoop;
 
 /// <summary>
-/// The system calls of the bare loop. Those that return at once are made without the runtime's transition, which is a
-/// good part of their cost.
+/// The system calls of the bare loop. Non-blocking ones suppress the GC transition, which is much of their cost.
 /// </summary>
 internal static partial class LinuxCalls
 {
@@ -14,7 +13,7 @@ internal static partial class LinuxCalls
 
     private const string Library = "libc";
 
-    /// <summary>What epoll tells of one file, laid out as on x86-64, and on ARM with its padding.</summary>
+    /// <summary>An epoll_event with padding, as on ARM. On x86-64 the structure is packed.</summary>
     [StructLayout(LayoutKind.Explicit, Size = 16)]
     public struct PaddedEvent
     {

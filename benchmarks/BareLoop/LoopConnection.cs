@@ -15,7 +15,7 @@ internal sealed class LoopConnection(Socket socket)
     private int _written;
 
     /// <summary>
-    /// Replies up to <paramref name="End"/> may leave once an entry and a round of reads are confirmed.
+    /// Replies up to <paramref name="End"/> may be sent once an entry and a read round are confirmed.
     /// </summary>
     private readonly record struct Promise(int End, long Entry, long Round);
 
@@ -48,7 +48,7 @@ internal sealed class LoopConnection(Socket socket)
         _written += reply.Length;
     }
 
-    /// <summary>What was replied since the last promise waits for this entry and this round.</summary>
+    /// <summary>Holds the replies written since the last call until this entry and round are confirmed.</summary>
     public void Promised(long entry, long round) => _promises.Enqueue(new Promise(_written, entry, round));
 
     public void Release(long entry, long round)
@@ -70,7 +70,7 @@ internal sealed class LoopConnection(Socket socket)
         }
     }
 
-    /// <summary>Sends all, and turns until the other side has room for it.</summary>
+    /// <summary>Sends all bytes, spinning while the socket's buffer is full.</summary>
     public void Send(Span<byte> bytes)
     {
         while (bytes.Length > 0)

@@ -1,6 +1,6 @@
 namespace Benchmarks.BareLoop;
 
-/// <summary>The leader's disk: a thread of its own, so that the followers sync at the same time.</summary>
+/// <summary>Syncs the leader's log on a separate thread, in parallel with the followers.</summary>
 internal sealed class LoopDisk
 {
     // A node is a process, and has one disk.
@@ -24,7 +24,9 @@ internal sealed class LoopDisk
 
     public long Synced => Volatile.Read(ref _synced);
 
-    /// <summary>Writes and syncs entries up to <paramref name="last"/>; the memory is the disk's until then.</summary>
+    /// <summary>
+    /// Writes and syncs entries up to <paramref name="last"/>. The caller must not reuse the memory until then.
+    /// </summary>
     public void Give(ReadOnlyMemory<byte> entries, long last)
     {
         _entries = entries;

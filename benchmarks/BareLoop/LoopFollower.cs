@@ -1,6 +1,6 @@
 namespace Benchmarks.BareLoop;
 
-/// <summary>Writes, runs and syncs what the leader sends: one sync for all that has arrived.</summary>
+/// <summary>Writes, applies and syncs the leader's entries, with one sync for all that have arrived.</summary>
 internal sealed class LoopFollower(LoopLog log, LoopStore store)
 {
     public void Take(LoopConnection leader)

@@ -1,8 +1,8 @@
 namespace Benchmarks.BareLoop;
 
 /// <summary>
-/// Gathers the requests of a turn and answers them when two of three disks have them, or for reads when a follower has
-/// answered a round that began later. One batch is under way at a time, and what comes meanwhile shares the next one.
+/// Batches the requests of one loop iteration. Writes are answered when two of three disks have them, and reads when a
+/// follower acknowledges a later round. One batch is in flight at a time; new requests join the next.
 /// </summary>
 internal sealed class LoopLeader(LoopDisk disk, LoopStore store, LoopConnection[] followers)
 {
@@ -26,7 +26,7 @@ internal sealed class LoopLeader(LoopDisk disk, LoopStore store, LoopConnection[
             Serve(from);
     }
 
-    /// <summary>The end of a turn: sends what was gathered, and replies to whoever has a majority.</summary>
+    /// <summary>Ends an iteration: sends the batch, and the replies that a majority has confirmed.</summary>
     public void Step()
     {
         bool isFree = !disk.IsBusy && _synced.Min() >= _sent;

@@ -3,9 +3,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Benchmarks.BareLoop;
 
-/// <summary>
-/// A file that has its final length from the start and is written in a circle: the least that a sync costs.
-/// </summary>
+/// <summary>A preallocated file written as a ring, which makes a sync as cheap as possible.</summary>
 internal sealed class LoopLog : IDisposable
 {
     private const int Length = 256 << 20;

@@ -3,9 +3,9 @@ using System.Runtime.InteropServices;
 namespace Benchmarks.BareLoop;
 
 /// <summary>
-/// Between the nodes of the bare loop. From the leader: <paramref name="Length"/> bytes of requests follow, of which
-/// the last is entry <paramref name="Entry"/>. From a follower: it has synced up to that entry. Either way a round of
-/// reads.
+/// A message between nodes of the bare loop. From the leader, <paramref name="Length"/> bytes of requests follow,
+/// ending with entry <paramref name="Entry"/>. From a follower, it acknowledges a sync up to that entry. Both carry a
+/// read round.
 /// </summary>
 [StructLayout(LayoutKind.Sequential)]
 internal readonly record struct LoopMessage(long Length, long Entry, long Round)

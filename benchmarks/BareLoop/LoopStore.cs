@@ -3,13 +3,13 @@ using System.Runtime.InteropServices;
 
 namespace Benchmarks.BareLoop;
 
-/// <summary>SET and GET in a hash table, the least that a request can cost.</summary>
+/// <summary>A minimal SET and GET on a hash table.</summary>
 internal sealed class LoopStore
 {
     private readonly Dictionary<ulong, byte[]> _values = new(1 << 18);
 
     /// <summary>
-    /// Runs all complete requests and answers how many bytes they are. <paramref name="client"/> gets the replies.
+    /// Runs all complete requests and returns their length in bytes. Replies go to <paramref name="client"/>.
     /// </summary>
     public int Run(ReadOnlySpan<byte> requests, LoopConnection? client, out int writes, out int reads)
     {
@@ -57,7 +57,7 @@ internal sealed class LoopStore
         client.Reply("\r\n"u8);
     }
 
-    /// <summary>An array of bulk strings; of SET the key and the value, of all else the key.</summary>
+    /// <summary>Parses an array of bulk strings: key and value for SET, only the key otherwise.</summary>
     private static bool TryRead(
         ReadOnlySpan<byte> from, out int length, out bool isWrite, out ReadOnlySpan<byte> key,
         out ReadOnlySpan<byte> value)
@@ -84,7 +84,7 @@ internal sealed class LoopStore
         return true;
     }
 
-    /// <summary>The number behind '*' or '$', with the end of its line.</summary>
+    /// <summary>Parses the number after '*' or '$', and its line ending.</summary>
     private static bool TryReadNumber(ReadOnlySpan<byte> from, ref int at, out int number)
     {
         number = 0;
@@ -102,7 +102,9 @@ internal sealed class LoopStore
         return false;
     }
 
-    /// <summary>FNV-1a over words of eight bytes, and a multiplication that brings their last bytes to all bits.</summary>
+    /// <summary>
+    /// FNV-1a over eight-byte words, then a multiplication that mixes their last bytes into all bits.
+    /// </summary>
     private static ulong HashOf(ReadOnlySpan<byte> key)
     {
         const ulong prime = 1099511628211;

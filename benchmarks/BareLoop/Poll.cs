@@ -4,7 +4,7 @@ using System.Runtime.InteropServices;
 
 namespace Benchmarks.BareLoop;
 
-/// <summary>Tells which files have something to read.</summary>
+/// <summary>Reports which file descriptors are readable.</summary>
 internal sealed class Poll
 {
     private const int Most = 512;
@@ -20,7 +20,7 @@ internal sealed class Poll
 
     public void Remove(int file) => Control(LinuxCalls.Remove, file);
 
-    /// <summary>Waits until a file is ready; answers how many are.</summary>
+    /// <summary>Waits until a file is ready, and returns the number of ready files.</summary>
     public int Wait() => IsPacked
         ? LinuxCalls.Wait(_poll, ref Unsafe.As<LinuxCalls.PackedEvent, byte>(ref _packed[0]), Most, -1)
         : LinuxCalls.Wait(_poll, ref Unsafe.As<LinuxCalls.PaddedEvent, byte>(ref _padded[0]), Most, -1);

@@ -7,12 +7,12 @@ using Redis.Server.Tools;
 namespace Benchmarks.Budget;
 
 /// <summary>
-/// Where one request's time goes: processor time, system calls, context switches, allocations and bytes of the leader,
-/// of the followers and of redis-server, each divided by the requests of a load.
+/// Measures the cost per request (processor time, system calls, context switches, allocations and bytes) on the leader,
+/// the followers and redis-server.
 /// </summary>
 internal static class BudgetBenchmark
 {
-    /// <summary>Answers the exit code: 0 when everything was measured, whatever it came to.</summary>
+    /// <summary>Returns the exit code: 0 if all measurements completed, whatever their results.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
         BenchmarkPlan plan = BenchmarkPlan.Parse(arguments);
@@ -57,7 +57,7 @@ internal static class BudgetBenchmark
             $"{load.Name,-16} {what,-12} {figures.PerSecond,11:N0} {cost.UserMicroseconds / requests,9:0.00} {cost.SystemMicroseconds / requests,10:0.00} {called,6:0.00} {cost.Switches / requests,9:0.000} {allocated,12:0.0} {cost.Written / requests,8:N0} {loopback / requests,11:N0} {collections,12:N0} {paused,9:0.0}"));
     }
 
-    /// <summary>What the loopback device has carried: between the nodes, and between them and the load.</summary>
+    /// <summary>Total bytes on the loopback device, both between nodes and to clients.</summary>
     private static long LoopbackBytes()
     {
         string line = File.ReadLines("/proc/net/dev")

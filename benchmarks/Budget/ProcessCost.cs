@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Benchmarks.Budget;
 
-/// <summary>What a process has cost so far, as /proc tells.</summary>
+/// <summary>The cumulative resource usage of a process, read from /proc.</summary>
 /// <param name="UserMicroseconds">Processor time outside of the kernel.</param>
 /// <param name="SystemMicroseconds">Processor time in the kernel.</param>
 /// <param name="Switches">Context switches of its threads.</param>

@@ -4,7 +4,7 @@ using System.Globalization;
 
 namespace Benchmarks.Budget;
 
-/// <summary>Counts a process's system calls with perf, where there is one and it may.</summary>
+/// <summary>Counts a process's system calls with perf, if it is installed and permitted.</summary>
 internal sealed class SystemCalls : IDisposable
 {
     private const int InterruptSignal = 2;
@@ -26,7 +26,7 @@ internal sealed class SystemCalls : IDisposable
         }
     }
 
-    /// <summary>How many since the start; null when they were not counted.</summary>
+    /// <summary>Returns the count since the start, or null if perf was unavailable.</summary>
     public double? Stop()
     {
         if (_perf is null)

@@ -3,7 +3,7 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.ClusterBenchmark;
 
-/// <summary>What ClusterBenchmark was asked for.</summary>
+/// <summary>The options of ClusterBenchmark.</summary>
 internal sealed record BenchmarkPlan
 {
     public int Rounds => RoundsGiven ?? (IsQuick ? 1 : 3);
@@ -11,41 +11,41 @@ internal sealed record BenchmarkPlan
     /// <summary>How many nodes make up the cluster.</summary>
     public int Nodes { get; private init; } = 3;
 
-    /// <summary>A fifth of the requests, one round: to see that nothing collapsed.</summary>
+    /// <summary>Runs one round with a fifth of the requests, as a check for large regressions.</summary>
     public bool IsQuick { get; private init; }
 
-    /// <summary>All loads in place of those that have a goal.</summary>
+    /// <summary>Runs all loads, not only those that have a goal.</summary>
     public bool IsWide { get; private init; }
 
-    /// <summary>Also how long replies take at half of the peak, the requests coming at a fixed rate.</summary>
+    /// <summary>Also measures latency at a fixed request rate of half the peak throughput.</summary>
     public bool HasOpenLoop { get; private init; }
 
-    /// <summary>Clients and nodes speak TLS, also to redis-server.</summary>
+    /// <summary>Uses TLS for clients and nodes, and for redis-server.</summary>
     public bool WithTls { get; private init; }
 
-    /// <summary>Also the bare loop: what this machine allows.</summary>
+    /// <summary>Also measures the bare loop, the upper bound on this machine.</summary>
     public bool HasLimit { get; init; } = true;
 
-    /// <summary>Where the numbers are written as JSON; the chart stands beside it, ending in .svg.</summary>
+    /// <summary>The path of the JSON results. The chart is written next to it as .svg.</summary>
     public string Output { get; private init; } = Path.Combine("artifacts", "cluster-benchmark.json");
 
-    /// <summary>A server that runs already and is measured in place of three nodes, or null.</summary>
+    /// <summary>A running server to measure instead of three nodes, or null.</summary>
     public (string Host, int Port)? Address { get; private init; }
 
     /// <summary>The server program that makes up the cluster.</summary>
     public string Server { get; private init; } =
         Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net10.0", "Redis.Server"));
 
-    /// <summary>The server program of another build that is measured in turn, or null.</summary>
+    /// <summary>The server program of another build to compare with, or null.</summary>
     public string? Baseline { get; private init; }
 
-    /// <summary>The program etcd, if that is measured in turn, too.</summary>
+    /// <summary>The etcd program to compare with, or null.</summary>
     public string? Etcd { get; private init; }
 
-    /// <summary>The JSON of an earlier run whose ratios must not collapse, or null.</summary>
+    /// <summary>The JSON of an earlier run to check for regressions against, or null.</summary>
     public string? Recorded { get; private init; }
 
-    /// <summary>The JSON of an earlier run whose chart is drawn anew, with nothing measured, or null.</summary>
+    /// <summary>The JSON of an earlier run whose chart is redrawn without measuring, or null.</summary>
     public string? Drawn { get; private init; }
 
     /// <summary>Loads whose name contains this.</summary>
@@ -56,7 +56,7 @@ internal sealed record BenchmarkPlan
 
     private int? RoundsGiven { get; init; }
 
-    /// <summary>What is measured.</summary>
+    /// <summary>The selected loads.</summary>
     public IEnumerable<Load> Loads =>
         (IsWide ? Load.Wide : Load.Goals).Where(l => l.Name.Contains(Only, StringComparison.OrdinalIgnoreCase));
 
@@ -68,7 +68,7 @@ internal sealed record BenchmarkPlan
         return plan with { NodeOptions = others };
     }
 
-    /// <summary>The same, not quick.</summary>
+    /// <summary>This plan with quick mode turned off.</summary>
     public BenchmarkPlan InFull() => this with { IsQuick = false, RoundsGiven = null };
 
     /// <summary>How many requests a load is measured with.</summary>

@@ -3,17 +3,15 @@ using Benchmarks.Measuring;
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
-/// Three nodes against one redis-server that syncs every write, and against the bare loop, on one machine. The rounds
-/// are interleaved, so that what the machine does besides strikes all alike; the ratio of the medians is what counts.
+/// Compares three nodes with one redis-server that syncs every write, and with the bare loop, on one machine. Rounds
+/// are interleaved so that background load affects all alike. The result is the ratio of the medians.
 /// </summary>
 internal static class ClusterBenchmark
 {
     private const double OpenLoopShare = 0.5;
     private const double OpenLoopSeconds = 5;
 
-    /// <summary>
-    /// Answers the exit code: 0 when everything was measured, whatever it came to; 2 when a ratio collapsed.
-    /// </summary>
+    /// <summary>Returns the exit code: 0 if all measurements completed, 2 if a ratio regressed severely.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
         BenchmarkPlan plan = BenchmarkPlan.Parse(arguments);
@@ -37,8 +35,8 @@ internal static class ClusterBenchmark
     }
 
     /// <summary>
-    /// A machine that does something else for some seconds must not look like a collapse, so those loads are measured
-    /// again, and longer.
+    /// A few seconds of background load must not look like a regression, so suspect loads are measured again for
+    /// longer.
     /// </summary>
     private static bool IsCollapse(RecordedRatios recorded, BenchmarkPlan plan, Targets targets,
         List<Measurement> measurements)
@@ -82,7 +80,7 @@ internal static class ClusterBenchmark
         return measurements;
     }
 
-    /// <summary>SET and GET at half of what the same target took with 50 clients.</summary>
+    /// <summary>Measures SET and GET at half of each target's throughput with 50 clients.</summary>
     private static List<OpenLoopFigures> MeasureOpenLoop(Targets targets, List<Measurement> measurements)
     {
         List<OpenLoopFigures> all = [];

@@ -5,7 +5,7 @@ namespace Benchmarks.ClusterBenchmark;
 /// <summary>Three members of etcd with its defaults: writes are synced by a majority, reads are linearizable.</summary>
 internal sealed class EtcdCluster : IDisposable
 {
-    /// <summary>How many it takes: one for the clients of each member, and one for its peers.</summary>
+    /// <summary>The number of ports needed: a client port and a peer port per member.</summary>
     public const int Ports = 2 * Members;
 
     private const int Members = 3;
@@ -29,8 +29,8 @@ internal sealed class EtcdCluster : IDisposable
         ]))];
     }
 
-    /// <summary>Where the leader takes clients.</summary>
-    /// <exception cref="IOException">There is none.</exception>
+    /// <summary>Returns the leader's client port.</summary>
+    /// <exception cref="IOException">There is no leader.</exception>
     public int FindLeader()
     {
         using HttpClient client = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = Patience };

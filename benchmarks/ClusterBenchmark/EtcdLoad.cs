@@ -6,12 +6,12 @@ using System.Text;
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
-/// SET and GET as etcd's Put and Range, by gRPC. As many calls are under way as the clients of a load have requests, all
-/// on one connection: that costs etcd least.
+/// Runs SET and GET as etcd's gRPC Put and Range, with as many concurrent calls as the load has outstanding requests.
+/// All share one connection, which is cheapest for etcd.
 /// </summary>
 internal static class EtcdLoad
 {
-    // By time, not by number: the requests of a pipelined load would take minutes.
+    // A fixed duration, because the request count of a pipelined load would take minutes.
     private static readonly TimeSpan Duration = TimeSpan.FromSeconds(2);
 
     /// <exception cref="IOException">A call failed.</exception>
@@ -39,7 +39,7 @@ internal static class EtcdLoad
         return new Figures(Math.Round(all.Length / time.TotalSeconds), all[all.Length / 2], all[all.Length * 99L / 100]);
     }
 
-    /// <summary>Answers how many milliseconds it took.</summary>
+    /// <summary>Returns the call's latency in milliseconds.</summary>
     private static async Task<double> CallAsync(HttpClient client, Uri method, byte[] message)
     {
         long start = Stopwatch.GetTimestamp();
@@ -50,7 +50,7 @@ internal static class EtcdLoad
             ? Stopwatch.GetElapsedTime(start).TotalMilliseconds : throw new IOException($"etcd answers: {reply}");
     }
 
-    /// <summary>Behind gRPC's head the key as field 1 of a protocol buffer, and the value as field 2.</summary>
+    /// <summary>A gRPC header, then a protocol buffer with the key as field 1 and the value as field 2.</summary>
     private static byte[] Message(string key, byte[]? value)
     {
         const int head = 5;

@@ -1,8 +1,8 @@
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
-/// One line of the table: a redis-benchmark command with this many clients and requests in a pipeline, and the share of
-/// the bare loop's throughput that three nodes are to reach, where there is a goal.
+/// One row of the table: a redis-benchmark command, its clients and pipeline depth, and optionally a goal as a fraction
+/// of the bare loop's throughput.
 /// </summary>
 internal sealed record Load(string Command, int Clients, int Pipeline, int Requests, double? Goal = null)
 {
@@ -12,7 +12,7 @@ internal sealed record Load(string Command, int Clients, int Pipeline, int Reque
     /// <summary>How many different keys are drawn at random.</summary>
     public int Keys { get; init; } = 100_000;
 
-    /// <summary>The request, where it is not redis-benchmark's own test of the command.</summary>
+    /// <summary>The request's arguments, unless redis-benchmark's built-in test is used.</summary>
     public IReadOnlyList<string> Words { get; init; } = [];
 
     /// <summary>The loads that have a goal.</summary>
@@ -26,7 +26,9 @@ internal sealed record Load(string Command, int Clients, int Pipeline, int Reque
         new("GET", 1, 1, 60_000, 0.95),
     ];
 
-    /// <summary>Those, more clients and deeper pipelines, other commands, and values from 3 bytes to 64 KiB.</summary>
+    /// <summary>
+    /// The goal loads plus more clients, deeper pipelines, other commands, and values from 3 B to 64 KiB.
+    /// </summary>
     public static IReadOnlyList<Load> Wide { get; } =
     [
         .. Goals,
@@ -45,6 +47,6 @@ internal sealed record Load(string Command, int Clients, int Pipeline, int Reque
 
     public string Name => $"{Command} c={Clients} P={Pipeline}" + (ValueBytes == 64 ? "" : $" {Size(ValueBytes)}");
 
-    /// <summary>Bytes as people write them: 3 B, 16 KiB.</summary>
+    /// <summary>Formats a size, such as 3 B or 16 KiB.</summary>
     public static string Size(int bytes) => bytes >= 1024 ? $"{bytes / 1024} KiB" : $"{bytes} B";
 }

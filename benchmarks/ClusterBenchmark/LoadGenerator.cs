@@ -12,10 +12,10 @@ internal static class LoadGenerator
     private const int P99Column = 6;
 
     /// <param name="load">What to send.</param>
-    /// <param name="host">The server's.</param>
-    /// <param name="port">The server's.</param>
-    /// <param name="requests">How many.</param>
-    /// <param name="options">Further ones of redis-benchmark.</param>
+    /// <param name="host">The server's host.</param>
+    /// <param name="port">The server's port.</param>
+    /// <param name="requests">The number of requests.</param>
+    /// <param name="options">Additional options for redis-benchmark.</param>
     /// <exception cref="IOException">redis-benchmark failed.</exception>
     public static Figures Run(Load load, string host, int port, int requests,
         params IReadOnlyList<string> options)

@@ -2,7 +2,7 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.ClusterBenchmark;
 
-/// <summary>What one load gave on each target, round by round.</summary>
+/// <summary>The results of one load, by target and round.</summary>
 internal sealed class Measurement(Load load)
 {
     private readonly List<Figures>[] _rounds =
@@ -10,16 +10,14 @@ internal sealed class Measurement(Load load)
 
     public Load Load { get; } = load;
 
-    /// <summary>The median of requests a second of three nodes, as a share of the yardstick's.</summary>
+    /// <summary>The cluster's median throughput as a fraction of redis-server's.</summary>
     public double Ratio => PerSecond(Targets.Cluster) / PerSecond(Targets.Yardstick);
 
-    /// <summary>
-    /// The same as a share of what the machine allows; null where the bare loop does not know the command.
-    /// </summary>
+    /// <summary>The cluster's throughput as a fraction of the bare loop's; null if that lacks the command.</summary>
     public double? ShareOfLimit =>
         _rounds[Targets.BareLoop].Count > 0 ? PerSecond(Targets.Cluster) / PerSecond(Targets.BareLoop) : null;
 
-    /// <summary>The same of the build that is compared with, or null.</summary>
+    /// <summary>The baseline build's throughput as a fraction of redis-server's, or null.</summary>
     public double? BaselineRatio =>
         _rounds[Targets.Baseline].Count > 0 ? PerSecond(Targets.Baseline) / PerSecond(Targets.Yardstick) : null;
 

@@ -5,9 +5,8 @@ using System.Text;
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
-/// Requests that come at a fixed rate whether or not earlier ones were answered, as from many users. How long a reply
-/// takes counts from when its request was due: a server that stalls is charged for all that waited (no coordinated
-/// omission).
+/// Sends requests at a fixed rate, whether or not earlier ones were answered. Latency counts from when a request was
+/// due, so a stall is charged to every request that it delays (no coordinated omission).
 /// </summary>
 internal sealed class OpenLoop : IDisposable
 {
@@ -32,10 +31,8 @@ internal sealed class OpenLoop : IDisposable
         }
     }
 
-    /// <summary>
-    /// Milliseconds that 50, 99 and 99.9 of 100 replies took at most, SET or GET, at a rate a second for some seconds.
-    /// </summary>
-    /// <exception cref="IOException">The server did not answer all.</exception>
+    /// <summary>Measures p50, p99 and p99.9 latency of SET or GET, in milliseconds, at a fixed rate.</summary>
+    /// <exception cref="IOException">The server did not answer every request.</exception>
     public (double P50, double P99, double P999) Run(bool writes, double rate, double seconds)
     {
         int share = (int)(rate * seconds / Connections);
@@ -53,7 +50,7 @@ internal sealed class OpenLoop : IDisposable
         return (At(all, 0.5), At(all, 0.99), At(all, 0.999));
     }
 
-    /// <summary>Gives every key a value, so that each GET has two lines to answer.</summary>
+    /// <summary>Sets every key, so that each GET reply has two lines.</summary>
     public void Fill()
     {
         Thread reader = new(() => Read(0, Keys, linesAReply: 1));

@@ -1,4 +1,4 @@
 namespace Benchmarks.ClusterBenchmark;
 
-/// <summary>What a load came to: the cluster as a share of one redis-server; and its goal, where it has one.</summary>
+/// <summary>A load's throughput as a fraction of redis-server's, and its goal if it has one.</summary>
 internal sealed record RecordedRatio(string Load, double Ratio, double? Goal);

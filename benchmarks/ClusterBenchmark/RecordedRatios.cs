@@ -3,8 +3,7 @@ using System.Text.Json;
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
-/// Ratios of an earlier run. Machines differ and are busy, so only a collapse counts: less than 60 % of what was
-/// recorded.
+/// Ratios of an earlier run. Machines differ and are noisy, so only a drop below 60 % counts as a regression.
 /// </summary>
 internal sealed class RecordedRatios
 {

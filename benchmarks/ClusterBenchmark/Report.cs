@@ -4,7 +4,7 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.ClusterBenchmark;
 
-/// <summary>The table for people, the JSON for history, the chart for a README.</summary>
+/// <summary>Writes the results as a table, as JSON and as a chart.</summary>
 internal static class Report
 {
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
@@ -38,7 +38,7 @@ internal static class Report
             Draw(path);
     }
 
-    /// <summary>The chart beside the figures of a run, from them alone: there is one source.</summary>
+    /// <summary>Draws the chart from a run's JSON alone, so that the two cannot disagree.</summary>
     public static void Draw(string path) =>
         File.WriteAllText(Path.ChangeExtension(path, ".svg"), RecordedRatios.Read(path).Chart());
 

@@ -6,7 +6,7 @@ using Redis.Server.Tools;
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
-/// All that is measured in turn: one redis-server, the cluster, the bare loop, and etcd or another build if wanted.
+/// The systems under test: redis-server, the cluster, the bare loop, and optionally etcd or another build.
 /// </summary>
 internal sealed class Targets : IDisposable
 {
@@ -22,7 +22,7 @@ internal sealed class Targets : IDisposable
     /// <summary>What redis-benchmark needs to speak TLS; empty without.</summary>
     public IReadOnlyList<string> ToolOptions { get; private set; } = [];
 
-    /// <summary>The numbers of what was started.</summary>
+    /// <summary>The indexes of the started targets.</summary>
     public IEnumerable<int> Started => _addresses.Keys;
 
     public static string NameOf(int target) => target switch
@@ -75,11 +75,11 @@ internal sealed class Targets : IDisposable
         }
     }
 
-    /// <summary>What takes such a load: the bare loop and etcd know SET and GET only.</summary>
+    /// <summary>The targets that support a load. The bare loop and etcd support only SET and GET.</summary>
     public IEnumerable<int> For(Load load) =>
         Started.Where(target => target is not (BareLoop or Etcd) || load.Command is "SET" or "GET");
 
-    /// <summary>Where a target takes commands now; a cluster may have a new leader.</summary>
+    /// <summary>A target's current address. A cluster's leader may have changed.</summary>
     public (string Host, int Port) AddressOf(int target) => _addresses[target]();
 
     public void Dispose()

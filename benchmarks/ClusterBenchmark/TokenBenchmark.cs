@@ -3,14 +3,14 @@ using Redis.Server.Tools;
 
 namespace Benchmarks.ClusterBenchmark;
 
-/// <summary>How much longer writes take with a token (RAFT.ONCE) than without, in turns.</summary>
+/// <summary>Compares writes with and without a token (RAFT.ONCE) in alternating rounds.</summary>
 internal static class TokenBenchmark
 {
-    // About as long as a UUID, and never the same: redis-benchmark draws each part among the number of keys, and two
-    // of its runs may draw alike.
+    // About as long as a UUID, and unique. It has several parts because redis-benchmark draws each from the key range,
+    // and two runs may draw the same numbers.
     private const string Token = "__rand_int____rand_int____rand_int__";
 
-    /// <summary>Answers the exit code: 0 when everything was measured, whatever it came to.</summary>
+    /// <summary>Returns the exit code: 0 if all measurements completed, whatever their results.</summary>
     public static int Run(IReadOnlyList<string> arguments) => Scratch.Use("token-benchmark", directory =>
     {
         BenchmarkPlan plan = BenchmarkPlan.Parse(arguments);
@@ -20,7 +20,9 @@ internal static class TokenBenchmark
         return 0;
     });
 
-    /// <summary>Tokens go to nodes of their own: their answers make snapshots longer, which is part of the cost.</summary>
+    /// <summary>
+    /// Tokens use a separate cluster, because their stored replies enlarge snapshots, which is part of the cost.
+    /// </summary>
     private static void Measure(BenchmarkPlan plan, Load load, string directory)
     {
         using MeasuredCluster without = Start("without"), with = Start("with");

@@ -5,9 +5,7 @@ using Redis.Server.Protocol;
 
 namespace Benchmarks.ClusterBenchmark;
 
-/// <summary>
-/// What the cluster is measured against: one redis-server that syncs every write to its append-only file.
-/// </summary>
+/// <summary>The reference for comparisons: one redis-server that syncs every write to its append-only file.</summary>
 internal sealed class Yardstick : IDisposable
 {
     private readonly Process _process;
@@ -21,9 +19,9 @@ internal sealed class Yardstick : IDisposable
 
     public int ProcessId => _process.Id;
 
-    /// <param name="directory">For its data.</param>
-    /// <param name="port">With <paramref name="tlsOptions"/> the next one is taken, too.</param>
-    /// <param name="tlsOptions">Its certificate, where the load comes by TLS.</param>
+    /// <param name="directory">The data directory.</param>
+    /// <param name="port">The port. With <paramref name="tlsOptions"/> the next port is used too.</param>
+    /// <param name="tlsOptions">The certificate options, if the load uses TLS.</param>
     public static Yardstick Start(string directory, int port, params IReadOnlyList<string> tlsOptions)
     {
         Directory.CreateDirectory(directory);

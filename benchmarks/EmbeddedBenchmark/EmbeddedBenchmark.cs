@@ -4,14 +4,14 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.EmbeddedBenchmark;
 
-/// <summary>What is measured.</summary>
+/// <summary>The options of EmbeddedBenchmark.</summary>
 internal sealed record EmbeddedPlan
 {
     public int Values { get; init; } = 100_000;
 
     public int Length { get; init; } = 1000;
 
-    /// <summary>Proposals a second, of all programs together.</summary>
+    /// <summary>Proposals per second, over all processes.</summary>
     public int Rate { get; init; } = 10_000;
 
     public int Rounds { get; init; } = 5;
@@ -19,7 +19,7 @@ internal sealed record EmbeddedPlan
     /// <summary>Milliseconds; after the leader's connections close, followers campaign within 3 % of it.</summary>
     public int ElectionTimeout { get; init; } = 300;
 
-    /// <summary>False: each entry makes a new value.</summary>
+    /// <summary>Whether values are overwritten in place. If false, each entry allocates a new value.</summary>
     public bool IsInPlace { get; init; } = true;
 
     public static EmbeddedPlan Parse(IReadOnlyList<string> arguments) => PlanArguments.Read(
@@ -36,8 +36,8 @@ internal sealed record EmbeddedPlan
 }
 
 /// <summary>
-/// Three programs with a node of their own (RaftNode), much state and a steady load: for how long nothing is answered
-/// while they save snapshots, and when the leader is killed.
+/// Measures the pauses of three processes that embed a RaftNode with large state under steady load, during snapshots
+/// and after the leader is killed.
 /// </summary>
 internal sealed class EmbeddedBenchmark(EmbeddedPlan plan, string directory)
 {
@@ -45,7 +45,7 @@ internal sealed class EmbeddedBenchmark(EmbeddedPlan plan, string directory)
     private static readonly TimeSpan Steady = TimeSpan.FromSeconds(12); // several snapshots
     private static readonly TimeSpan After = TimeSpan.FromSeconds(5);
 
-    /// <summary>Answers the exit code: 0 when everything was measured, whatever it came to.</summary>
+    /// <summary>Returns the exit code: 0 if all measurements completed, whatever their results.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
         EmbeddedPlan plan = EmbeddedPlan.Parse(arguments);
@@ -100,7 +100,7 @@ internal sealed class EmbeddedBenchmark(EmbeddedPlan plan, string directory)
         [address, string.Join(',', addresses), Path.Combine(directory, $"{number}"), $"{plan.Values}", $"{plan.Length}",
             $"{plan.ElectionTimeout}", $"{plan.IsInPlace}"]);
 
-    /// <summary>The longest time without an answer at any of some programs since the last call.</summary>
+    /// <summary>The longest gap between replies in any of the processes since the last call.</summary>
     private static Pause Longest(Child[] children, DiskProbe disk)
     {
         double longest = 0;
@@ -126,7 +126,7 @@ internal sealed class EmbeddedBenchmark(EmbeddedPlan plan, string directory)
         public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Programs:0} ({Disk:0})");
     }
 
-    /// <summary>A program with a node.</summary>
+    /// <summary>A child process that runs a node.</summary>
     private sealed class Child
     {
         private readonly Process _process;

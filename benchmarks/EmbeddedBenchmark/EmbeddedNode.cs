@@ -7,9 +7,9 @@ using Raft.Storage;
 namespace Benchmarks.EmbeddedBenchmark;
 
 /// <summary>
-/// A process with a node of its own, told what to do by lines: "fill" proposes every value once, "load N" proposes N a
-/// second from then on, "gap" says in how many milliseconds nothing was answered at most since the last time, how many
-/// were, and how many failed.
+/// A process with a node, controlled by input lines. "fill" proposes every value once, "load N" starts N proposals per
+/// second, and "gap" prints the longest pause in milliseconds and the numbers of completed and failed proposals since
+/// the last "gap".
 /// </summary>
 internal sealed class EmbeddedNode(RaftNode<int> node, int values, int length)
 {

@@ -5,11 +5,11 @@ using Raft.Storage;
 namespace Benchmarks.EmbeddedBenchmark;
 
 /// <summary>
-/// A state machine with much state: values of the same length, of which each entry replaces one. No value changes
-/// while a snapshot is written, so that is a copy of the references.
+/// A state machine with many equal-length values; each entry replaces one. No value is mutated while a snapshot is
+/// written, so a snapshot only copies the references.
 /// </summary>
-/// <param name="count">Of the values.</param>
-/// <param name="isInPlace">At other times a value is overwritten, which leaves the garbage collector nothing to move.</param>
+/// <param name="count">The number of values.</param>
+/// <param name="isInPlace">Whether to overwrite values in place outside snapshots, which avoids garbage.</param>
 internal sealed class Values(int count, bool isInPlace) : IStateMachine<int>
 {
     private int _snapshots;

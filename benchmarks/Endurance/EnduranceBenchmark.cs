@@ -7,9 +7,8 @@ using Redis.Server.Tools;
 namespace Benchmarks.Endurance;
 
 /// <summary>
-/// Whether three nodes stay as large as they are under a load that goes on for an hour and stores about as much all the
-/// time, and how long collections stopped them. The figures of each sixth of the time are compared, the first being the
-/// warming up.
+/// Checks that the memory of three nodes stays flat during an hour of load with constant data size, and measures GC
+/// pauses. The run is compared in sixths, of which the first is warm-up.
 /// </summary>
 internal static class EnduranceBenchmark
 {
@@ -17,7 +16,7 @@ internal static class EnduranceBenchmark
     private static readonly TimeSpan SampleEvery = TimeSpan.FromSeconds(5);
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
-    /// <summary>Answers the exit code: 0 when everything was measured, whatever it came to.</summary>
+    /// <summary>Returns the exit code: 0 if all measurements completed, whatever their results.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
         EndurancePlan plan = EndurancePlan.Parse(arguments);

@@ -3,15 +3,15 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.Endurance;
 
-/// <summary>What EnduranceBenchmark was asked for.</summary>
+/// <summary>The options of EnduranceBenchmark.</summary>
 internal sealed record EndurancePlan
 {
     public double Minutes { get; private init; } = 60;
 
-    /// <summary>Requests a second; what the cluster takes, if that is less.</summary>
+    /// <summary>The target rate in requests per second.</summary>
     public int Rate { get; private init; } = 5_000;
 
-    /// <summary>Different names of each type.</summary>
+    /// <summary>The number of distinct keys of each type.</summary>
     public int Keys { get; private init; } = 20_000;
 
     /// <summary>Where the figures are written as JSON.</summary>

@@ -1,6 +1,6 @@
 namespace Benchmarks.Endurance;
 
-/// <summary>What a node's memory was at a moment.</summary>
+/// <summary>A sample of a node's memory usage.</summary>
 /// <param name="Second">Seconds since the load began.</param>
 /// <param name="Resident">Physical memory of the process, bytes.</param>
 /// <param name="Old">Bytes in generation 2 after the last collection.</param>

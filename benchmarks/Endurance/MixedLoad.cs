@@ -5,9 +5,8 @@ using System.Text;
 namespace Benchmarks.Endurance;
 
 /// <summary>
-/// A client that asks for a bit of everything, a few requests at a time, at a rate: strings of 10 to 600 bytes,
-/// counters, hashes, sorted sets, lists, short lives, scripts. What it stores stays about as much, however long it goes
-/// on.
+/// A rate-limited client that sends small batches of mixed commands: strings of 10 to 600 bytes, counters, hashes,
+/// sorted sets, lists, short expiries and scripts. The data size stays roughly constant.
 /// </summary>
 internal sealed class MixedLoad(int port, int rate, int keys, int seed) : IDisposable
 {

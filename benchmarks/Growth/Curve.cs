@@ -3,10 +3,7 @@ using Benchmarks.ClusterBenchmark;
 
 namespace Benchmarks.Growth;
 
-/// <summary>
-/// One thing that grows while all else stays: what it is called, and the load and the number of nodes at each of its
-/// values.
-/// </summary>
+/// <summary>One varied parameter: its name, and the load and the number of nodes at each of its values.</summary>
 internal sealed record Curve(string Name, IReadOnlyList<int> Values, Func<string, int, Load> LoadAt)
 {
     private const int Busy = 200_000;
@@ -29,7 +26,7 @@ internal sealed record Curve(string Name, IReadOnlyList<int> Values, Func<string
     /// <summary>How many nodes the cluster has at a value.</summary>
     public int NodesAt(int value) => Name == "nodes" ? value : 3;
 
-    /// <summary>A value as people write it.</summary>
+    /// <summary>Formats a value for display.</summary>
     public string Label(int value) => this switch
     {
         { Name: "value bytes" } when value >= 1024 * 1024 => $"{value >> 20} MiB",

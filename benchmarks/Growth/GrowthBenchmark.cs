@@ -6,14 +6,14 @@ using Benchmarks.Measuring;
 namespace Benchmarks.Growth;
 
 /// <summary>
-/// How throughput and the slowest replies change as nodes, clients, pipeline, values or keys grow, beside the
-/// yardstick.
+/// Measures throughput and tail latency against redis-server as nodes, clients, pipeline depth, value size or keys
+/// grow.
 /// </summary>
 internal static class GrowthBenchmark
 {
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
-    /// <summary>Answers the exit code.</summary>
+    /// <summary>Returns the exit code.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
         GrowthPlan plan = GrowthPlan.Parse(arguments);
@@ -42,7 +42,7 @@ internal static class GrowthBenchmark
         Console.WriteLine($"\n{curve.Name,12}       yardstick/s    cluster/s   ratio   99 % within ms");
         foreach (IGrouping<int, int> values in curve.Values.GroupBy(curve.NodesAt))
         {
-            // What a cluster of this size holds goes with it, so that sizes do not add up.
+            // Each cluster's data is deleted with it, so that disk usage does not accumulate.
             string place = Path.Combine(directory, $"{curve.Name}-{values.Key}");
             using Targets targets = Targets.Start(
                 BenchmarkPlan.Parse([$"--nodes={values.Key}"]) with { HasLimit = false }, place);

@@ -3,7 +3,9 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.Growth;
 
-/// <summary>A panel a command: requests a second of both, over what grows.</summary>
+/// <summary>
+/// One panel per command: the throughput of the cluster and of redis-server over the varied parameter.
+/// </summary>
 internal static class GrowthChart
 {
     private const int Panel = 360;

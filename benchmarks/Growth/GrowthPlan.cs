@@ -3,7 +3,7 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.Growth;
 
-/// <summary>What Growth was asked for.</summary>
+/// <summary>The options of the growth benchmark.</summary>
 internal sealed record GrowthPlan
 {
     public int Rounds { get; private init; } = 3;

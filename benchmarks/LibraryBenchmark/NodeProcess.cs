@@ -11,7 +11,7 @@ internal sealed record Usage(double Microseconds, double Bytes);
 /// <summary>The process of one node. It reads a command per line, answers in JSON, and exits with its input.</summary>
 internal static class NodeProcess
 {
-    /// <summary>Tells answers from whatever a library prints.</summary>
+    /// <summary>Distinguishes answers from a library's own output.</summary>
     public const string AnswerPrefix = "= ";
 
     public static readonly JsonSerializerOptions Json =

@@ -4,7 +4,7 @@ using Redis.Server.Frontend;
 
 namespace Benchmarks.Measuring;
 
-/// <summary>What of the machine and the build belongs to every figure.</summary>
+/// <summary>The machine and build details that are recorded with every result.</summary>
 internal static class Circumstances
 {
     public static object Now() => new

@@ -4,8 +4,8 @@ using Raft.Storage;
 namespace Benchmarks.Measuring;
 
 /// <summary>
-/// Writes and syncs one page of a file of its own, again and again: for how long the disk answers nobody. No node can
-/// acknowledge anything meanwhile.
+/// Repeatedly writes and syncs one page of a separate file to measure disk stalls, during which no node can acknowledge
+/// anything.
 /// </summary>
 internal sealed class DiskProbe : IDisposable
 {

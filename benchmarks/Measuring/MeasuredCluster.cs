@@ -4,7 +4,7 @@ using Redis.Server.Tools;
 
 namespace Benchmarks.Measuring;
 
-/// <summary>Nodes of one build that form a cluster of their own for as long as they are measured.</summary>
+/// <summary>Runs a cluster of one build for the duration of a measurement.</summary>
 internal sealed class MeasuredCluster : IDisposable
 {
     private readonly LocalClusterPlan _plan;
@@ -18,7 +18,7 @@ internal sealed class MeasuredCluster : IDisposable
 
     public IReadOnlyList<LocalNode> Nodes => _group.Nodes;
 
-    /// <exception cref="IOException">Now no node leads.</exception>
+    /// <exception cref="IOException">There is currently no leader.</exception>
     public LocalNode Leader => _group.Leader ?? throw new IOException("the cluster has no leader");
 
     /// <exception cref="IOException">A node did not start.</exception>
@@ -29,7 +29,7 @@ internal sealed class MeasuredCluster : IDisposable
         return Start(plan with { Program = [program] });
     }
 
-    /// <summary>Three nodes that tell how they are: each has a metrics port.</summary>
+    /// <summary>Starts three nodes, each with a metrics port.</summary>
     /// <exception cref="IOException">A node did not start.</exception>
     public static MeasuredCluster StartObserved(string program, string directory)
     {
@@ -38,7 +38,7 @@ internal sealed class MeasuredCluster : IDisposable
         return Start(new(nodes, ports, directory, [], "") { Program = [program], MetricsPort = ports + nodes });
     }
 
-    /// <summary>The figures of a node of an observed cluster.</summary>
+    /// <summary>Reads the metrics of a node that has a metrics port.</summary>
     /// <exception cref="IOException">The node does not answer.</exception>
     public NodeMetricsPage MetricsOf(LocalNode node) => NodeMetricsPage.Read(_plan.MetricsPortOf(node.Number));
 

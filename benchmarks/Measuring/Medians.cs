@@ -1,6 +1,6 @@
 namespace Benchmarks.Measuring;
 
-/// <summary>What half of the rounds reached: one that the machine disturbed does not count for much.</summary>
+/// <summary>Medians over rounds, so that one disturbed round has little effect.</summary>
 internal static class Medians
 {
     public static double Of(IEnumerable<double> values)

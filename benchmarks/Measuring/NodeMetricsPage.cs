@@ -2,9 +2,7 @@ using System.Globalization;
 
 namespace Benchmarks.Measuring;
 
-/// <summary>
-/// A node's figures as its metrics-port tells them: names as Prometheus writes them, labels included.
-/// </summary>
+/// <summary>The metrics from a node's metrics-port, by Prometheus name including labels.</summary>
 internal sealed class NodeMetricsPage
 {
     private static readonly HttpClient Client = new() { Timeout = TimeSpan.FromSeconds(10) };

@@ -5,9 +5,7 @@ using System.Text;
 
 namespace Benchmarks.Measuring;
 
-/// <summary>
-/// Clients of one server, each with so many requests under way, on one thread: it takes little from the server.
-/// </summary>
+/// <summary>Pipelined clients of one server. They share one thread, to leave the processors to the server.</summary>
 internal sealed class PipelinedLoad : IDisposable
 {
     private readonly int _pipeline;
@@ -25,10 +23,10 @@ internal sealed class PipelinedLoad : IDisposable
             client.Connect("127.0.0.1", port);
     }
 
-    /// <summary>Makes requests, the clients in turn; answers how many a second.</summary>
-    /// <param name="count">How many.</param>
+    /// <summary>Sends requests round-robin over the clients, and returns the requests per second.</summary>
+    /// <param name="count">The number of requests.</param>
     /// <param name="lines">Lines of each reply.</param>
-    /// <param name="request">The words of each, by its number.</param>
+    /// <param name="request">Returns the arguments of the request with a given number.</param>
     /// <exception cref="IOException">A request was refused.</exception>
     public double Run(int count, int lines, Func<int, string[]> request)
     {

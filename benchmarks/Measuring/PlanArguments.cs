@@ -1,18 +1,19 @@
 namespace Benchmarks.Measuring;
 
 /// <summary>
-/// The command line of a benchmark: "--name value", "--name=value" or a bare "--name". Behind "--" stands what is for
-/// others.
+/// Parses a benchmark's command line: "--name value", "--name=value" or a bare "--name". Arguments after "--" are
+/// passed through.
 /// </summary>
 internal static class PlanArguments
 {
-    /// <summary>Changes a plan by each option in turn.</summary>
-    /// <param name="benchmark">Its name, for messages.</param>
-    /// <param name="plan">What holds where nothing is said.</param>
+    /// <summary>Applies each option to a plan.</summary>
+    /// <param name="benchmark">The benchmark's name, for messages.</param>
+    /// <param name="plan">The defaults.</param>
     /// <param name="words">The command line.</param>
-    /// <param name="with">The plan with an option, whose value is asked for where it takes one; null where there is no
-    /// such option.</param>
-    /// <exception cref="ArgumentException">An option is unknown, lacks its value or cannot have it.</exception>
+    /// <param name="with">
+    /// Applies one option to the plan, reading its value if it has one. Returns null for an unknown option.
+    /// </param>
+    /// <exception cref="ArgumentException">An option is unknown, or its value is missing or invalid.</exception>
     public static (T Plan, IReadOnlyList<string> Others) Read<T>(string benchmark, T plan, IReadOnlyList<string> words,
         Func<T, string, Func<string>, T?> with)
         where T : class

@@ -2,12 +2,12 @@ using System.Globalization;
 
 namespace Benchmarks.Measuring;
 
-/// <summary>Resident memory of a process as Linux knows it, in bytes.</summary>
+/// <summary>The resident memory of a Linux process, in bytes.</summary>
 internal static class ProcessMemory
 {
     public static long Resident(int process) => Field(process, "VmRSS:");
 
-    /// <summary>The most since <see cref="ResetPeak"/>.</summary>
+    /// <summary>The peak since <see cref="ResetPeak"/>.</summary>
     public static long Peak(int process) => Field(process, "VmHWM:");
 
     public static void ResetPeak(int process) => File.WriteAllText($"/proc/{process}/clear_refs", "5");

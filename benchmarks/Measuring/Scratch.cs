@@ -1,12 +1,13 @@
 namespace Benchmarks.Measuring;
 
 /// <summary>
-/// A directory for the data of a benchmark: on the disk of the sources, because /tmp may be memory and an fsync there
-/// costs nothing.
+/// A benchmark's data directory. It is on the disk of the sources, because /tmp may be in memory, where fsync is free.
 /// </summary>
 internal static class Scratch
 {
-    /// <summary>Runs a benchmark with a directory that goes afterwards; what fails is said without a stack.</summary>
+    /// <summary>
+    /// Runs a benchmark in a directory that is deleted afterwards. Failures are printed without a stack trace.
+    /// </summary>
     /// <returns>The exit code.</returns>
     public static int Use(string name, Func<string, int> benchmark)
     {

@@ -4,7 +4,7 @@ using System.Text;
 
 namespace Benchmarks.Measuring;
 
-/// <summary>Rectangles, lines and words in a picture that also reads well on a dark page.</summary>
+/// <summary>Draws rectangles, lines and text in an SVG that is also legible on a dark page.</summary>
 internal sealed class Svg(int width, int height)
 {
     public const string Ink = "#57606a";

@@ -7,12 +7,10 @@ using Redis.Server.Tools;
 
 namespace Benchmarks.MemoryBenchmark;
 
-/// <summary>
-/// What a million small values take in one node and in redis-server, and how long each takes to load them.
-/// </summary>
+/// <summary>Compares the memory and load time of a million small values in one node and in redis-server.</summary>
 internal static class MemoryBenchmark
 {
-    /// <summary>Answers the exit code: 0 when everything was measured, whatever it came to.</summary>
+    /// <summary>Returns the exit code: 0 if all measurements completed, whatever their results.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
         MemoryPlan plan = MemoryPlan.Parse(arguments);

@@ -3,7 +3,7 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.MemoryBenchmark;
 
-/// <summary>What MemoryBenchmark was asked for.</summary>
+/// <summary>The options of MemoryBenchmark.</summary>
 internal sealed record MemoryPlan
 {
     public int Keys { get; private init; } = 1_000_000;
@@ -11,7 +11,7 @@ internal sealed record MemoryPlan
     /// <summary>Kinds of values whose name contains this.</summary>
     public string Only { get; private init; } = "";
 
-    /// <summary>Seconds between the last write and the look.</summary>
+    /// <summary>Seconds between the last write and the measurement.</summary>
     public int Wait { get; private init; } = 8;
 
     /// <summary>The server program to measure.</summary>

@@ -2,7 +2,9 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.MemoryBenchmark;
 
-/// <summary>A kind of small value as sessions, carts and counters are: how number so-and-so is written.</summary>
+/// <summary>
+/// A kind of small value, such as a session, cart or counter, and the request that writes the n-th one.
+/// </summary>
 internal sealed record SmallValue(string Name, Func<int, string[]> Command)
 {
     private const int Batch = 1000;
@@ -26,7 +28,7 @@ internal sealed record SmallValue(string Name, Func<int, string[]> Command)
     /// <summary>Lines of each reply.</summary>
     public int Lines { get; private init; } = 1;
 
-    /// <summary>Writes so many of them, a thousand at a time.</summary>
+    /// <summary>Writes the given number of values in batches of a thousand.</summary>
     public void Fill(int port, int count)
     {
         using PipelinedLoad load = new(port, clients: 1, pipeline: Batch);

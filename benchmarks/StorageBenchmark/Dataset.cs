@@ -3,9 +3,7 @@ using System.Text;
 
 namespace Benchmarks.StorageBenchmark;
 
-/// <summary>
-/// The keys that everything is measured with: key:000000000000 and so on, with values that do not compress.
-/// </summary>
+/// <summary>The benchmark's data: key:000000000000 and so on, with incompressible values.</summary>
 internal sealed class Dataset(int keys, int valueLength)
 {
     private const int Batch = 1000;
@@ -24,8 +22,8 @@ internal sealed class Dataset(int keys, int valueLength)
     public static byte[] Get(int key) => Encoding.ASCII.GetBytes($"*2\r\n$3\r\nGET\r\n$16\r\nkey:{key:D12}\r\n");
 
     /// <summary>
-    /// Writes so many bytes without haste. After a bulk load the log's files are extended as they grow; a steady load
-    /// gets files that were filled before, whose syncs the file system's journal does not hold up.
+    /// Writes the given number of bytes slowly. After a bulk load, log files grow as they are written. A steady load
+    /// gets preallocated files instead, whose syncs do not wait for the file system's journal.
     /// </summary>
     public static void Trickle(int port, long bytes)
     {

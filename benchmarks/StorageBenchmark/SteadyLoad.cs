@@ -4,7 +4,7 @@ using System.Net.Sockets;
 namespace Benchmarks.StorageBenchmark;
 
 /// <summary>
-/// Clients that each ask a little, all the time, SET and GET by turns on random keys, and note how long replies take.
+/// Clients that continuously alternate SET and GET on random keys at a low rate, and record the latencies.
 /// </summary>
 internal sealed class SteadyLoad : IDisposable
 {
@@ -26,9 +26,7 @@ internal sealed class SteadyLoad : IDisposable
             thread.Start();
     }
 
-    /// <summary>
-    /// Milliseconds of the replies since it was last asked, in rising order, and when each was asked for.
-    /// </summary>
+    /// <summary>The latencies in milliseconds since the last call, ascending, with each request's start time.</summary>
     public (double Took, long Asked)[] Take()
     {
         lock (_gate)

@@ -8,8 +8,8 @@ using Redis.Server.Tools;
 namespace Benchmarks.StorageBenchmark;
 
 /// <summary>
-/// What docs/performance.md says of storage and snapshots: a million keys on three nodes; pauses, memory and speed of
-/// snapshots under load, restarts from snapshot and from log, and how long a new node takes to join.
+/// Measures the storage figures of docs/performance.md with a million keys on three nodes: pauses, memory and speed of
+/// snapshots under load, restarts from snapshot and from log, and the time for a new node to join.
 /// </summary>
 internal sealed class StorageBenchmark(StoragePlan plan, string directory)
 {
@@ -18,7 +18,7 @@ internal sealed class StorageBenchmark(StoragePlan plan, string directory)
 
     private readonly Dataset _data = new(plan.Keys, plan.ValueLength);
 
-    /// <summary>Answers the exit code: 0 when everything was measured, whatever it came to.</summary>
+    /// <summary>Returns the exit code: 0 if all measurements completed, whatever their results.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
         StoragePlan plan = StoragePlan.Parse(arguments);

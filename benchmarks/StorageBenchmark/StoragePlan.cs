@@ -3,7 +3,7 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.StorageBenchmark;
 
-/// <summary>What StorageBenchmark was asked for.</summary>
+/// <summary>The options of StorageBenchmark.</summary>
 internal sealed record StoragePlan
 {
     public int Keys { get; private init; } = 1_000_000;

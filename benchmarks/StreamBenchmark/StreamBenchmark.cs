@@ -6,7 +6,7 @@ using Redis.Server.Tools;
 namespace Benchmarks.StreamBenchmark;
 
 /// <summary>
-/// How fast streams are beside SET, and whether the middle of a long one is as near as that of a short one.
+/// Compares stream commands with SET, and access to the middle of a long stream with that of a short one.
 /// </summary>
 internal static class StreamBenchmark
 {
@@ -24,7 +24,7 @@ internal static class StreamBenchmark
         new("XACK", 1, n => ["XACK", "jobs", "group", $"{n + 1}-0"]),
     ];
 
-    /// <summary>Answers the exit code: 0 when everything was measured, whatever it came to.</summary>
+    /// <summary>Returns the exit code: 0 if all measurements completed, whatever their results.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
         StreamPlan plan = StreamPlan.Parse(arguments);
@@ -112,15 +112,13 @@ internal static class StreamBenchmark
 
     private sealed record Load(string Name, int Lines, Func<int, string[]> Request);
 
-    /// <summary>
-    /// Microseconds of a request: until the next one is answered, and of the leader's processor time.
-    /// </summary>
+    /// <summary>Microseconds per request: elapsed time, and the leader's processor time.</summary>
     private readonly record struct Cost(double Time, double Processor)
     {
         public static Cost Mean(Cost one, Cost other) =>
             new((one.Time + other.Time) / 2, (one.Processor + other.Processor) / 2);
 
-        /// <summary>What the fastest fifth of the rounds took: other work on the machine only ever adds.</summary>
+        /// <summary>The cost in the fastest fifth of the rounds, because background load can only add time.</summary>
         public static Cost Undisturbed(IEnumerable<Cost> rounds)
         {
             Cost[] all = [.. rounds];

@@ -3,7 +3,7 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.StreamBenchmark;
 
-/// <summary>What StreamBenchmark was asked for.</summary>
+/// <summary>The options of StreamBenchmark.</summary>
 internal sealed record StreamPlan
 {
     public int Nodes { get; private init; } = 3;
