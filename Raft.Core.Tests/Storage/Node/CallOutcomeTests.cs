@@ -88,7 +88,7 @@ public sealed class CallOutcomeTests
 
     [Test]
     [Category("Long")]
-    public async Task A_leader_with_a_hung_state_machine_reports_it_transfers_leadership_and_can_be_stopped()
+    public async Task A_hung_state_machine_is_reported_and_its_leader_steps_down_and_can_be_stopped()
     {
         using LogLines log = new();
         TaskCompletionSource released = new();

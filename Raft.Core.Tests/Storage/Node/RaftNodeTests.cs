@@ -207,7 +207,7 @@ public sealed class RaftNodeTests
         await Task.WhenAll(
             Enumerable.Range(0, 1000).Select(i => cluster[i % 3].ProposeAsync(TestCounters.Add(i % 100, 1))));
         int leader = await cluster.LeaderAsync();
-        await TestCluster.UntilAsync(() => cluster[leader].Status!.Snapshot is not null); // when it is its turn to save
+        await TestCluster.UntilAsync(() => cluster[leader].Status!.Snapshot is not null); // nodes save one at a time
 
         await cluster.StartAsync(3);
         Assert.That(await cluster[3].ReadAsync(() => Enumerable.Range(0, 100).Sum(i => cluster.CountersOf(3)[i])),

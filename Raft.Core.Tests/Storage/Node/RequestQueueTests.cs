@@ -49,7 +49,7 @@ public sealed class RequestQueueTests
     {
         await using RaftTestCluster<long> cluster = await StartAsync(3);
         int leader = await cluster.LeaderAsync();
-        await cluster[leader].ProposeAsync(TestCounters.Add(0, 1)); // sets the timer for a call that is long answered
+        await cluster[leader].ProposeAsync(TestCounters.Add(0, 1)); // leaves a stale deadline timer
         cluster.Isolate(leader);
         _time.Advance(TimeSpan.FromSeconds(3));
         Task first = cluster[leader].ReadAsync(() => 0);

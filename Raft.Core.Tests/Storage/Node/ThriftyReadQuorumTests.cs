@@ -57,7 +57,7 @@ public sealed class ThriftyReadQuorumTests
     }
 
     [Test]
-    public void Nothing_waits_while_time_stands_still() => Assert.That(_spare.TryHold(3, Heartbeat(2)), Is.False);
+    public void A_stopped_clock_defers_nothing() => Assert.That(_spare.TryHold(3, Heartbeat(2)), Is.False);
 
     [Test]
     public void Nothing_is_sent_once_the_term_is_over()

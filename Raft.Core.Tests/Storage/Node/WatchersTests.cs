@@ -47,7 +47,7 @@ public sealed class WatchersTests
     }
 
     [Test]
-    public async Task A_subscribers_lag_is_limited_in_bytes()
+    public async Task Subscriber_lag_is_limited_in_bytes()
     {
         Watchers<int> watchers = new(maxPendingBytes: 250);
         await using IAsyncEnumerator<AppliedEntry<int>> changes = watchers.Add(default).GetAsyncEnumerator();
